@@ -14,7 +14,7 @@
 
 namespace azimuth::rest {
 
-inline constexpr size_t kDigitsMax = 20;  // of a 64-bit number
+inline constexpr size_t kDigitsMax = 20;  // the most decimal digits of a 64-bit number
 
 // Both write at `to`, and return the end of what they wrote.
 inline char* put(char* to, std::string_view text) {
@@ -34,7 +34,8 @@ class Bytes {
   char* data() { return data_.get(); }
   std::string_view view() const { return {data_.get(), size()}; }
 
-  // Returns the end, with room for `bytes` behind it. commit() takes the new end.
+  // Reserves `bytes` at the end, and returns where to write them. Then pass the new end to
+  // commit().
   char* room(size_t bytes) {
     if (static_cast<size_t>(limit_ - end_) < bytes) [[unlikely]]
       grow(bytes);
@@ -53,7 +54,7 @@ class Bytes {
   Bytes& operator<<(char) = delete;  // would be written as a number
 
   void clear() { end_ = data_.get(); }
-  // Also frees the memory, unless it is little.
+  // Like clear(), but also frees a buffer that is larger than kSmallReceiveBytes.
   void reset() {
     if (capacity() > kSmallReceiveBytes) *this = Bytes();
     clear();

@@ -23,8 +23,8 @@ enum class CallKind : uint8_t {
 
 enum class Format : uint8_t { kJson, kBase64, kResp2 };
 
-// @upstash/redis 1.34.5 to 1.38.3 sends the sync token of the last response but one. Nothing: the
-// request does not name a release of that SDK.
+// Whether the client is @upstash/redis 1.34.5 to 1.38.3, which sends the sync token of the second
+// to last response. Returns nothing if the request names no release of that SDK.
 std::optional<bool> sends_token_late(const HttpHead& head);
 
 // Call begin(), feed() for each piece of the body, and finish(); stop at the first Failure.
@@ -42,7 +42,7 @@ class Call {
   CallKind kind() const { return kind_; }
   Format format() const { return format_; }
   const std::string& token() const { return token_; }
-  // Complete after finish(). A transaction's MULTI and EXEC are not among them.
+  // The commands are complete after finish(). They exclude a transaction's MULTI and EXEC.
   Commands& commands() { return commands_; }
   const Commands& commands() const { return commands_; }
 
@@ -57,7 +57,7 @@ class Call {
   JsonCommands json_{commands_};
   CallKind kind_ = CallKind::kBanner;
   Format format_ = Format::kJson;
-  bool takes_body_ = false;  // as the argument behind those of the path
+  bool takes_body_ = false;  // the body becomes an argument, after those from the path
   bool has_body_ = false;
   std::string token_;
   std::string_view query_;

@@ -46,7 +46,7 @@ void Scripts::adapt_script(std::span<char> script) {
   if (before == ',' || after == ',') {
     line.erase(before == ',' ? at - 1 : at, kFlag.size() + 1);
   } else {
-    line.clear();  // Redis 6 knows no such line at all
+    line.clear();  // blank the whole "#!lua" line, which Redis 6 would reject
   }
   line.resize(length, ' ');
   std::string name = script_name(text);
@@ -73,7 +73,7 @@ void Commands::end_command() {
   if (command_at_ < moved_out_) return fill_in(command_at_ + 1, arguments_);
   const size_t at = command_at_ - moved_out_;
   char* const command = bytes_.data() + at;
-  const bool script = Scripts::may_concern(command + 8);  // behind "*0\r\n$N\r\n"
+  const bool script = Scripts::may_concern(command + 8);  // the name follows "*0\r\n$N\r\n"
   if (arguments_ < 10) {
     put_number(command + 1, arguments_);
   } else {

@@ -1,9 +1,9 @@
 // The commands of one HTTP request, as RESP.
 //
 // RESP states each count and length in advance, and JSON does not. So a placeholder digit is
-// written first and replaced when the number is known. The owner may move the bytes so far out of
-// memory at any time; numbers that belong into those are kept, and filled in when the bytes return.
-// Pure.
+// written first, and replaced when the number is known. The owner may move the buffered bytes out
+// of memory at any time. If a placeholder was moved out, its number is kept here until restore()
+// fills it in. Pure.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ namespace azimuth::rest {
 // is translated too; otherwise every call would get NOSCRIPT first.
 class Scripts {
  public:
-  // A quick filter on the first two bytes of a command's name: EVAL..., SCRIPT.
+  // A quick check of two bytes: whether the command `name` may be SCRIPT or a form of EVAL.
   static bool may_concern(const char* name) {
     const int first = name[0] | 0x20, second = name[1] | 0x20;
     return (first == 'e' && second == 'v') || (first == 's' && second == 'c');
@@ -35,7 +35,8 @@ class Scripts {
  private:
   void adapt_script(std::span<char> script);
 
-  std::map<std::string, std::string, std::less<>> names_;  // the client's SHA-1, and Redis's
+  // Maps the SHA-1 of a client's script to the SHA-1 of the rewritten script that Redis has.
+  std::map<std::string, std::string, std::less<>> names_;
 };
 
 class Commands {
@@ -53,13 +54,14 @@ class Commands {
     bytes_.commit(put(put(put(put_number(to, value.size()), "\r\n"), value), "\r\n"));
     ++arguments_;
   }
-  // For an argument that comes in pieces.
+  // These three methods add an argument that arrives in pieces.
   void begin_argument();
   void add_piece(std::string_view piece) { bytes_ << piece; }
   void end_argument();
   // The command must have an argument.
   void end_command();
-  // For a whole command that the caller encodes at room(). It must be none for Scripts.
+  // The caller may encode a whole command at room(), and then call commit_command(). This bypasses
+  // Scripts, so do not use it if Scripts::may_concern() the command.
   char* room(size_t bytes) { return bytes_.room(bytes); }
   void commit_command(char* end) {
     bytes_.commit(end);
@@ -69,17 +71,18 @@ class Commands {
 
   // --- the result
   uint64_t count() const { return count_; }
-  // Above kRestRequestBytesMax, or with an argument that is longer than Redis accepts.
+  // Whether the request exceeds kRestRequestBytesMax, or has an argument that is too long for
+  // Redis.
   bool too_large() const { return too_long_ || size() > kRestRequestBytesMax; }
-  // Everything behind the bytes that were moved out.
+  // Returns the bytes written since the last move_out().
   std::string_view in_memory() const { return bytes_.view(); }
   size_t capacity() const { return bytes_.capacity(); }
 
-  // --- large requests
-  // The owner has stored in_memory() elsewhere.
+  // For large requests: call after storing in_memory() elsewhere, to empty the buffer.
   void move_out();
   uint64_t moved_out() const { return moved_out_; }
-  // Appends the RESP for `stored`: any part of the bytes moved out, which begins at offset `at`.
+  // Appends `stored` to `out` with its placeholders filled in. `stored` is any part of the bytes
+  // that were moved out, and `at` is its offset among them.
   void restore(uint64_t at, std::string_view stored, Bytes& out) const;
 
  private:
@@ -94,7 +97,9 @@ class Commands {
   uint64_t arguments_ = 0;
   uint64_t count_ = 0;
   bool too_long_ = false;
-  std::map<uint64_t, uint64_t> late_;  // by the placeholder's offset; at most two for each move
+  // The numbers for placeholders that were moved out, by offset. Each move_out() causes at most
+  // two.
+  std::map<uint64_t, uint64_t> late_;
 };
 
 }  // namespace azimuth::rest

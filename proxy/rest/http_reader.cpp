@@ -40,7 +40,8 @@ class ParserLibrary {
   explicit ParserLibrary(const Callbacks& callbacks) {
     llhttp_init(&state, HTTP_REQUEST, &callbacks);
     llhttp_set_lenient_version(&state, 1);  // RFC 9110, 2.5: HTTP/1.2 is served as HTTP/1.1
-    llhttp_set_lenient_spaces_after_chunk_size(&state, 1);  // some clients pad it
+    // Some clients pad a chunk's size with spaces.
+    llhttp_set_lenient_spaces_after_chunk_size(&state, 1);
   }
 
   // Parses up to a pause or an error, and returns the number of bytes consumed. `target` is the
@@ -55,8 +56,9 @@ class ParserLibrary {
     used = static_cast<size_t>(llhttp_get_error_pos(&state) - input.data());
     return holds_back_ ? used - 1 : used;
   }
-  // A callback returns this to end execute(). Within a request, the last byte stays in the input,
-  // as with http-parser, because the end of the request may follow without another.
+  // A callback returns this value to make execute() stop. Within a request, execute() then leaves
+  // the last parsed byte in the input, as http-parser does. That makes the caller call again, which
+  // matters if the request ends without a further byte.
   int pause(bool within_request) {
     holds_back_ = within_request;
     if (!within_request) request_line_ = Line::kAwaited;
@@ -83,9 +85,10 @@ class ParserLibrary {
     return llhttp_execute(&state, bytes.data(), bytes.size());
   }
 
-  // People type two things into a request line that llhttp has no option to accept: a bare LF, and
-  // letters beyond ASCII (curl sends those of a query as they are). Feeds the bytes before the
-  // first LF or such letter, or else a substitute for it. Returns the number of bytes consumed.
+  // Works around two things in a request line that llhttp has no option to accept: a bare LF, and
+  // non-ASCII bytes, which curl leaves unescaped in a query. Feeds the input up to the first such
+  // byte. If the input begins with one, feeds a substitute instead. Returns the number of bytes
+  // consumed.
   size_t feed_request_line(std::string_view input, std::string& target) {
     const auto is_plain = [](unsigned char c) { return c != '\n' && c < 0x80; };
     const auto plain =
@@ -98,7 +101,8 @@ class ParserLibrary {
     if (input.front() == '\n') {
       feed(std::exchange(after_cr_, false) ? "\n" : "\r\n");
       if (request_line_ == Line::kBegun) request_line_ = Line::kRead;
-    } else if (feed("|") == HPE_OK && target.ends_with('|')) {  // valid only in a path or a query
+    } else if (feed("|") == HPE_OK && target.ends_with('|')) {
+      // llhttp accepts the substitute '|' only in a path or a query. Put the real byte back.
       target.back() = input.front();
     }
     return 1;
@@ -163,7 +167,7 @@ Method method_of(unsigned method) {
 
 }  // namespace
 
-// Leads the library's callbacks to the reader, and pauses at each event.
+// Forwards the library's callbacks to the HttpReader, and pauses the parser at each event.
 class HttpReader::Parser : public ParserLibrary {
  public:
   explicit Parser(HttpReader& reader) : ParserLibrary(callbacks()) { state.data = &reader; }
@@ -197,7 +201,7 @@ class HttpReader::Parser : public ParserLibrary {
       };
       on.on_headers_complete = [](State* from) {
         reader_of(from).on_head();
-        // llhttp overlooks an empty Transfer-Encoding, which a proxy in front may not.
+        // Reject an empty Transfer-Encoding. llhttp ignores it, but a proxy in front might not.
         const HttpHead& head = reader_of(from).head_;
         constexpr Header kEncoding = Header::kTransferEncoding;
         if (head.has(kEncoding) && head[kEncoding].empty()) return -1;
@@ -226,7 +230,8 @@ HttpReader::~HttpReader() = default;
 HttpReader::Event HttpReader::next(std::string_view& input) {
   if (event_ == Event::kFailed) return event_;
   event_ = Event::kNeedMore;
-  if (input.empty()) return event_;  // http-parser would take that for the end of the connection
+  // http-parser would take empty input for the end of the connection.
+  if (input.empty()) return event_;
   const size_t most = part_ == Part::kBody ? input.size() : head_bytes_max_ - silent_bytes_;
   const size_t used = parser_->execute(input.substr(0, most), head_.target);
   input.remove_prefix(used);
@@ -267,7 +272,7 @@ void HttpReader::on_begin() {
 
 // False if the name is invalid.
 bool HttpReader::on_name(std::string_view piece) {
-  if (part_ == Part::kBody) return true;  // a trailer
+  if (part_ == Part::kBody) return true;  // trailers are ignored
   if (std::exchange(part_, Part::kName) != Part::kName) name_size_ = 0;
   name_size_ += piece.copy(name_.data() + name_size_, name_.size() - name_size_);
   // http-parser accepts "Content-Length : 5", which a proxy in front may read differently.
@@ -298,7 +303,7 @@ void HttpReader::on_head() {
   head_.keep_alive = parser_->keep_alive();
   head_.length = state.content_length != UINT64_MAX ? state.content_length : 0;
   head_.offers_upgrade = state.upgrade != 0;
-  state.upgrade = 0;  // clients that offer HTTP/2 this way go on with HTTP/1.1
+  state.upgrade = 0;  // ignore the offer; clients that offer HTTP/2 then continue with HTTP/1.1
   for (std::string& value : head_.headers) {
     while (value.ends_with(' ') || value.ends_with('\t')) value.pop_back();
   }

@@ -1,8 +1,8 @@
 // Reads the HTTP/1 requests of one connection, one event at a time, for REST and the admin pages.
 // It keeps the few headers that matter and no part of a body.
 //
-// Invariant: an event is only ever due while input is left, so a caller that has none waits for
-// more. Pure.
+// Invariant: no event is pending once the input is used up, so the caller can then simply wait for
+// more input. Pure.
 #pragma once
 
 #include <array>
@@ -33,7 +33,7 @@ enum class Header : uint8_t {
   kTransferEncoding,
   kExpect,
   kOrigin,
-  kRequestHeaders,  // of a CORS preflight
+  kRequestHeaders,  // Access-Control-Request-Headers, in a CORS preflight
   kAzimuthPage,
   kHost,
   kSdk,
@@ -44,14 +44,15 @@ struct HttpHead {
   Method method = Method::kGet;
   bool http_1_1 = true;
   bool keep_alive = false;
-  bool offers_upgrade = false;  // to another protocol, which is never accepted
-  uint64_t length = 0;          // bytes of body that it declares; 0 for chunks
+  bool offers_upgrade = false;  // the client offers another protocol, which is never accepted
+  uint64_t length = 0;          // the Content-Length; 0 for a chunked body
   std::string target;
   std::array<std::string, static_cast<size_t>(Header::kCount)> headers;
   std::bitset<static_cast<size_t>(Header::kCount)> present;
 
   bool has(Header name) const { return present[static_cast<size_t>(name)]; }
-  // Empty if it is absent. The values of a repeated header are joined by commas.
+  // Returns a header's value, or an empty text if it is absent. Repeated headers are joined by
+  // commas.
   std::string_view operator[](Header name) const { return headers[static_cast<size_t>(name)]; }
 };
 
@@ -59,7 +60,7 @@ class HttpReader {
  public:
   enum class Event : uint8_t { kNeedMore, kHead, kBody, kEnd, kFailed };
 
-  // `head_bytes_max`: of the request line and the headers together.
+  // `head_bytes_max` limits the combined size of the request line and the headers.
   explicit HttpReader(size_t head_bytes_max = kRestHeadBytesMax);
   ~HttpReader();
   HttpReader(const HttpReader&) = delete;
@@ -70,15 +71,15 @@ class HttpReader {
   Event next(std::string_view& input);
   // Valid from kHead until the next request begins.
   const HttpHead& head() const { return head_; }
-  // After kBody: a part of the input.
+  // After kBody, returns the piece of the body. The view points into the input.
   std::string_view body() const { return body_; }
-  // After kFailed.
+  // After kFailed, returns the status and the text to respond with.
   Failure failure() const;
   // A request has begun and not ended.
   bool in_request() const { return part_ != Part::kNone; }
   // The client may still be sending: the request is malformed, or has a body that has not ended.
   bool awaits_more() const;
-  // Bytes of memory.
+  // Returns the bytes of memory allocated for the URL and the headers.
   size_t capacity() const;
 
  private:

@@ -12,7 +12,8 @@ struct HttpReply {
   std::string body;
 };
 
-// Nothing if `bytes` is not HTTP/1. A body that was sent in chunks is joined, as far as it came.
+// Returns nothing if `bytes` is not HTTP/1. Joins the chunks of a chunked body, even an incomplete
+// one.
 std::optional<HttpReply> parse_http_reply(std::string_view bytes);
 
 }  // namespace azimuth

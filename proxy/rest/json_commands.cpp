@@ -37,8 +37,9 @@ bool is_json_number(std::string_view text) {
   return take_digits() && text.empty();
 }
 
-// Decodes plain bytes and escaped quotes, which fill the values that the SDK has serialised. Stops
-// at anything else, or shortly before `end`. `to` needs room for all of the input.
+// Copies plain bytes and decodes escaped quotes. This is the fast path for values that the Upstash
+// SDK has serialised as JSON. Stops at any other byte, or shortly before `end`. `to` needs room for
+// all of the input.
 const char* unescape_quotes(const char* p, const char* end, char*& to) {
   while (end - p > kWordBytes) {
     if (copy_plain_word(p, to)) continue;
@@ -49,7 +50,8 @@ const char* unescape_quotes(const char* p, const char* end, char*& to) {
   return p;
 }
 
-// The limits of read_short_commands(). With slack behind it, an argument is copied without a call.
+// The limits of read_short_commands(). It needs kSlackBytes of input after each argument, so that
+// it can use an inlined memcpy of fixed size.
 constexpr ptrdiff_t kShortArguments = 9, kShortBytes = 99, kSlackBytes = 32;
 
 // Reads a simple string or a positive integer, and returns its end; null for anything else.
@@ -81,7 +83,8 @@ void JsonCommands::begin(bool many) {
   word_.clear();
 }
 
-// PowerShell and Notepad begin a file with a byte-order mark. RFC 8259 allows that of UTF-8.
+// Skips the UTF-8 byte-order mark that PowerShell and Notepad write, as RFC 8259 allows. Rejects
+// UTF-16.
 const char* JsonCommands::read_byte_order_mark(const char* p, const char* end) {
   constexpr std::string_view kMark = "\xEF\xBB\xBF";
   for (; p != end && mark_bytes_ < kMark.size(); ++p, ++mark_bytes_) {
@@ -157,8 +160,8 @@ inline const char* JsonCommands::read_structure(const char* p, const char* end) 
   }
 }
 
-// The fast path of pipelines: commands of a few short arguments, with the next command right
-// behind. It begins and ends at a command's opening bracket.
+// The fast path for pipelines. Reads commands that have a few short arguments and are directly
+// followed by another command. Both `p` and the result point at a command's opening bracket.
 const char* JsonCommands::read_short_commands(const char* p, const char* end) {
   char scratch[kShortBytes] = {};
   while (end - p > kSlackBytes && !Scripts::may_concern(p + 2)) {
@@ -260,8 +263,8 @@ const char* JsonCommands::read_hex(const char* p) {
   return p + 1;
 }
 
-// JSON.stringify writes half a pair for a string that was cut inside an emoji. Node.js's RESP
-// clients send U+FFFD for it.
+// Replaces an unpaired surrogate by U+FFFD, as Node.js's RESP clients do. JSON.stringify writes
+// such a surrogate for a string that was cut inside an emoji.
 void JsonCommands::drop_surrogate() {
   if (std::exchange(surrogate_, 0) != 0) out_.add_piece(kReplacementCharacter);
 }

@@ -1,6 +1,6 @@
 // Translates a JSON body to RESP as it arrives: one array of arguments, or an array of such arrays.
 //
-// It is no general parser, because those hold each string whole and convert numbers. Here a string
+// A general JSON parser would buffer each string whole, and would convert numbers. Here a string
 // may have any size, and a number, true, false or null becomes an argument with its text unchanged.
 // Pure.
 #pragma once
@@ -18,7 +18,7 @@ class JsonCommands {
  public:
   explicit JsonCommands(Commands& out) : out_(out) {}
 
-  // Begins a body with `many` commands, or with one.
+  // Begins a new body, which is an array of commands if `many`, and otherwise a single command.
   void begin(bool many);
   // Both return false if the body is invalid; error() then says why.
   bool feed(std::string_view piece);
@@ -26,7 +26,7 @@ class JsonCommands {
   std::string error() const;
 
  private:
-  // What comes next. White space is skipped in the states up to kEnd.
+  // What the parser expects next. White space is skipped in the states up to kEnd.
   enum class State : uint8_t {
     kList,
     kCommand,
@@ -41,7 +41,7 @@ class JsonCommands {
     kFailed,
   };
 
-  // Each takes p != end, and returns where it stopped.
+  // Each read_ method requires p != end, and returns the position at which it stopped.
   const char* read_byte_order_mark(const char* p, const char* end);
   const char* read_structure(const char* p, const char* end);
   const char* read_short_commands(const char* p, const char* end);
@@ -58,9 +58,9 @@ class JsonCommands {
   State state_ = State::kFailed;
   bool many_ = false;
   Utf8Character character_;
-  uint8_t mark_bytes_ = 0;  // of a byte-order mark
+  uint8_t mark_bytes_ = 0;  // how many bytes of a byte-order mark have been read
   uint8_t hex_digits_ = 0;
-  uint32_t unit_ = 0;       // of the \u escape that is being read
+  uint32_t unit_ = 0;       // the value so far of the current \u escape
   uint32_t surrogate_ = 0;  // the first half of a pair, or 0
   std::string word_;        // an unquoted value
   uint64_t offset_ = 0;

@@ -8,7 +8,9 @@ namespace azimuth::rest {
 namespace {
 
 constexpr uint64_t kValidMs = 1'000;
-constexpr uint64_t kRenewMs = 800;  // one request asks early, so that the others need not wait
+// From this age on, one request checks the token again, so that others need not wait when it
+// expires.
+constexpr uint64_t kRenewMs = 800;
 constexpr uint64_t kRememberedMs = 600'000;
 
 }  // namespace
@@ -25,7 +27,7 @@ bool Logins::SameSecret::operator()(const std::string& a, const std::string& b) 
 
 Logins::Verdict Logins::check(const std::string& token, uint64_t now_ms, uint64_t changes,
                               bool yields, uint64_t since) {
-  // Redis would close the connection that checks everybody's logins.
+  // An oversized token would make Redis close the shared connection that checks all logins.
   if (token.size() > kUnauthBulkBytesMax) return Verdict::kRefused;
   const auto found = known_.find(token);
   const Known known = found != known_.end() ? found->second : Known();

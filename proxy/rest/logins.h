@@ -1,8 +1,8 @@
 // Decides when Redis has to be asked about a bearer token.
 //
-// Every request carries its token, and an AUTH for each would double Redis's work. So Redis's yes
-// is valid for a second, or until users are changed through this process. Tokens that it has not
-// accepted before share a budget of kRestNewLoginsPerSecond, which bounds what guessing costs it.
+// Every request carries its token, and an AUTH for each would double Redis's work. So an accepted
+// token is cached for a second, or until users are changed through this process. Checks of other
+// tokens share a budget of kRestNewLoginsPerSecond, which limits the load from password guessing.
 // Pure.
 #pragma once
 
@@ -20,7 +20,7 @@ struct Login {
   std::string_view user;
   std::string_view password;
 };
-// PASSWORD, :PASSWORD or USER:PASSWORD.
+// Splits a token of the form PASSWORD, :PASSWORD or USER:PASSWORD. A missing user is "default".
 Login login_of(std::string_view token);
 
 class Logins {
@@ -34,9 +34,10 @@ class Logins {
   };
   enum class Answer : uint8_t { kYes, kNo, kNone };
 
-  // `changes` counts changes of users (LoginRule::changes). A caller that `yields` leaves
-  // half of the budget to others.
-  // With a `since` from next_question(), only a yes to that question or a later one counts.
+  // Decides whether `token` needs a question (an AUTH) to Redis. `changes` counts changes of users
+  // (LoginRule::changes). If `yields`, the call leaves half of the budget to other callers. To
+  // demand a fresh answer, pass a value of next_question() as `since`. Acceptances of earlier
+  // questions are then ignored.
   Verdict check(const std::string& token, uint64_t now_ms, uint64_t changes, bool yields,
                 uint64_t since = 0);
   uint64_t next_question() const { return questions_ + 1; }
@@ -49,11 +50,12 @@ class Logins {
     Answer answer = Answer::kNone;
     bool asking = false;
     uint64_t answered_ms = 0;
-    uint64_t changes = 0;        // when the answered question was asked
-    uint64_t changes_asked = 0;  // when the open one was
-    uint64_t question = 0, question_asked = 0;  // their numbers
+    uint64_t changes = 0;        // check()'s `changes` when the last answered AUTH was sent
+    uint64_t changes_asked = 0;  // check()'s `changes` when the pending AUTH was sent
+    // The sequence numbers of the last answered AUTH and of the pending one.
+    uint64_t question = 0, question_asked = 0;
   };
-  // Takes the same time wherever two tokens differ.
+  // Compares tokens in constant time, so that timing does not reveal where they differ.
   struct SameSecret {
     bool operator()(const std::string& a, const std::string& b) const;
   };
@@ -62,7 +64,7 @@ class Logins {
 
   std::unordered_map<std::string, Known, std::hash<std::string>, SameSecret> known_;
   uint64_t questions_ = 0;
-  uint64_t spent_until_ms_ = 0;  // when the budget is whole again
+  uint64_t spent_until_ms_ = 0;  // when the budget will be fully refilled
 };
 
 }  // namespace azimuth::rest

@@ -86,7 +86,8 @@ void write_head(Bytes& out, const ResponseHead& response, const HttpHead& reques
     if (response.length) {
       out << "\r\nContent-Length: " << *response.length;
     } else {
-      out << "\r\nX-Accel-Buffering: no";  // or an nginx in front would hold events back
+      // Without this header, an nginx in front would buffer server-sent events.
+      out << "\r\nX-Accel-Buffering: no";
       if (request.http_1_1) out << "\r\nTransfer-Encoding: chunked";
     }
   }

@@ -20,19 +20,22 @@ inline constexpr std::string_view kLastChunk = "0\r\n\r\n";
 struct ResponseHead {
   unsigned status = 200;  // 204 answers a CORS preflight
   std::string_view type = kJsonType;
-  std::optional<uint64_t> length{};  // without it: chunks, or for HTTP/1.0 all up to the close
+  // Without a length, the body is chunked. For HTTP/1.0, it ends when the connection closes.
+  std::optional<uint64_t> length{};
   std::string_view sync_token{};
   bool close = false;
   std::time_t date = 0;  // Unix time
 };
 
-// "Sun, 06 Nov 1994 08:49:37 GMT". The text is valid until the thread's next call.
+// Formats `date` like "Sun, 06 Nov 1994 08:49:37 GMT". The text is valid until the thread's next
+// call.
 std::string_view http_date(std::time_t date);
 
 // "Not Found" for 404.
 std::string_view reason_phrase(unsigned status);
 
-// The entry of `origins` (listen.cors_origins) that admits the request's page; empty if none does.
+// Returns the entry of `origins` (listen.cors_origins) that matches the request's Origin, or an
+// empty text.
 std::string_view allowed_origin(const HttpHead& request, std::span<const std::string> origins);
 
 void write_head(Bytes& out, const ResponseHead& response, const HttpHead& request,

@@ -14,8 +14,8 @@ using Type = Element::Type;
 
 constexpr std::string_view kResult = R"({"result":)";
 
-// Returns the whole bulk string of less than 10,000 bytes at the front of `replies`, or a null
-// view.
+// Returns the bulk string at the front of `replies` if it is complete and has 1 to 9,999 bytes.
+// Otherwise returns an empty view.
 std::string_view short_bulk(std::string_view replies) {
   if (replies.size() < 7 || replies[0] != '$' || replies[1] == '0') return {};
   size_t length = 0, at = 1;
@@ -163,7 +163,7 @@ void Results::take_before_results(const Element& element) {
     if (error_.empty()) error_ = element.text;
     return;
   }
-  // The error of the command that Redis did not queue says more than EXECABORT.
+  // Report why Redis refused to queue a command, which is more useful than EXECABORT.
   const bool has_cause = !error_.empty() && trouble_of(element.text) == Trouble::kCommand;
   note_error(has_cause ? std::string(error_) : element.text);
   write_error(out_, error_);
@@ -183,7 +183,8 @@ void Results::write_value(const Element& element) {
   }
 }
 
-// The SDK decodes every string but an OK that stands alone.
+// A top-level OK is never base64-encoded, because the Upstash SDK decodes every string except that
+// one.
 void Results::write_string(const Element& element) {
   const bool ok = element.type == Type::kStatus && open_.empty() && element.text == "OK";
   if (element.first) out_ << "\"";
@@ -246,7 +247,8 @@ void Events::take(const Element& element) {
   if (element.last) out_ << (--fields_ == 0 ? "\n\n" : ",");
 }
 
-// The SDK takes each line for a message, so a line break in a payload could forge one.
+// Escapes line breaks. The Upstash SDK takes each line for a message, so a payload could otherwise
+// forge a message.
 void Events::write_field(std::string_view text) {
   char* to = out_.room(text.size() * 2);
   for (const char c : text) {

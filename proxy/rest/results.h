@@ -18,9 +18,9 @@ struct Element {
   enum class Type : uint8_t { kStatus, kError, kInteger, kNull, kArray, kBulk, kInvalid };
 
   Type type = Type::kInvalid;
-  bool first = true;  // of a bulk string's pieces
+  bool first = true;  // `first` and `last` say whether this piece begins or ends its bulk string.
   bool last = true;
-  uint64_t count = 0;     // of an array's elements
+  uint64_t count = 0;     // the number of elements, for an array
   std::string_view text;  // valid until the next element is read
 };
 
@@ -28,16 +28,16 @@ struct Element {
 // pieces; lines are gathered, and cut off at kRestLineBytesMax.
 class Resp2Reader {
  public:
-  // Consumes the next element of `input`. False: all of it is consumed, and more is needed.
+  // Consumes the next element of `input`. Returns false if the input is used up and more is needed.
   bool next(std::string_view& input, Element& element);
-  // No part of an element has been consumed.
+  // Whether the reader is between two elements.
   bool between() const { return left_ == 0 && !gathering_; }
 
  private:
   bool read_line(std::string_view& input, std::string_view& line);
   void read_bulk(std::string_view& input, Element& element);
 
-  uint64_t left_ = 0;  // of a bulk string and its line end
+  uint64_t left_ = 0;  // the bytes left of the current bulk string, including its CRLF
   bool gathering_ = false;
   std::string line_;
 };
@@ -55,10 +55,11 @@ class Results {
   // The replies were not RESP2, and the body is incomplete. Implies done().
   bool broken() const { return broken_; }
 
-  // These describe the commands that are answered. A transaction counts as one.
+  // Return the best and the worst outcome among the answered commands. A transaction counts as one
+  // command.
   Trouble least_trouble() const { return errors_ == total_ ? least_ : Trouble::kNone; }
   Trouble most_trouble() const { return most_; }
-  // The first error of most_trouble().
+  // Returns the text of the first error whose kind is most_trouble().
   const std::string& error() const { return error_; }
 
  private:
@@ -81,8 +82,9 @@ class Results {
   bool list_ = false;
   bool transaction_ = false;
   bool broken_ = false;
-  uint64_t awaited_ = 0;  // results
-  // Of a transaction: +OK, each +QUEUED, and the head of EXEC's array.
+  uint64_t awaited_ = 0;  // the number of results still expected
+  // Counts the replies still expected before a transaction's results: MULTI's +OK, each +QUEUED,
+  // and the header of EXEC's array.
   uint64_t before_results_ = 0;
   std::vector<uint64_t> open_;  // elements to come in each open array
   uint64_t total_ = 0;
@@ -110,7 +112,7 @@ class Events {
 
   Bytes& out_;
   Resp2Reader reader_;
-  uint64_t fields_ = 0;  // to come in the present event
+  uint64_t fields_ = 0;  // the fields still expected in the current event
   std::string error_;
 };
 

@@ -44,14 +44,15 @@ bool is_offered(const CommandRow* row, std::span<const std::string_view> args) {
     case Handling::kScan:
     case Handling::kAclChange:
     case Handling::kUrgent:
-    case Handling::kRefused:  // has an error of its own
+    case Handling::kRefused:  // is refused later, with a more specific error
       return true;
     case Handling::kBlockingIfAsked:
       return !asks_to_block(*row, args);
     case Handling::kPinned:
       return has_flag(*row, kUnfamiliar);
     case Handling::kClient:
-      return is(*row, CommandId::kClientSetinfo);  // the SDK has a method for it
+      // CLIENT SETINFO is allowed because the Upstash SDK has a method for it.
+      return is(*row, CommandId::kClientSetinfo);
     case Handling::kAzimuth:
       return args.size() < 3 || !(same_word(args[1], "errors") || same_word(args[1], "session"));
     default:
@@ -81,7 +82,8 @@ unsigned status_of(Trouble trouble) {
     case Trouble::kLost:
       break;
   }
-  return 500;  // load balancers are often set to repeat a request after 502 or 503
+  // The command may have run, so avoid 502 and 503, after which load balancers often retry.
+  return 500;
 }
 
 bool is_idempotent(std::string_view commands) {

@@ -20,17 +20,17 @@ enum class Trouble : uint8_t {
   kCommand,      // an error about the command itself
   kLogin,        // Redis no longer accepts the token
   kUnavailable,  // no Redis or no primary for hold_timeout_ms
-  kInterrupted,  // a failover kept it from running
-  kUnconfirmed,  // it ran, but no quorum has confirmed it
-  kLost,         // it may have run
+  kInterrupted,  // a failover kept the command from running
+  kUnconfirmed,  // the command ran, but no quorum has confirmed it
+  kLost,         // the command may or may not have run
 };
 
 // `error` is the text of a RESP error.
 Trouble trouble_of(std::string_view error);
 unsigned status_of(Trouble trouble);
 
-// True if running these RESP commands twice in a row gives the data and replies of running them
-// once: unconditional assignments, followed by reads.
+// Whether running these RESP commands twice gives the same data and replies as running them once.
+// Only unconditional assignments (such as a plain SET) followed by reads qualify.
 bool is_idempotent(std::string_view commands);
 
 }  // namespace azimuth::rest

@@ -1,4 +1,5 @@
-// The inside of JSON strings, for bytes that come in pieces: UTF-8, escapes and base64. Pure.
+// Encodes the contents of JSON strings from bytes that arrive in pieces: UTF-8 checks, escapes and
+// base64. Pure.
 #pragma once
 
 #include <array>
@@ -20,8 +21,9 @@ inline const char* skip_plain(const char* p, const char* end) {
   for (; std::endian::native == std::endian::little && end - p >= 8; p += 8) {
     uint64_t word = 0;
     std::memcpy(&word, p, 8);
-    // Flipping bit 1 puts the quote right above the control characters. A subtraction then sets the
-    // top bit of each byte that is too small; its borrow can only mark later bytes.
+    // XOR with 0x02 turns the quote into 0x20, just above the control characters. Subtracting 0x21
+    // then sets the top bit of all those bytes. A borrow can cause false matches only after the
+    // first true one.
     const uint64_t low = (word ^ kEach * 0x02) - kEach * 0x21;
     const uint64_t backslash = (word ^ kEach * '\\') - kEach;
     const uint64_t found = (word | low | backslash) & kEach * 0x80;
@@ -33,8 +35,8 @@ inline const char* skip_plain(const char* p, const char* end) {
 
 inline constexpr ptrdiff_t kWordBytes = 8;
 
-// Copies up to kWordBytes plain bytes, and advances both pointers. That many must be readable and
-// writable. False: `p` has stopped at another byte.
+// Copies up to kWordBytes bytes that need no escape, and advances both pointers. Both buffers must
+// have kWordBytes left. Returns false if `p` has stopped early, at a byte where skip_plain() stops.
 inline bool copy_plain_word(const char*& p, char*& to) {
   const ptrdiff_t plain = skip_plain(p, p + kWordBytes) - p;
   std::memcpy(to, p, kWordBytes);
@@ -46,7 +48,8 @@ inline bool copy_plain_word(const char*& p, char*& to) {
 // Collects and checks one UTF-8 character of two to four bytes.
 class Utf8Character {
  public:
-  // False: the byte cannot begin or continue a character. The unfinished one is then dropped.
+  // Returns false if `byte` cannot begin or continue a character, and drops any unfinished
+  // character.
   bool add(char byte);
   bool unfinished() const { return missing_ != 0; }
   std::string_view bytes() const { return {bytes_.data(), size_}; }
