@@ -29,7 +29,8 @@ inline constexpr Stamp kLatest = UINT64_MAX;
 constexpr Stamp stamp_at(std::uint64_t unix_ms) { return kBeforeMarks + unix_ms; }
 constexpr bool is_timed(Stamp stamp) { return stamp > kBeforeMarks; }
 
-// A clock record is a transaction in database 0 that sets and deletes this key.
+// A clock record is a transaction in database 0 that sets and deletes this key. The log calls these
+// records "time marks".
 inline constexpr std::string_view kClockKey = "azimuth:merge:clock";
 bool is_mark(const Words& words);
 // Whether a command is SELECT, MULTI or EXEC, or part of a clock record or a checkpoint.
