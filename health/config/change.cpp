@@ -10,7 +10,7 @@
 namespace azimuth::config {
 namespace {
 
-// What the pilot sets (health/redis/redis_pilot.cpp), under all its names.
+// The settings that azimuth itself controls (health/redis/redis_pilot.cpp), with their aliases.
 constexpr std::string_view kManaged[] = {
     "min-replicas-*",           "min-slaves-*",      "replica-announce-*",
     "slave-announce-*",         "replica-read-only", "slave-read-only",
@@ -18,9 +18,9 @@ constexpr std::string_view kManaged[] = {
     "repl-diskless-sync-delay", "repl-rdb-channel",  "dual-channel-replication-enabled",
     "rdb-del-sync-files",       "shutdown-timeout",  "tls-replication"};
 constexpr std::string_view kLogin[] = {"masterauth", "masteruser", "primaryauth", "primaryuser"};
-// Where azimuth finds its Redis.
+// The settings for the address at which azimuth reaches its Redis.
 constexpr std::string_view kAddresses[] = {"port", "tls-port", "bind"};
-// What describes one machine.
+// Settings that are specific to one machine.
 constexpr std::string_view kOfMachine[] = {"dir",
                                            "*dirname",
                                            "*file",
@@ -39,7 +39,8 @@ constexpr std::string_view kOfMachine[] = {"dir",
                                            "socket-mark-id",
                                            "oom-score-adj*",
                                            "proc-title-template"};
-// What describes a member's place in replication. `requirepass` is shared as a user.
+// Settings for a member's role in replication, which are not shared. `requirepass` is listed
+// because it is shared as part of the user `default` instead.
 constexpr std::string_view kLocal[] = {"repl-*", "replica*", "slave*", "cluster-*", "requirepass"};
 constexpr std::string_view kCompared[] = {"maxmemory",
                                           "maxmemory-policy",
@@ -58,7 +59,7 @@ constexpr std::string_view kSafest[] = {"appendonly yes", "appendfsync always", 
                                         "stop-writes-on-bgsave-error yes"};
 
 constexpr std::string_view kAdminCategories = "all admin slow dangerous";
-// What azimuth's own user cannot do without, and the ACL categories of each.
+// The commands that azimuth's own user needs, each with its ACL categories.
 constexpr std::pair<std::string_view, std::string_view> kNeeded[] = {
     {"info", "all slow dangerous"},    {"role", "all admin fast dangerous"},
     {"ping", "all fast connection"},   {"config|get", kAdminCategories},
@@ -75,7 +76,7 @@ bool is_managed(std::string_view name) {
   return is_among(kManaged, name) || is_among(kLogin, name);
 }
 
-// Of a setting with two names, the one that every version knows.
+// Normalizes a setting's name. Of two aliases, returns the one that every Redis version knows.
 std::string setting_name(std::string_view word) {
   std::string name = lower_case(until_nul(word));
   if (name == "busy-reply-threshold") return "lua-time-limit";
@@ -97,7 +98,8 @@ Change change_of_settings(std::span<const std::string_view> args) {
   return change;
 }
 
-// The rules of a selector only add rights, and may be spread over several arguments.
+// Returns `words` without key patterns, channel patterns and selectors. A selector only adds
+// rights, so it cannot lock anybody out. It may span several arguments.
 std::vector<std::string> rules_that_matter(std::span<const std::string_view> words) {
   std::vector<std::string> rules;
   bool in_selector = false;
@@ -243,7 +245,8 @@ bool defeats_protection(std::string_view command, std::span<const std::string_vi
   return user.on && user.nopass && mode.value_or(now.mode && !now.open());
 }
 
-// Redis ignores case except behind a backslash, so a class or an escape may match anything.
+// Redis ignores case in a pattern, except after a backslash. To be safe, any pattern with a
+// character class or an escape counts as a match.
 bool may_name_login(std::string_view pattern) {
   const std::string lower = lower_case(until_nul(pattern));
   return lower.find_first_of("[\\") != lower.npos ||

@@ -14,47 +14,49 @@
 
 namespace azimuth::config {
 
-// The names of Kind::kCommand.
+// The names of the record's items of Kind::kCommand.
 inline constexpr std::string_view kAclSave = "ACL SAVE";
 inline constexpr std::string_view kConfigRewrite = "CONFIG REWRITE";
 inline constexpr std::string_view kScriptFlush = "SCRIPT FLUSH";
 
-// A change must fit into one question between nodes.
+// A change must fit into one message between nodes.
 inline constexpr std::size_t kChangeBytesMax = 62 * kKiB;
 
-// A change names what it touches. The values are read from the primary's Redis after the command.
+// Names the users, settings or scripts that a command changes. Their new values are read from the
+// primary's Redis after the command has run.
 struct Change {
   std::vector<Name> names = {};
-  // The ACL rules that it applies to its users, without those for keys and channels.
+  // The ACL rules that the command applies to its users, except those for keys and channels.
   std::vector<std::string> rules = {};
-  std::string script = {};   // the text, if it names a script
-  bool requirepass = false;  // the rules stand for CONFIG SET requirepass
-  bool all_users = false;    // ACL LOAD
-  bool align = false;        // whatever differs between the members
+  std::string script = {};   // the script's source, if `names` has a script
+  bool requirepass = false;  // `rules` were derived from CONFIG SET requirepass
+  bool all_users = false;    // the command is ACL LOAD, which may change any user
+  bool align = false;        // asks to give all members the primary's users and settings
   // For each user, the rules that the client gave to ACL SETUSER, in order. Plain-text passwords
   // are left out. ACL DELUSER is stored as the rule `reset`.
   // This field is encoded in messages.cpp, not in fields().
   std::map<std::string, std::vector<std::string>> given = {};
 };
 
-// `command` is the real name in lower case, such as "acl|setuser"; `args` is the whole command.
-// Nothing if it concerns the primary's Redis alone.
+// Returns what a command changes, or nothing if it affects only the primary's Redis. `command` is
+// its real name in lower case, such as "acl|setuser", and `args` is the whole command.
 std::optional<Change> change_of(std::string_view command, std::span<const std::string_view> args);
 // Why this CONFIG SET is refused in a cluster; empty if it is not.
 std::string why_managed(std::span<const std::string_view> args);
 
-// What Redis's protected mode goes by.
+// The state that determines whether Redis's protected mode is in effect.
 struct Protection {
   bool mode = true;                // protected-mode yes
-  bool on = true, nopass = false;  // of the user `default`
+  bool on = true, nopass = false;  // the ACL flags of the user `default`
 
   bool open() const { return on && nopass; }
 };
-// Whether the command, given as for change_of(), leaves everybody a way in under protected-mode
-// yes. A server that is like that `now` may stay so, unless the command asks for that mode.
+// Whether the command would let anybody connect without a password despite `protected-mode yes`. A
+// server that is already open (see `now`) may stay so, unless the command itself turns that mode
+// on. `command` and `args` are as for change_of().
 bool defeats_protection(std::string_view command, std::span<const std::string_view> args,
                         Protection now);
-// Whether CONFIG GET with this pattern may name a part of the login for replication.
+// Whether this CONFIG GET pattern may match a replication credential, such as `masterauth`.
 bool may_name_login(std::string_view pattern);
 
 void fields(auto& codec, MaybeConst<Change> auto& m) {
@@ -70,9 +72,11 @@ void fields(auto& codec, MaybeConst<Change> auto& m) {
 bool is_machine_setting(std::string_view word);
 // Whether a setting should be the same on all members. `name` is in lower case.
 bool is_shared_setting(std::string_view name);
-// Whether a difference in it is reported even if it was never set through azimuth.
+// Whether members that differ in this setting are reported, even if it was never set through
+// azimuth.
 bool is_compared_setting(std::string_view name);
-// Whether some Redis would keep less on disk with this value. Without one: with any value at all.
+// Whether setting `name` to `value` could make some member's persistence less safe. If `value` is
+// omitted, returns whether `name` is a persistence setting at all.
 bool may_weaken_persistence(const Name& name, const Value& value = {});
 
 // --- azimuth's own user. `user` is a value of Kind::kUser.
@@ -82,13 +86,15 @@ using PasswordHash = std::function<std::string(std::string_view password)>;
 
 // The passwords that `rules` give in plain text, the last first.
 std::vector<std::string> passwords_in(const std::vector<std::string>& rules);
-// The first of `known` that `user` accepts. An empty password stands for a login without AUTH.
+// Returns the first password in `known` that `user` accepts, or nothing. An empty password stands
+// for a login without AUTH.
 std::optional<std::string> password_for(const std::string& user,
                                         const std::vector<std::string>& known,
                                         const PasswordHash& hash);
 // Whether anybody can log in as `user`.
 bool is_open(const Value& user);
-// How `rules` would lock out whoever logs in as `user` with one of `known`; empty if they do not.
+// Returns why applying `rules` to `user` would lock out azimuth, which has the passwords `known`.
+// Returns "" if the rules are safe.
 std::string why_locked_out(const std::string& user, const std::vector<std::string>& rules,
                            const std::vector<std::string>& known, const PasswordHash& hash);
 

@@ -1,5 +1,5 @@
-// What every node does: the turn, the record's way from another node to the disk, the login, and
-// the notes for operators.
+// The parts of ClusterConfig that every node runs: turn(), fetching and saving the record of users
+// and settings, azimuth's own login, and the warnings for operators.
 #include "health/config/cluster_config.h"
 
 #include <utility>
@@ -20,7 +20,8 @@ constexpr std::size_t kNameShownBytesMax = 40;
 // Do not reword it: the leader looks for this text, and may run another release.
 constexpr const char* kIfRefused = ": run the refused command in a form that it accepts";
 
-// "the users a, b, c, d and 7 more", or "maxmemory". Empty if `names` has none of that kind.
+// Lists the names of one `kind` for a message, as in "the users a, b, c, d and 7 more" or
+// "maxmemory". Returns "" if there are none.
 std::string listed(const std::set<Name>& names, Kind kind) {
   std::string text;
   std::size_t count = 0;
@@ -91,7 +92,7 @@ void ClusterConfig::on_group(Instant now, Sight sight) {
   const Sight::Peer* const leader = find_peer(view.leader);
   if (leader != nullptr && !leader->shares) rightly_empty_ = true;
   if (same) return;
-  // Nothing that was asked of another leader counts any more.
+  // The leader or epoch has changed, so drop all open questions.
   asked_.clear();
   for (auto& each : pending_) each.second.question = 0;
   fetching_ = gathered_ = ever_applied_ = false;
@@ -115,7 +116,8 @@ Outbox ClusterConfig::turn(Instant now, const Disk& disk) {
   }
   follow_files(now);
   renew_login();
-  // Redis must not get ahead of the file: after a crash, this node might lack its own password.
+  // Send Redis nothing during a save. If Redis got a new password before it is on disk, this node
+  // could not log in after a crash.
   const auto may_command = [this] { return settings_.has_redis && !store_.saving(); };
   if (may_command()) out_.commands = local_.take_commands(now);
   save(now, disk);
@@ -123,7 +125,7 @@ Outbox ClusterConfig::turn(Instant now, const Disk& disk) {
   if (leads()) lead(now);
   if (follows()) report(now);
   advance_requests(now);
-  // A request may have given Redis work.
+  // advance_requests() may have queued new commands for Redis.
   if (may_command() && out_.commands.empty()) out_.commands = local_.take_commands(now);
   if (const std::optional<std::string> accepted = local_.password()) password_ = *accepted;
   return std::exchange(out_, {});
@@ -173,7 +175,7 @@ void ClusterConfig::note_applied() {
   if (std::exchange(applied_run_id_, sight_.run_id) != sight_.run_id) restarted_ = now_;
 }
 
-// --- what the node goes by
+// --- state that the node acts on
 
 bool ClusterConfig::may_lead() const {
   if (defective(Defect::kConfigNotGathered)) return true;
@@ -215,7 +217,8 @@ void ClusterConfig::on_notice(Instant now, const Notice& notice) {
   if (notice.ready) rightly_empty_ = notice_->version == Stamp{};
 }
 
-// Reports at once what has changed, and otherwise often enough to keep the permission to read.
+// Sends the leader a Report at once after a change, and otherwise often enough to renew the
+// permission to serve reads.
 void ClusterConfig::report(Instant now) {
   Report report{sight_.view.epoch,  static_cast<std::uint64_t>(now.ms),
                 record().version(), record().digest(),
@@ -258,7 +261,8 @@ std::string ClusterConfig::answer(Instant now, std::string_view bytes) {
   if (question->kind == Question::Kind::kSurvey) {
     return local_.digest() == 0 ? std::string() : encode(survey());
   }
-  // A leader that restarts must not give a stamp that others have seen to another change.
+  // A leader hands out only a saved record. Otherwise, after a restart, it could reuse a version
+  // that other nodes have already seen for a different change.
   if (!follows() && (!gathered_ || store_.saved() != record().version())) return {};
   const bool whole = question->kind == Question::Kind::kWhole;
   return encode(whole ? record().whole() : record().since(question->since));
@@ -288,7 +292,7 @@ void ClusterConfig::on_answer(Instant now, std::uint64_t number, std::string_vie
   const std::optional<Delta> delta = decode_delta(bytes);
   if (!delta) fetch_at_ = now + kRetryAfter;
   if (leads()) {
-    // It is asked again only if it reports again, since it may have died.
+    // The node may have died, so fetch from it again only after its next report.
     if (!delta) follower(asked.node).report.reset();
     if (gathered_ || !delta || delta->version <= record().version()) return;
   }
@@ -316,7 +320,8 @@ void ClusterConfig::take_delta(const Delta& delta) {
   }
   if (!settings_.has_redis) return;
   for (const Name& name : names) local_.on_item(name);
-  // A Redis that has restarted meanwhile was given the older value.
+  // Direct changes at the primary are normally not applied here. But a Redis that has restarted
+  // meanwhile was given the older value, and needs the new one.
   const bool was_away = caught_up_run_id_ != sight_.run_id || sight_.run_id.empty();
   for (const Name& name : revised) {
     if (was_away || local_.restored(name)) local_.on_missed_revision(name);
@@ -342,7 +347,8 @@ void ClusterConfig::renew_login() {
   if (item != nullptr && item->value && (learned.empty() || learned.front() != item->value)) {
     std::erase(learned, *item->value);
     learned.insert(learned.begin(), *item->value);
-    // Redis's file may keep the first password for ever, whatever the settings say later.
+    // Also remember the configured password. Redis's file may keep it even after azimuth's settings
+    // change.
     if (!is_in(*configured_, learned)) learned.insert(learned.begin() + 1, *configured_);
     while (learned.size() > kPasswordsMax) learned.erase(learned.end() - 2);
     configured_is_newer_ = false;
@@ -427,7 +433,8 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
   return notes;
 }
 
-// `values` are the primary's. Only those of the compared settings are known to be no secrets.
+// Describes the result of an align for the operator. `values` are the primary's. A value is shown
+// only if is_compared_setting() is true, since others may be secrets.
 std::string ClusterConfig::describe_align(const LocalConfig::Values& values) const {
   std::string text, last(kAligned);
   if (!local_.refused().empty() && local_.refused().begin()->first.kind == Kind::kUser)

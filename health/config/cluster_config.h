@@ -1,10 +1,10 @@
-// A node's part in keeping users and settings alike on all members (I12): it replicates the record,
-// has the local Redis apply it, and takes clients' changes to the leader.
-//
-// Invariants: a change is answered only when a majority of the voters has it on disk and every
-// member has applied it or may no longer answer reads. A leader changes nothing, and its Redis is
-// not promoted, before it has the newest record of a majority. Pure; owned by the control thread.
-// The protocol: README.md.
+// A node's part in keeping users and settings alike on all members (I12). The record (record.h)
+// holds everything that was set through azimuth. This class replicates the record, applies it to
+// the local Redis, and forwards clients' changes to the leader.
+// Invariants: a change is answered only when a majority of the voters has it on disk, and every
+// member has either applied it or lost its permission to serve reads. A new leader first fetches
+// the newest record of a majority. Until then it changes nothing, and its Redis is not promoted.
+// Pure; owned by the control thread. README.md describes the protocol.
 #pragma once
 
 #include <algorithm>
@@ -28,7 +28,7 @@ namespace azimuth::config {
 struct Settings {
   std::string node;
   bool has_redis = true;
-  bool keeps_record = true;  // a member or a witness; a sidecar only passes requests on
+  bool keeps_record = true;  // true for members and witnesses; a sidecar only forwards requests
   Duration lease = milliseconds(1000);
   PasswordHash hash;
   Cipher cipher;
@@ -38,25 +38,26 @@ struct Settings {
 struct Sight {
   struct Peer {
     std::string id;
-    bool member = true;  // else a witness
+    bool member = true;  // false for a witness
     bool alive = true;
-    bool shares = true;  // its release has this protocol
+    bool shares = true;  // the peer's release supports this protocol
     bool far = false;    // in another region
   };
   GroupView view;
   std::vector<Peer> peers;         // the other members and witnesses
   bool has_outsiders = false;      // some node has no Redis of its own
-  std::string run_id;              // of the local Redis
-  bool adopted = true;             // that Redis is one of the group's (GroupState)
-  std::string older_sidecar = {};  // one whose release lacks this protocol
-  bool members_differ = false;     // by the leader's gossip, which is all that a sidecar hears
-  Duration longest_lease = {};     // of the other members, removed ones too
+  std::string run_id;              // the run id of the local Redis
+  bool adopted = true;             // the group has accepted the local Redis as its own (GroupState)
+  std::string older_sidecar = {};  // a sidecar whose release lacks this protocol, if any
+  // The leader's gossip says that members differ in users or settings. A sidecar gets no details.
+  bool members_differ = false;
+  Duration longest_lease = {};  // the longest lease of any other member, even a removed one
 };
 
 struct Outbox {
   struct Send {
     std::string to, bytes;
-    std::uint64_t number = 0;  // of a question, for on_answer()
+    std::uint64_t number = 0;  // identifies a question in the call of on_answer()
   };
   std::vector<Command> commands;  // for the local Redis
   // Redis has applied a change. Cached answers about logins must expire before the datagrams leave.
@@ -79,24 +80,25 @@ class ClusterConfig {
   std::string answer(Instant now, std::string_view question);
   // Call once for each question of the outbox; `bytes` is empty if it has failed.
   void on_answer(Instant now, std::uint64_t number, std::string_view bytes);
-  // For the connection's news and replies.
+  // The owner passes the Redis connection's events and replies to this object.
   LocalConfig& redis() { return local_; }
-  // The login that the settings give. A password that the cluster has set is tried first, unless
-  // this one is newer.
+  // Sets the Redis login from azimuth's settings. A password that was set through the cluster is
+  // tried first, unless `password` has changed more recently.
   void set_login(const std::string& user, const std::string& password);
-  // The content of cluster.users_dir, whenever that was read. Only for a member.
+  // Call with the content of cluster.users_dir each time it is read. Only for a member.
   void set_user_files(const Folder& folder);
   // The users that a takeover may still copy from the source to the local Redis. A client's change
   // of such a user would be overwritten, so it waits until the record has that user.
   void set_owed_users(std::vector<Name> users) { owed_users_ = std::move(users); }
-  // What the local Redis was started with, whenever that was read.
+  // Call with the local Redis's startup configuration each time it is read.
   void set_startup(Startup startup);
   const Startup& startup() const { return startup_; }
   // A save that went on in the background has ended.
   void on_saved(Instant now, const Outcome& saved);
-  // The cipher has a new key.
+  // Call when the cipher's key has changed, so that the saved passwords are encrypted again.
   void reseal() { store_.rewrite(); }
-  // `id` is random. The verdict comes by the outbox, after `within` at the latest.
+  // Submits a request under a random `id`. Its verdict appears in the outbox after at most
+  // `within`.
   void request(Instant now, std::uint64_t id, Request request, Duration within);
 
   // Decides, saves, and returns what is to be done. Publish reads_until() before anything is sent.
@@ -104,53 +106,61 @@ class ClusterConfig {
   [[nodiscard]] Outbox turn(Instant now, const Disk& disk);
   Instant next_wakeup(Instant now) const;
 
-  // --- what the node goes by
-  // The local Redis may be promoted in the present epoch.
+  // --- state that the node acts on
+  // Whether the local Redis may be promoted in the present epoch.
   bool may_lead() const;
-  // The local Redis has, or has closed, each user of this record, which may lack the latest
-  // changes. An edit of its files counts as the operator's word.
+  // Whether every user of this node's record is applied to the local Redis, or disabled there. The
+  // record may lack the cluster's latest changes. An operator's edit of Redis's files is accepted
+  // in place of the recorded user.
   bool has_recorded_users() const {
     return !sight_.run_id.empty() && local_.has_users(sight_.run_id);
   }
   // While there is a primary, the local Redis may answer reads as a replica before this instant.
   Instant reads_until() const;
-  // The longest lease of this node or any member. A permission to read lasts two of the reader's.
+  // The longest lease of this node or any member. A member's permission to serve reads lasts twice
+  // its own lease.
   Duration longest_lease() const { return std::max(settings_.lease, sight_.longest_lease); }
-  // The leader has last said that the local Redis has the primary's users, and gets every change.
+  // Whether the leader's latest Notice confirms that the local Redis has the same users as the
+  // primary, and receives every change.
   bool users_alike() const {
     const bool of_this_redis = applied_run_id_ == sight_.run_id && answered_report_ > restarted_;
     return follows() && notice_ && notice_->users_alike && of_this_redis &&
            local_.why_no_users().empty() && !local_.lacks_users();
   }
-  // The local Redis process was given the whole record, and the leader's if there is one.
+  // Whether the local Redis process has been given the whole record. On a follower, that record
+  // must have matched the leader's.
   bool caught_up() const {
     return applied_run_id_ == sight_.run_id && (!follows() || caught_up_run_id_ == sight_.run_id);
   }
-  // The local Redis lacks some of the cluster's users, so others should rather be elected.
+  // Whether the local Redis lacks some of the cluster's users, so that elections should prefer
+  // other members.
   bool reluctant() const { return local_.lacks_users(); }
-  // With which azimuth logs in at Redis.
+  // The password with which azimuth logs in to Redis.
   const std::string& password() const { return password_; }
-  // Redis has been seen to accept it.
+  // Whether Redis has accepted password().
   bool login_works() const { return local_.password().has_value(); }
-  // The whole group's, as far as they are known here.
+  // Returns the warnings for operators about the whole group, as far as this node knows them.
   std::vector<Note> notes(Instant now) const;
-  // This node leads, and its notes name a difference.
+  // Whether this node leads and knows that members differ in users or settings.
   bool members_differ() const;
   const Record& record() const { return store_.record; }
   bool is_record_saved() const { return store_.saved() == record().version(); }
 
  private:
   struct Follower {
-    std::optional<Report> report;  // the last of this epoch
-    Instant permitted{};           // it was given no permission to read after this
-    std::uint32_t lease_ms = 0;    // the longest that it has reported
+    std::optional<Report> report;  // the follower's latest report in this epoch
+    Instant permitted{};  // the latest time at which it may have been permitted to serve reads
+    std::uint32_t lease_ms = 0;  // the longest lease that the follower has reported
     Instant notice_at{};
-    std::pair<std::uint64_t, std::uint64_t> compared;  // the digests of its Redis and of this one
+    // The digests of the follower's Redis and of the local Redis at their last comparison.
+    std::pair<std::uint64_t, std::uint64_t> compared;
     Instant compare_at{};
     std::set<Name> differences;
     // Describes how the member's startup settings differ from the primary's; empty if they match.
     std::string unlike;
-    std::optional<std::set<Name>> rid_of;  // by its last survey: deleted users that it has nowhere
+    // The deleted users that are gone from both the follower's Redis and its files, according to
+    // its last Survey.
+    std::optional<std::set<Name>> rid_of;
   };
   // A request that this node works on as the leader.
   struct Job {
@@ -158,27 +168,28 @@ class ClusterConfig {
     Instant expires;
     std::uint64_t losses = 0;  // LocalConfig::losses() when it began
     Verdict verdict = {};
-    Stamp stamp = {};             // of the change, once it is in the record
-    Instant captured = {};        // ... and when
-    Instant not_before = {};      // the earliest answer
-    bool opens_or_shuts = false;  // it changes the default user, which sidecars remember
+    Stamp stamp = {};         // the record's version with this change; zero until it is recorded
+    Instant captured = {};    // when the change was recorded
+    Instant not_before = {};  // the request must not be answered before this time
+    // The request changes the user `default`. Sidecars cache whether that user needs a password.
+    bool opens_or_shuts = false;
   };
   // A request of this node's clients.
   struct Pending {
     Request request;
     Instant began, deadline, ask_at;
-    std::uint64_t question = 0;  // the number of the open one
+    std::uint64_t question = 0;  // the number of the unanswered question to the leader, or 0
     std::string why = {};        // the leader's last reason to wait
   };
-  // A name that clients may be changing.
+  // Tracks a user or setting that clients may be changing right now.
   struct Flux {
     Instant until;
-    std::size_t changes = 0;  // that were prepared and not committed
+    std::size_t changes = 0;  // how many changes are prepared but not yet committed
   };
   // This member's request for a user whose files have changed.
   struct Sending {
     std::string user;
-    Request request;  // the kCommit
+    Request request;  // the kCommit request, to be sent once kPrepare has succeeded
     std::uint64_t id = 0;
     bool prepared = false;
   };
@@ -256,23 +267,27 @@ class ClusterConfig {
   LocalConfig local_;
   Startup startup_;
   Sight sight_;
-  Instant now_{};  // of the last input
+  Instant now_{};  // the time of the last input
 
   std::vector<Name> owed_users_;
   std::string disk_trouble_;
   Instant save_at_{};
-  Stamp applied_;                 // the last version that Redis has had whole
-  std::string applied_run_id_;    // ... and that process
+  Stamp applied_;                 // the last version of the record that was fully applied to Redis
+  std::string applied_run_id_;    // the Redis process to which `applied_` refers
   std::string caught_up_run_id_;  // the last process that has had a leader's whole record
-  bool ever_applied_ = false;     // in this epoch, since the record was gathered
-  bool rightly_empty_ = false;    // this process has seen that the cluster has no record
+  // The record has been fully applied since this leader gathered it in this epoch.
+  bool ever_applied_ = false;
+  bool rightly_empty_ = false;  // this process has seen that the cluster has no record
 
-  std::map<Name, Instant> script_used_;  // as far as this node has heard while it led
+  // When each script was last used, as far as this node has heard while it led.
+  std::map<Name, Instant> script_used_;
 
   std::string user_, password_;
   std::optional<std::string> configured_;
   bool configured_is_newer_ = false;
-  std::vector<std::string> offered_;  // by changes that were prepared; Redis may have one by now
+  // Passwords from changes that are prepared but not committed. Redis may already require one of
+  // them.
+  std::vector<std::string> offered_;
 
   std::map<std::uint64_t, Asked> asked_;  // open questions, by number
   std::uint64_t questions_ = 0;
@@ -280,17 +295,17 @@ class ClusterConfig {
   Instant fetch_at_{};
 
   // As a follower.
-  std::optional<Notice> notice_;  // the last of this epoch
+  std::optional<Notice> notice_;  // the leader's latest Notice in this epoch
   Instant reads_until_{};
   Instant report_at_{};
-  Instant answered_report_{};  // when the last report was sent that the leader has answered
+  Instant answered_report_{};  // the send time of the latest report that the leader has answered
   Instant restarted_{};        // when applied_run_id_ last changed
   Report reported_;
 
   // As the leader.
   Instant leading_since_{};
   bool gathered_ = false;
-  Instant forget_at_{};  // of the next try
+  Instant forget_at_{};  // when to try again to drop deleted users from the record
   Stamp announced_;
   Stamp ordered_;  // the newest change to a user or setting, even if it is not on disk yet
   // The newest change to a user or setting that this leader has saved on disk. A member may answer
@@ -298,18 +313,20 @@ class ClusterConfig {
   Stamp needed_;
   // The previous ACL rules of azimuth's own Redis user, to put back if ACL LOAD locks azimuth out.
   Value own_user_;
-  Value protected_user_;  // `default` before the last ACL LOAD, if that must not open it
+  // The user `default` before the last ACL LOAD. Set only under protected mode, to put that user
+  // back if the file removes its password.
+  Value protected_user_;
   std::map<std::string, Follower> followers_;
   std::map<std::uint64_t, Job> jobs_;
   std::map<Name, Flux> in_flux_;
 
   std::map<std::uint64_t, Pending> pending_;
 
-  std::optional<std::map<std::string, FiledUser>> files_;  // once users_dir has been read
+  std::optional<std::map<std::string, FiledUser>> files_;  // unset until users_dir has been read
   std::set<std::string> unsent_;  // users whose files the cluster may not know
   std::optional<Sending> sending_;
-  Instant files_at_{};      // of the next request
-  std::string files_wait_;  // why the last one has failed
+  Instant files_at_{};      // the earliest time for the next request about users_dir
+  std::string files_wait_;  // why the last request about users_dir failed
 };
 
 }  // namespace azimuth::config

@@ -1,5 +1,6 @@
-// Users that follow cluster.users_dir: a member takes each change of its files to the leader, in
-// the two steps of a client's change. The rules are in user_files.md.
+// Users that are defined by files in cluster.users_dir. A member sends each change of its files to
+// the leader, in the same two steps as a client's change (prepare and commit). The rules are in
+// user_files.md.
 #include <utility>
 
 #include "conf/quoted.h"
@@ -15,7 +16,8 @@ constexpr std::size_t kFilesNotesMax = 20;
 constexpr const char* kPasswordStays =
     "default.password: it is missing, and default needs a password";
 constexpr const char* kFolderIsEmpty = "users_dir is empty, so its users stay as they are";
-// Under this name, which no user can have, the record has passwords_digest() of default's files.
+// The name of the record's item that holds passwords_digest() for the files of the user `default`.
+// The space keeps the name apart from any real user's.
 constexpr const char* kFiledPasswords = "default passwords";
 
 Name files_of(const std::string& user) { return {Kind::kUserFiles, user}; }
@@ -30,7 +32,8 @@ std::string passwords_digest(const Value& user, const PasswordHash& hash) {
   return std::to_string(hash_of(hash(text)));
 }
 
-// Whether these rules from files would open `default`, which is now `user`, and must not.
+// Whether `rules`, which come from files, would remove a password that the user `default` must
+// keep. `user` is that user's present value.
 bool takes_password(const std::vector<std::string>& rules, const Value& user, const Record& record,
                     const PasswordHash& hash) {
   std::string after = "on";
@@ -43,7 +46,8 @@ bool takes_password(const std::vector<std::string>& rules, const Value& user, co
   return by_older_leader ? is_current(history, 0) : filed->value != passwords_digest(user, hash);
 }
 
-// A second `nopass` tells the leader that default.rules has that word.
+// Returns the rules to send to the leader. A second `nopass` signals that the file default.rules
+// says `nopass` explicitly.
 std::vector<std::string> rules_to_send(const std::string& user, const FiledUser& files) {
   std::vector<std::string> rules = files.rules;
   if (files.opens || (user == "default" && rules.empty())) rules.emplace_back("nopass");
@@ -56,11 +60,12 @@ std::vector<std::string> rules_to_send(const std::string& user, const FiledUser&
 
 void ClusterConfig::set_user_files(const Folder& folder) {
   files_ = users_in(folder, settings_.hash);
-  // A user whose files have gone has no digest.
+  // Add an empty entry (digest 0) for each user whose files have disappeared.
   for (const auto& [name, entry] : store_.memory.entries()) {
     if (name.kind == Kind::kUserFiles && entry.filed != 0) files_->try_emplace(name.text);
   }
-  if (folder.empty() && !files_->empty()) {  // it may be a lost volume
+  // An empty folder may mean a lost volume, so it deletes no users.
+  if (folder.empty() && !files_->empty()) {
     out_.events.push_back({"user_files_refused", kFolderIsEmpty, LogLevel::kWarn});
     files_->clear();
   }
@@ -91,11 +96,13 @@ void ClusterConfig::follow_files(Instant now) {
     const std::string user = unsent_.contains("default") ? "default" : *unsent_.begin();
     const FiledUser& files = files_->at(user);
     FilesChange change{store_.memory.get(files_of(user)).filed, files.digest};
-    // The open request may yet take the cluster away from these files.
+    // Wait for the request in flight, which may still give the cluster another version of the
+    // files.
     if (sending_ && sending_->request.files->to != change.to) return;
     const Item* const history = record().find(files_of(user));
     const bool applied = is_current(history, change.to);
-    // A rollback to a time without these files may have left the user open since.
+    // A rollback to a deployment without these files may have removed the user's password since
+    // they were applied. The files are then sent again.
     const Item* const recorded = record().find({Kind::kUser, user});
     const bool reopened =
         applied && !files.passwords.empty() && recorded != nullptr && is_nopass(recorded->value);
@@ -105,8 +112,8 @@ void ClusterConfig::follow_files(Instant now) {
       unsent_.erase(user);
       continue;
     }
-    // The leader decides by its Redis. One of an older release does not, so the record is asked
-    // too.
+    // The leader refuses to remove a password that `default` must keep. A leader of an older
+    // release lacks that check, so check against the record here too.
     if (user == "default" && files.passwords.empty() && shared() && !leads()) {
       if (!notice_ || !notice_->ready || notice_->digest != record().digest()) return;
       const Value guess = user_.empty() && !password_.empty() ? "on" : "nopass";
@@ -125,7 +132,8 @@ void ClusterConfig::follow_files(Instant now) {
 void ClusterConfig::send_files(Instant now, const std::string& user, FilesChange change) {
   const FiledUser& files = files_->at(user);
   std::vector<std::string> rules = rules_to_send(user, files);
-  // The members learn azimuth's own password from the plain text, of which the last counts.
+  // Azimuth's own passwords are also sent in plain text, so that the members can log in. They use
+  // the last one, so the current password goes last.
   if (user == local_.own_user().text) {
     for (auto each = files.passwords.rbegin(); each != files.passwords.rend(); ++each) {
       rules.push_back('>' + *each);
@@ -136,7 +144,7 @@ void ClusterConfig::send_files(Instant now, const std::string& user, FilesChange
   Request prepare{Request::Step::kPrepare,
                   *change_of(rules.empty() ? "acl|deluser" : "acl|setuser", words)};
   Request commit{Request::Step::kCommit, {{{Kind::kUser, user}}, rules}};
-  // A leader of an older release runs these rules, too, if they stand for `requirepass`.
+  // With the flag `requirepass`, even a leader of an older release runs these rules.
   commit.change.requirepass = user == "default";
   commit.files = change;
   const std::uint64_t id =
@@ -171,8 +179,9 @@ void ClusterConfig::on_files_verdict(Instant now, Verdict verdict) {
   follow_files(now);
 }
 
-// Redis starts with the password of the Secret as it is then, which this member's files and the
-// cluster may each be ahead of or behind. So all that are known are tried, also with `echo`'s end.
+// Extends `known` with the passwords from users_dir. Redis starts with the password that the
+// Kubernetes Secret has at that moment, which may be older or newer than the files or the record.
+// So all known passwords are tried, each also with a trailing newline as `echo` leaves it.
 std::vector<std::string> ClusterConfig::with_filed_passwords(std::vector<std::string> known) const {
   if (!files_) return known;
   if (const FiledUser* const own = find_in(*files_, local_.own_user().text)) {

@@ -1,4 +1,5 @@
-// The leader: it gathers the record, spreads it, permits reads, and compares the members.
+// The leader's part of ClusterConfig. The leader fetches the newest record of users and settings,
+// distributes it, permits members to serve reads, and compares the members.
 #include <utility>
 
 #include "conf/defects.h"
@@ -16,7 +17,8 @@ constexpr Duration kForgetAgainAfter = milliseconds(500), kForgetRetryAfter = se
 
 }  // namespace
 
-// An earlier leader, or an earlier life of this one, may have permitted it to read.
+// A new entry assumes that the node was permitted to serve reads just before this leadership began,
+// by an earlier leader or by this node before a restart.
 ClusterConfig::Follower& ClusterConfig::follower(const std::string& id) {
   const auto [found, added] = followers_.try_emplace(id);
   if (added) found->second.permitted = leading_since_;
@@ -48,8 +50,9 @@ void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_
                                   record().digest(), may_read, group_notes(now), users_alike}))});
 }
 
-// Every change that was answered is on a majority's disks, and a voter that has reported in this
-// epoch takes nothing from an older leader. So the newest record of a majority holds them all.
+// Fetches the newest record among a majority of the voters. That record holds every acknowledged
+// change: each is on a majority's disks, and a voter that has reported in this epoch accepts
+// nothing more from an older leader.
 void ClusterConfig::gather(Instant now) {
   const Electorate& electorate = sight_.view.electorate;
   std::vector<std::pair<Stamp, std::string>> heard;
@@ -68,8 +71,8 @@ void ClusterConfig::gather(Instant now) {
   if (!defective(Defect::kConfigNotGathered)) {
     const std::size_t majority = electorate.majority();
     if (electorate.voters.size() - silent < majority) return;
-    // A voter that may have lost its disk proves nothing. It counts only when the silent ones have
-    // had a lease's time, since the election or since a fetch has failed.
+    // A voter's empty record proves nothing, since the voter may have lost its disk. So first give
+    // the silent voters one lease to report, counted from the election or the last failed fetch.
     const Instant all_heard = fetch_at_ + std::max(longest_lease(), kGatherMin);
     if (heard.size() < majority && silent != 0 && now < all_heard) return;
     // Any majority will do, so one node that cannot be fetched from holds nothing up.
@@ -89,7 +92,8 @@ bool ClusterConfig::is_revision(const Name& name, const Value& value) const {
   return name != local_.own_user() || why_locked_out_by(item->value, value).empty();
 }
 
-// A Redis that restarts or joins must not get back what an operator has since taken away directly.
+// Records changes that an operator made directly at the primary's Redis. Otherwise a Redis that
+// restarts or joins would get back a right that the operator has removed.
 void ClusterConfig::follow_drift() {
   if (!local_.settled(sight_.run_id) || local_.is_reading()) return;
   std::set<Name> names;
@@ -108,7 +112,8 @@ void ClusterConfig::follow_drift() {
   });
 }
 
-// The deleted users that cannot come back at this member. Those of users_dir can, by a late copy.
+// Returns the deleted users that cannot reappear at the surveyed member. Users from users_dir are
+// excluded, since an outdated copy of the files could bring them back.
 std::set<Name> ClusterConfig::gone_in(const Survey& survey) const {
   std::set<Name> names;
   if (!survey.has_users || !survey.filed) return names;
@@ -122,7 +127,8 @@ std::set<Name> ClusterConfig::gone_in(const Survey& survey) const {
   return names;
 }
 
-// To forget, every member has to fetch the whole record. So deleted users are gathered first.
+// Asks the members which deleted users can be dropped from the record. Dropping makes every member
+// fetch the whole record, so this waits until many have accumulated.
 void ClusterConfig::ask_to_forget(Instant now) {
   const std::size_t bytes = record().bytes();
   const std::size_t least = bytes > kRecordBytesMax ? 1 : std::max(kForgetBytesMin, bytes / 8);
@@ -189,8 +195,8 @@ void ClusterConfig::lead(Instant now) {
   }
 }
 
-// A member counts two of its own leases; a tenth is added, since clocks differ in speed. Gossip may
-// not yet have the lease of one that has just restarted, but its report has.
+// A member's permission to serve reads lasts twice its lease, and 10 % is added for clock drift.
+// The lease in the member's report also counts, since gossip may be outdated after a restart.
 bool ClusterConfig::may_still_read(Instant now, const Follower& each) const {
   const std::int64_t lease_ms = std::max<std::int64_t>(longest_lease().ms, each.lease_ms);
   return now < each.permitted + milliseconds(lease_ms * 22 / 10);
@@ -205,8 +211,8 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
     const Sight::Peer* const peer = find_peer(id);
     if (peer != nullptr && !peer->member) return false;
     const Stamp applied = each.report ? each.report->applied : Stamp{};
-    // A member may go on reading without a script or a save, so those wait for a limited time,
-    // and not for another region.
+    // A member may serve reads even if it misses a script or a save command. So such changes wait
+    // only for a limited time, and never for a member in another region.
     const bool near = peer == nullptr || !peer->far;
     const bool awaited = applied < needed_ || (near && now < job.captured + read_lease());
     return may_still_read(now, each) && applied < stamp && awaited;
@@ -219,14 +225,15 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
   const auto copies = std::ranges::count_if(electorate.voters, has_saved);
   if (std::cmp_less(copies, electorate.majority()) && !defective(Defect::kConfigAnsweredEarly))
     return false;
-  // A member keeps its permission to read when it is taken out, or gossip does not know it.
+  // Also wait for members that were removed or are unknown to gossip: they may still be permitted
+  // to serve reads.
   for (const Sight::Peer& peer : sight_.peers) follower(peer.id);
   for (const std::string& id : electorate.removed) follower(id);
   return std::ranges::none_of(followers_, may_read_without);
 }
 
-// Versions of Redis describe the same user in different words, so between those only its existence
-// is compared.
+// Compares a member's users and settings with the primary's. Redis versions describe the same user
+// differently, so across versions only the existence of users is compared.
 void ClusterConfig::compare(Instant now, const std::string& node, const Survey& survey) {
   if (!leads() || survey.applied != record().version() || local_.digest() == 0) return;
   Follower& each = follower(node);

@@ -1,4 +1,5 @@
-// A client's change: its node asks the leader until that has a verdict, and the leader works on it.
+// Handles a client's change of users or settings. The client's node polls the leader until it gets
+// a verdict, while the leader works on the change as a Job.
 #include <utility>
 
 #include "conf/letters.h"
@@ -20,13 +21,15 @@ constexpr std::size_t kOfferedMax = 4;
 // Nodes without a Redis cache for a second whether clients need AUTH (proxy/data/login_rule.h).
 constexpr Duration kLoginRuleExpires = milliseconds(1100);
 
-// Empty unless the change builds on a user that the primary's Redis has refused. What that Redis
-// has in its place must not reach the other members.
+// Returns an error if `change` modifies a user whose recorded rules the primary's Redis has
+// refused; otherwise "". That Redis holds only a disabled placeholder, which must not be
+// replicated.
 std::string why_closed(const LocalConfig& local, const Change& change, const Name& name) {
   const auto refusal = local.refused().find(name);
   if (!is_user(name) || refusal == local.refused().end() || change.all_users) return {};
   const Rules* const given = find_in(change.given, name.text);
-  if (!given && change.rules == Rules{"off"}) return {};  // an older node's ACL DELUSER
+  // A node of an older release sends ACL DELUSER as just the rule `off`.
+  if (!given && change.rules == Rules{"off"}) return {};
   for (const std::string& rule : given ? *given : change.rules) {
     if (lower_case(rule) == "reset") return {};
   }
@@ -50,7 +53,7 @@ void ClusterConfig::request(Instant now, std::uint64_t id, Request request, Dura
   pending_.emplace(id, Pending{std::move(request), now, now + within, now});
 }
 
-// What is known without asking the leader.
+// Returns the verdict if this node can decide it without asking the leader.
 std::optional<Verdict> ClusterConfig::verdict_here(const Request& request) const {
   const GroupView& view = sight_.view;
   if (!request.leader.empty()) {
@@ -79,8 +82,8 @@ void ClusterConfig::advance_requests(Instant now) {
   }
 }
 
-// The leader never keeps a question open, since a node answers one at a time. So it is asked again,
-// soon at first.
+// The leader answers kWait instead of delaying its answer, because a node handles one question at a
+// time. So the request is repeated, at growing intervals.
 void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
                                const std::optional<Verdict>& verdict) {
   const auto found = pending_.find(id);
@@ -105,7 +108,7 @@ void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
 
 Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& request) {
   auto found = jobs_.find(id);
-  // The connection to Redis was lost before the values were read.
+  // Start the job again if the connection to Redis was lost before the values were read.
   if (found != jobs_.end() && found->second.stamp == Stamp{} &&
       found->second.losses != local_.losses()) {
     jobs_.erase(std::exchange(found, jobs_.end()));
@@ -113,7 +116,7 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   if (found == jobs_.end()) {
     const GroupView& view = sight_.view;
     const bool ready = leads() && view.leading && view.leader_ready && may_lead() && gathered_;
-    std::string why;  // the last reason counts
+    std::string why;  // if several reasons apply, the last one is reported
     if (!disk_trouble_.empty()) why = settings_.node + ": " + disk_trouble_;
     if (!ready) why = "there is no primary";
     if (request.step == Step::kPrepare && view.handing_over) why = "the primary is moving";
@@ -134,7 +137,8 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   // find the users that it drops, also after a crash.
   if (request.step == Step::kPrepare && request.change.all_users && store_.saving())
     return {Verdict::Kind::kWait, "the disk of " + settings_.node + " is slow"};
-  // A sidecar may have asked a replica just before that applied the change.
+  // A sidecar may have cached a replica's old answer to whether AUTH is needed. So wait for that
+  // cache to expire, starting when all replicas have the change.
   if (job.opens_or_shuts && has_spread(now, job)) {
     job.opens_or_shuts = false;
     job.not_before = now + kLoginRuleExpires;
@@ -193,8 +197,8 @@ Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& va
     const std::string why = why_closed(local_, change, each.first);
     if (!why.empty() && local_.why_no_users().empty()) return {Verdict::Kind::kRefused, why};
   }
-  // A full record takes changes of users that exist. Up to half as much again, it also takes the
-  // deletion of one that only another member may have.
+  // A full record refuses only new users. Up to 1.5 times the limit, it still accepts the deletion
+  // of an unknown user, since another member may have that user.
   const bool adds = !values.empty() && std::ranges::all_of(values, [&](const auto& each) {
     return is_user(each.first) && !each.second && !record().find(each.first);
   });
@@ -233,7 +237,8 @@ void ClusterConfig::order(const Name& name, Value value, bool in_redis) {
   if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ordered_ = stamp;
   const auto flux = in_flux_.find(name);
   if (flux != in_flux_.end() && --flux->second.changes == 0) in_flux_.erase(flux);
-  for (auto& [id, each] : followers_)  // the same difference may return, and with it the digests
+  // Force a new comparison. If the same difference returned, the digests would look unchanged.
+  for (auto& [id, each] : followers_)
     if (each.differences.erase(name) != 0) each.compared.second = 0;
 }
 
@@ -249,7 +254,8 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
     if (change.align && may_weaken_persistence(name, value)) continue;
     if (is_user(name) ? !local_.why_no_users().empty() : !value) continue;
     if (const std::string why = why_closed(local_, change, name); value && !why.empty()) {
-      job.verdict = {Verdict::Kind::kRefused, why};  // in a pipeline, so it was not prepared
+      // A pipelined command skips kPrepare, so it can only be refused now.
+      job.verdict = {Verdict::Kind::kRefused, why};
       local_.on_item(name);
     } else if (change.all_users && protected_user_ && name == Name{Kind::kUser, "default"} &&
                is_open(value)) {
@@ -266,7 +272,8 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
   }
   for (const Name& name : change.names) {
     if (name.kind == Kind::kCommand && name.text == kScriptFlush) drop_scripts(0);
-    // This Redis saves once more, so that its file gets the fence and the save is noticed.
+    // The local Redis repeats a save command, so that its file gets the setting that blocks writes
+    // after a restart, and so that LocalConfig notices the save.
     if (name.kind == Kind::kCommand) order(name, "", name.text == kScriptFlush);
     capture_script(name, change.script);
   }
@@ -276,7 +283,8 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
 
 void ClusterConfig::capture_script(const Name& name, const std::string& text) {
   if (name.kind == Kind::kScript && !record().find(name)) {
-    // To drop any, every member has to fetch the whole record. So a quarter goes at once.
+    // Dropping a script makes every member fetch the whole record, so free a quarter of the space
+    // at once.
     if (record().script_bytes() + text.size() > kScriptsBytesMax) {
       drop_scripts(kScriptsBytesMax / 4 * 3);
       out_.events.push_back({"scripts_dropped",
@@ -291,7 +299,8 @@ void ClusterConfig::capture_script(const Name& name, const std::string& text) {
     script_used_[script] = now_;
 }
 
-// The least recently used go first, and among those whose use is not known, the oldest.
+// Drops scripts until at most `bytes_left` remain, least recently used first. Scripts with no known
+// use are dropped oldest first.
 void ClusterConfig::drop_scripts(std::size_t bytes_left) {
   std::map<std::pair<Instant, Stamp>, Name> by_use;
   for (const auto& [name, item] : record().items()) {
@@ -307,14 +316,15 @@ void ClusterConfig::drop_scripts(std::size_t bytes_left) {
   std::erase_if(script_used_, [&](const auto& each) { return !record().find(each.first); });
 }
 
-// Empty unless azimuth could work as `before`, and could not as `after`.
+// Returns why changing azimuth's own user from `before` to `after` would lock azimuth out, or "".
 std::string ClusterConfig::why_locked_out_by(const Value& before, const Value& after) const {
   if (!before) return {};
   return why_locked_out(*before, split("reset\n" + after.value_or(""), '\n'), known_passwords({}),
                         settings_.hash);
 }
 
-// Nobody can tell before an ACL LOAD what the file says of azimuth's own user.
+// Records azimuth's own user. ACL LOAD cannot be checked in advance, so if it has locked azimuth
+// out, the previous user is put back.
 void ClusterConfig::capture_own_user(Job& job, const Value& value) {
   const Name name = local_.own_user();
   const Change& change = job.request.change;
@@ -327,7 +337,8 @@ void ClusterConfig::capture_own_user(Job& job, const Value& value) {
   }
   order(name, value, true);
   const auto password = password_for(value.value_or(""), known_passwords(change), settings_.hash);
-  // A named user without a password takes any, and AUTH needs one.
+  // Never record an empty password for a named user. AUTH needs some password, and a `nopass` user
+  // accepts any.
   if (!password || (password->empty() && !user_.empty())) return;
   const Item* const recorded = record().find({Kind::kPassword, {}});
   if (recorded != nullptr ? recorded->value != password

@@ -14,15 +14,16 @@ namespace azimuth::config {
 namespace {
 
 constexpr Duration kBusyPause = milliseconds(100);
-// A survey that nothing waits for takes at most a tenth of Redis's time.
+// A background survey (a read of all users and settings) pauses after each batch, so that it takes
+// at most a tenth of Redis's time.
 constexpr std::int64_t kSurveyPauseFactor = 9;
 // Redis 7.0 takes up to a millisecond to describe a user.
 constexpr std::size_t kApplyBatchMax = 20;
-// Of users that it need not describe, so many more fit into a batch.
+// A batch holds this many times more users if they need not be read back.
 constexpr std::size_t kUndescribedFactor = 10;
 constexpr std::size_t kErrorBytesMax = 160;
 
-// An error that says nothing about the command.
+// Whether `reply` is a temporary error, such as LOADING, that is not caused by the command.
 bool passes(const Reply& reply) {
   if (!reply.error) return false;
   const RedisRefusal refusal = refusal_of(reply.text);
@@ -35,7 +36,7 @@ bool is_of_users(const Name& name) {
   return name.kind == Kind::kUser || name.kind == Kind::kForgotten;
 }
 
-// Empty for an item that is not applied.
+// Returns the command that applies an item to Redis; empty if the item has no such command.
 Command command_for(const Name& name, const Value& value, std::string_view version) {
   switch (name.kind) {
     case Kind::kUser: {
@@ -62,8 +63,8 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
   return {};
 }
 
-// A survey may come between an ACL LOAD and its reading. It forgets a user that the file has
-// dropped, unless the user's entry holds more than the file's value.
+// Keeps `users` in `memory` across an ACL LOAD, so that its deletions can be found. A survey may
+// run before the result is read, and would erase a deleted user's entry if only `filed` were set.
 void remember(const std::set<Name>& users, Memory& memory) {
   for (const Name& name : users) {
     if (memory.get(name).applied != Stamp{}) continue;
@@ -102,7 +103,7 @@ void LocalConfig::send(Command command, Handler handler) {
   handlers_.push_back(std::move(handler));
 }
 
-// After an error that passes, the rest of the batch is ignored and the work is planned anew.
+// After a temporary error, the batch's remaining replies are ignored and the work is planned again.
 void LocalConfig::on_reply(Instant now, const Reply& reply) {
   if (handlers_.empty()) return;
   const Handler handler = std::move(handlers_.front());
@@ -129,8 +130,8 @@ Instant LocalConfig::next_wakeup() const {
   return busy_ ? retry_at_ : survey_at_;
 }
 
-// Sends the next batch, if there is work. The files are checked before each, so that a save is
-// noticed while Redis still has what was saved.
+// Sends the next batch, if there is work. check_files() runs before each batch, so that a save is
+// noticed while Redis still has the saved values.
 void LocalConfig::advance(Instant now) {
   if (surveying_ && unread_users_.empty()) finish_survey(now);
   if (std::exchange(login_due_, false)) log_in(0);
@@ -167,7 +168,7 @@ void LocalConfig::identify() {
     version_ =
         valkey.empty() ? std::string(info_value(reply.text, "redis_version")) : "Valkey " + valkey;
     version_ = version_.substr(0, version_.rfind('.'));
-    if (run_id_.empty()) run_id_ = "unknown";  // the pilot reports a refused INFO
+    if (run_id_.empty()) run_id_ = "unknown";  // RedisPilot reports a refused INFO
   });
 }
 
@@ -180,8 +181,9 @@ void LocalConfig::set_login(std::string user, std::vector<std::string> passwords
   login_due_ = true;
 }
 
-// A refused AUTH leaves the connection as it was. The form of AUTH is that of the node's other
-// connections: with one argument it fails for a user without a password.
+// Tries the passwords from `index` on; a refused AUTH leaves the connection as it was. AUTH has the
+// same form as on the node's other connections, because the one-argument form fails for a user
+// without a password.
 void LocalConfig::log_in(std::size_t index) {
   password_.reset();
   if (index >= passwords_.size()) return;
@@ -199,7 +201,8 @@ void LocalConfig::log_in(std::size_t index) {
 
 std::optional<std::string> LocalConfig::password() const {
   const Item* const own = record_.find(own_user());
-  // A Redis is given no user before the group has adopted it, which needs this password.
+  // A pending change of this user counts only if it may be applied. No user is applied before the
+  // group has adopted this Redis, and the adoption needs this password.
   const bool due =
       own != nullptr && may_apply(own_user()) && due_.contains({own->ordered, own_user()});
   return surveyed_ && !due && !login_due_ ? password_ : std::nullopt;
@@ -234,7 +237,8 @@ void LocalConfig::adopt(const Name& name) {
   const Item* const item = record_.find(name);
   if (item == nullptr) return;
   Memory::Entry entry = memory_.get(name);
-  // A revision follows an operator's change, so it leaves the operator's file in charge.
+  // Only a client's new change (a new `ordered`) ends the precedence of an operator's file.
+  // Recording a direct change does not.
   entry.kept = entry.kept && entry.applied == item->ordered;
   entry.applied = item->ordered;
   entry.seen = present_hash(name);
@@ -296,7 +300,8 @@ void LocalConfig::apply_again(const Name& name) {
   on_item(name);
 }
 
-// In the order of their stamps. A command goes alone, since it may write a file.
+// Applies a batch of pending items in version order. An item of Kind::kCommand is sent alone, since
+// it may write a file.
 void LocalConfig::apply_some() {
   constexpr std::size_t kCostMax = kApplyBatchMax * kUndescribedFactor;
   std::size_t cost = 0;
@@ -317,8 +322,9 @@ void LocalConfig::apply_some() {
   }
 }
 
-// Reads back what it applies, in the same batch, so that no other change comes between. Returns
-// true if a user of the same shape was read back instead. The next survey then reads this one.
+// Applies an item and reads it back in the same batch, so that no other change comes between.
+// Returns true if the read was skipped, because a user with the same shape_of() was already read
+// back. The next survey then reads this user.
 bool LocalConfig::apply(const Name& name, const Item& item) {
   const bool is_read = name.kind == Kind::kUser || name.kind == Kind::kSetting;
   if (is_read) ++applied_count_;
@@ -348,7 +354,8 @@ bool LocalConfig::apply(const Name& name, const Item& item) {
   return false;
 }
 
-// Redis may have them from its files, or from before the member has joined.
+// Deletes the users that the cluster has deleted and since dropped from its record. Redis may still
+// have them from its files, or from before this member joined.
 void LocalConfig::delete_forgotten(const Name& list, const Item& item) {
   Command users;
   for (const auto& [name, hash] : present_) {
@@ -379,7 +386,8 @@ Reply LocalConfig::check_applied(const std::string& rules, const Value& descript
 void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply) {
   if (reply.error && name.kind != Kind::kCommand) {  // a kCommand's error is handled further down
     refuse(name, reply);
-    // It stays due until an older form of the user can do no more harm.
+    // Disable a refused user, so that its old rights cannot be used. The item stays in `due_` until
+    // then.
     const bool shut = name.kind == Kind::kUser && name != own_user();
     return send(shut ? Command{"ACL", "SETUSER", name.text, "reset"} : Command{"PING"},
                 [this, name, ordered, shut](const Reply& closed) {
@@ -400,7 +408,8 @@ void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply
   surveying_ = surveying_ && to_refile_.empty();
 }
 
-// Redis's error may quote a rule, and a rule may be a password's hash.
+// Records that Redis has refused an item. The error is cut at `#`, since it may quote a password's
+// hash.
 void LocalConfig::refuse(const Name& name, const Reply& reply) {
   std::string error = reply.text.substr(0, std::min(reply.text.find('#'), kErrorBytesMax));
   error = error.substr(0, error.find(", with args"));
@@ -418,21 +427,23 @@ void LocalConfig::read(const Change& change, bool has_run,
   if (has_run && names.size() == 1 && names[0].kind <= Kind::kSetting) ++known_changes_;
   if (change.all_users) names.push_back(own_user());
   const bool all_users = change.all_users && has_run;
-  // Redis skips a CONFIG SET of the value that it has, and `requirepass` does not follow ACL
-  // SETUSER.
+  // Set the password by ACL SETUSER too. Redis skips a CONFIG SET that repeats the present value,
+  // and `requirepass` is stale if ACL SETUSER has changed the password since.
   Command first;
   if (change.requirepass && has_run) {
     first = change.rules;
     first.insert(first.begin(), {"ACL", "SETUSER", "default"});
   }
   if (all_users) {
-    // A user that the file has dropped was remembered before the command, or surveyed since.
+    // known_names() includes the users that ACL LOAD has deleted: remember() or a later survey has
+    // recorded them.
     for (const Name& user : known_names(Kind::kUser)) names.push_back(user);
     to_refile_.insert(Kind::kUser);
     surveying_ = false;
   }
   if (!why_no_users_.empty() && std::ranges::count(names, Kind::kUser, &Name::kind) != 0) {
-    surveyed_ = surveying_ = false;  // the right may have been granted
+    // Survey again, since azimuth may have been granted the right to read users by now.
+    surveyed_ = surveying_ = false;
   }
   const bool before_load = change.all_users && !has_run;
   const auto take = [this, before_load, done = std::move(done)](const auto&, const Values& values) {

@@ -1,9 +1,9 @@
-// Keeps a member's Redis in step with the cluster's record, and notices what an operator changes
-// there directly. The owner sends take_commands() over one connection and hands each reply back.
-//
-// Invariants: each ordered stamp is applied to a Redis process once, so a direct change is never
-// undone. After a restart an item is applied again only if Redis has come back with what its files
-// were known to hold. Pure; the rules are in README.md.
+// Applies the cluster's record of users and settings (record.h) to a member's Redis. It notices an
+// operator's direct changes by a survey, which reads all users and settings. The owner sends the
+// result of take_commands() over one connection, and passes each reply back.
+// Invariants: each version of an item (`Item::ordered`) is applied to a Redis process only once, so
+// a direct change is never undone. After a restart, an item is applied again only if Redis came
+// back with the value that its files were known to hold. Pure; the rules are in README.md.
 #pragma once
 
 #include <cstdint>
@@ -33,16 +33,17 @@ inline constexpr const char* kTrialUser = "azimuth-trial";
 
 class LocalConfig {
  public:
-  // Whether a client may be changing a name at this Redis right now.
+  // A callback that says whether a client may be changing this user or setting right now.
   using InFlux = std::function<bool(const Name&)>;
-  // The first three must outlive this object.
+  // `record`, `memory` and `events` must outlive this object.
   LocalConfig(const Record& record, Memory& memory, std::vector<Event>& events, InFlux in_flux);
 
   // --- the connection
   void on_connected();
   void on_disconnected();
   void on_reply(Instant now, const Reply& reply);
-  // CONFIG REWRITE comes alone, and the owner has the pilot run it, so that the file has the fence.
+  // Returns the next commands for Redis. CONFIG REWRITE is always returned alone. The owner must
+  // run it through RedisPilot, so that the rewritten file blocks writes after a restart.
   [[nodiscard]] std::vector<Command> take_commands(Instant now);
   Instant next_wakeup() const;
 
@@ -50,36 +51,41 @@ class LocalConfig {
   // `passwords` are tried in this order, at each connection and whenever the user changes.
   void set_login(std::string user, std::vector<std::string> passwords);
   Name own_user() const { return {Kind::kUser, user_.empty() ? "default" : user_}; }
-  // The one that Redis has accepted; nothing while that may be about to change.
+  // Returns the password that Redis has accepted, or nothing while it may be about to change.
   std::optional<std::string> password() const;
-  // While `holds` is true, applying azimuth's own user leaves Redis the password that it has
-  // accepted. Afterwards the user is applied again.
+  // While `holds` returns true, azimuth's own user is applied with its present password instead of
+  // the recorded ones. Afterwards the user is applied again in full.
   void hold_passwords_while(std::function<bool()> holds) { holds_passwords_ = std::move(holds); }
 
   // --- the record
   // Call for each item that has changed or gone.
   void on_item(const Name& name);
-  // Redis has this item already, because its value was read there.
+  // Treats an item as applied. Call this if the item's value was read from this Redis.
   void adopt(const Name& name);
-  // This item was revised while the member was away. Redis gets it unless it was changed directly.
+  // Call if an item was changed directly at the primary while this member was away. The new value
+  // is applied, unless the item was also changed directly here.
   void on_missed_revision(const Name& name) { missed_.insert(name); }
-  // Redis has its value from a restart, and not from a client's change since.
+  // Whether the item was applied again after a restart of Redis, and no client has changed it
+  // since.
   bool restored(const Name& name) const { return restored_.contains(name); }
-  // Nothing is applied to a Redis that is not the group's. All but users also waits for an
-  // election, since `appendonly` changes what a restarted Redis says of its data.
+  // Which items may be applied. A Redis that is not part of the group gets nothing. Until there is
+  // a leader, only users are applied, since setting `appendonly` changes what a restarted Redis
+  // reports about its data.
   enum class Allowed : std::uint8_t { kNothing, kUsers, kAll };
   void allow(Allowed allowed) { allowed_ = allowed; }
   // Nothing is left to apply to the Redis process with this run id.
   bool settled(std::string_view run_id) const;
-  // No user is left to apply there, and none is stray. Other items may wait for an election.
+  // Whether all users are applied to the Redis process `run_id`, and none was left with access that
+  // the cluster forbids. Other items may still wait for an election.
   bool has_users(std::string_view run_id) const;
-  // Some of its users are not the cluster's, or may not be.
+  // Whether any user in Redis differs, or may differ, from the cluster's.
   bool lacks_users() const;
-  // The same, and these users are not closed.
+  // Like lacks_users(), but ignores users that were safely disabled.
   bool has_wrong_users() const { return !doubted_.empty() || !left_open_.empty(); }
   // Items that Redis has refused, with its errors.
   const std::map<Name, std::string>& refused() const { return refused_; }
-  // Users that Redis has restarted with, which are neither what it had nor the cluster's.
+  // The users whose rules after a restart of Redis match neither their earlier rules nor the
+  // cluster's.
   const std::set<Name>& doubted() const { return doubted_; }
   // Recorded items that were changed directly at this Redis, with their values.
   const std::map<Name, Value>& drift() const { return drift_; }
@@ -89,53 +95,57 @@ class LocalConfig {
   // Redis has a configuration file, because CONFIG REWRITE can then remove the difference.
   std::set<Name> overridden() const;
 
-  // --- what Redis has
-  // Calls `done` with the values of what `change` names, unless the connection is lost first.
-  // `has_run`: the client's command has. After an ACL LOAD all users are read, also those that it
-  // has deleted; before it, azimuth's own.
+  // --- reading from Redis
+  // Calls `done` with the values of the items that `change` names, unless the connection is lost
+  // first. `has_run` says whether the client's command has already run. Before an ACL LOAD,
+  // azimuth's own user is read. After it, all users are read, including those that it deleted.
   using Values = std::map<Name, Value>;
   void read(const Change& change, bool has_run, std::function<void(const Values&)> done);
-  // Reads these after a direct change. Users are in Redis's words, so that other members can tell
-  // whether they have the same.
+  // Reads `names` after a direct change. Users are returned as Redis describes them, so that other
+  // members can compare them with their own.
   void read(std::set<Name> names, std::function<void(const Values&)> done);
   bool is_reading() const { return !readings_.empty(); }
-  // Runs `command`, an ACL SETUSER or DELUSER of `name`, and reads that in the same way. `error` is
-  // Redis's, or empty.
+  // Runs `command`, an ACL SETUSER or DELUSER of the user `name`, and then reads that user. `done`
+  // gets Redis's error, or an empty string.
   void run(Command command, const Name& name,
            std::function<void(const std::string& error, const Values&)> done);
-  // Hashes of its users and shared settings, and their digest; 0 until all were read.
+  // present() returns a hash of each user and shared setting in Redis. digest() combines these
+  // hashes, and is 0 until all were read.
   const std::map<Name, std::uint64_t>& present() const { return present_; }
   std::uint64_t digest() const { return surveyed_ ? (digest_ ^ digest_also_) | 1U : 0; }
   // The users that Redis lacks, and that its files may have.
   std::set<Name> filed_users() const;
-  // The hash of what else members compare.
+  // Mixes `hash` into digest(), for other state that the members compare.
   void digest_also(std::uint64_t hash) { digest_also_ = hash; }
   const std::string& version() const { return version_; }
   // Why users cannot be read; empty if they can.
   const std::string& why_no_users() const { return why_no_users_; }
-  // Changes when Redis restarts and when something is applied: either may overwrite a client's
-  // change.
+  // Returns a number that changes when Redis restarts or a user or setting is applied. Either event
+  // may overwrite a client's change.
   std::uint64_t generation() const { return hash_of(memory_.run_id()) + applied_count_; }
   // Counts the connections that were lost.
   std::uint64_t losses() const { return losses_; }
 
  private:
-  static constexpr Duration kCheckInterval = milliseconds(500);  // of Redis's count of changes
+  // How often Redis's count of ACL and CONFIG changes is polled.
+  static constexpr Duration kCheckInterval = milliseconds(500);
   using Handler = std::function<void(const Reply&)>;
-  // Of a user that is read: its description, that after a trial, or with the given rules.
+  // The form in which a user is read. kDescribed is Redis's own description. kTried is that
+  // description, verified on kTrialUser. kGiven prefers the rules as the client gave them.
   enum class Form : std::uint8_t { kDescribed, kTried, kGiven };
   struct Reading {
-    std::set<Name> names;  // that are not read yet
+    std::set<Name> names;  // the items that are not read yet
     bool all_users = false;
     Command first;  // to run before anything is read
     std::function<void(const std::string& error, const Values&)> done;
     std::map<std::string, Rules> given = {};  // Change::given
     Form form = Form::kGiven;
     Values values = {};
-    std::string error = {};  // of `first`
+    std::string error = {};  // Redis's error for the command `first`, if any
   };
 
-  // Arguments that have not explained a user yet, since a later change of it had run already.
+  // ACL SETUSER arguments that did not reproduce the user's state, because a later change had
+  // already run. They are tried again together with the next change.
   struct Unexplained {
     Given before;
     Rules arguments;
@@ -186,10 +196,10 @@ class LocalConfig {
   InFlux in_flux_;
 
   std::vector<Command> commands_;
-  std::deque<Handler> handlers_;  // of the commands that are not answered
+  std::deque<Handler> handlers_;  // one callback for each unanswered command
   bool connected_ = false;
   bool login_due_ = false;
-  bool busy_ = false;  // Redis has given an error that passes, such as BUSY
+  bool busy_ = false;  // Redis has returned a temporary error, such as BUSY
   Instant retry_at_{};
   std::uint64_t losses_ = 0;
 
@@ -199,33 +209,36 @@ class LocalConfig {
   std::function<bool()> holds_passwords_ = [] { return false; };
   bool held_ = false;  // Redis has azimuth's own user with other passwords than the record's
 
-  // Of this connection's Redis.
+  // State of the Redis process on this connection.
   std::string run_id_, version_;
   std::string why_no_users_;
   std::map<Name, std::uint64_t> present_;
   std::uint64_t digest_ = 0, digest_also_ = 0;
   bool has_acl_file_ = false, has_only_arguments_ = false;
 
-  bool files_checked_ = false;  // since the last batch of work
-  bool surveyed_ = false;       // once on this connection
-  bool parked_ = false;         // at the last survey: health/redis/parked.h
-  bool surveying_ = false;      // `unread_users_` is what remains
+  bool files_checked_ = false;  // check_files() has run since the last batch of work
+  bool surveyed_ = false;       // a survey has finished on this connection
+  bool parked_ = false;         // Redis was parked (health/redis/parked.h) at the last survey
+  bool surveying_ = false;      // a survey is running, and has yet to read `unread_users_`
   std::vector<std::string> unread_users_;
   Instant survey_at_{};
-  Instant batch_sent_ = kNever;  // of the survey's last batch, until it is answered
+  Instant batch_sent_ = kNever;  // when the survey's unanswered batch was sent
   // Redis's count of changes, and what it would be if nobody had made one directly.
   std::uint64_t changes_ = 0, known_changes_ = 0;
-  Instant ask_users_at_{};    // while they cannot be read
-  std::set<Kind> to_refile_;  // kinds whose file now holds what Redis has
+  Instant ask_users_at_{};  // when to retry ACL USERS after Redis has refused it
+  // The kinds of items whose file was just saved or loaded, and so matches Redis's present values.
+  std::set<Kind> to_refile_;
 
   Allowed allowed_ = Allowed::kNothing;
   std::set<Name> missed_;
   std::set<Name> restored_;
-  std::set<std::pair<Stamp, Name>> due_;  // may hold stamps that have been replaced
+  // The items to apply, by version. Some of these versions may be outdated.
+  std::set<std::pair<Stamp, Name>> due_;
   std::uint64_t applied_count_ = 0;
   std::map<Name, std::string> refused_;
   std::set<Name> left_open_;  // refused users that Redis may still have in an older form
-  // By shape_of(), while many users are due: how Redis has described the commands of the first.
+  // Caches how Redis describes command rules, keyed by shape_of(). When many similar users are
+  // applied, only the first must then be read back.
   std::map<std::string, Given> described_;
   std::map<Name, Unexplained> unexplained_;
   std::set<Name> doubted_;

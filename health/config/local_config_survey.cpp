@@ -1,5 +1,5 @@
-// Reading Redis: the survey of all its users and settings, what follows from a restart or a save,
-// and the rules to record for a user.
+// The part of LocalConfig that reads from Redis. It runs the survey (a read of all users and
+// settings), handles restarts and saves, and finds the rules to record for a user.
 #include <algorithm>
 #include <utility>
 
@@ -12,11 +12,11 @@ namespace azimuth::config {
 namespace {
 
 constexpr std::size_t kSurveyBatchMax = 10;
-// For a Redis that does not count changes.
+// The time between surveys if Redis's statistics do not count changes, as in Redis 6.
 constexpr Duration kSurveyInterval = seconds(2);
-// Each refusal is an entry in Redis's ACL LOG.
+// A refused ACL USERS is retried rarely, because each refusal adds an entry to Redis's ACL LOG.
 constexpr Duration kRefusedInterval = seconds(15);
-// By so much the given rules may be longer than the description.
+// How much longer the client's rules may be than Redis's description of the same user.
 constexpr std::size_t kGivenExcessBytesMax = 16 * kKiB;
 constexpr std::size_t kUnexplainedUsersMax = 256, kUnexplainedArgumentsMax = 4096;
 
@@ -57,7 +57,8 @@ std::set<Name> LocalConfig::filed_users() const {
   return names;
 }
 
-// If the right was taken away meanwhile, `take` gets nothing and why_no_users() says so.
+// Reads one user or setting. If azimuth may no longer read users, `take` gets nothing and
+// why_no_users() gives the reason.
 void LocalConfig::ask_value(const Name& name, std::function<void(const Value&)> take) {
   const bool user = name.kind == Kind::kUser;
   send(user ? Command{"ACL", "GETUSER", name.text} : Command{"CONFIG", "GET", name.text},
@@ -112,10 +113,11 @@ void LocalConfig::check_files() {
   send({"INFO", "commandstats"}, [this](const Reply& reply) {
     files_checked_ = true;
     changes_ = changes_of(reply.text);
-    // A client's command was counted twice, or has not run. That must not cancel a direct change.
+    // The expected count is too high if a client's command was counted twice or never ran. Reset
+    // it, or the excess could hide a direct change.
     if (known_changes_ > changes_) known_changes_ = 0;
     const Memory::Saves before = memory_.saves(), saves = saves_of(reply.text, has_acl_file_);
-    // A count that falls is CONFIG RESETSTAT's doing.
+    // Only a rising count means a save. CONFIG RESETSTAT makes the counts fall.
     if (saves.users > before.users) to_refile_.insert(Kind::kUser);
     if (saves.settings > before.settings) to_refile_.insert(Kind::kSetting);
     if (saves.users > before.users || saves.settings > before.settings) surveying_ = false;
@@ -195,13 +197,15 @@ void LocalConfig::begin_process() {
   memory_.set_process(run_id_, version_);
 }
 
-// A parked Redis starts with `appendonly no`, whatever its file says.
+// Whether Redis's value of `name` says nothing about its file. A parked Redis
+// (health/redis/parked.h) always starts with `appendonly no`.
 bool LocalConfig::hides_file(const Name& name) const {
   return parked_ && name == Name{Kind::kSetting, "appendonly"};
 }
 
-// Whether a saved user is gone after an upgrade, or differs in what all versions describe alike.
-// The files of Redis 6.0 do not say that it allows all channels.
+// Whether a user was visibly edited in Redis's files during an upgrade: it is gone, or differs in
+// rules that all versions describe alike. Redis 6.0 allows all channels without saving `&*`, so
+// that difference is ignored.
 bool LocalConfig::shows_edit(const Name& name, const Item& item) const {
   const auto found = drift_.find(name);
   if (name.kind != Kind::kUser || !item.value || found == drift_.end()) return false;
@@ -215,17 +219,20 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   const std::uint64_t hash = present_hash(name);
   const bool read = name.kind == Kind::kSetting || name.kind == Kind::kUser;
   const bool unknown = name.kind == Kind::kUser && !why_no_users_.empty();
-  // Another version describes the same file in other words, and has other defaults.
+  // After an upgrade, hashes cannot be compared: another Redis version describes the same file
+  // differently, and has other defaults.
   const bool upgraded = read && !entry.kept && version_ != memory_.version();
   const bool unsaved = entry.filed != entry.seen || item.revised != item.ordered;
-  // For a user of users_dir, Redis's arguments are one more copy of the files, of any age.
+  // A user from users_dir is always applied again, since Redis's arguments may hold an outdated
+  // copy of its files.
   const Name files{Kind::kUserFiles, name.text};
   const Item* const history = record_.find(files);
   const bool has_files =
       name.kind == Kind::kUser &&
       ((history != nullptr && !is_current(history, 0)) || memory_.get(files).filed != 0);
   const bool edited = upgraded && shows_edit(name, item);
-  // A file has the older version's description of a user, which means something else now.
+  // After an upgrade, the file holds the old version's description of a user, which may now grant
+  // different rights.
   const bool outdated = upgraded && (unsaved || (name.kind == Kind::kUser && !edited));
   if (name.kind == Kind::kScript || name.kind == Kind::kForgotten || unknown || has_files ||
       outdated || hides_file(name)) {
@@ -250,7 +257,8 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   if (read && entry.applied == Stamp{}) restored_.insert(name);
 }
 
-// Redis's file for this kind holds what Redis has now.
+// Records that Redis's file for this `kind` holds Redis's present values, after a start, save or
+// load.
 void LocalConfig::refile(Kind kind, bool restarted) {
   if (kind == Kind::kUser && !why_no_users_.empty()) return;
   for (const Name& name : known_names(kind)) {
@@ -265,9 +273,9 @@ void LocalConfig::refile(Kind kind, bool restarted) {
   }
 }
 
-// Finds the rules to record for a user. Nobody knows in which order Redis ran the clients'
-// commands, or what was changed directly. So rules count only if they give a trial user the same
-// description.
+// Finds the rules to record for a user. The order of concurrent commands is unknown, and so are
+// direct changes. So candidate rules are accepted only if they give a trial user the same
+// description as the real one.
 void LocalConfig::find_rules(const Name& name, const std::string& description, Reading& reading,
                              const std::function<void(const Value&)>& take) {
   const Rules arguments = reading.error.empty() ? reading.given[name.text] : Rules();
@@ -300,13 +308,14 @@ void LocalConfig::find_rules(const Name& name, const std::string& description, R
             });
 }
 
-// Takes the first candidate that passes.
+// Calls `take` with the first candidate that reproduces `description` on the trial user.
 void LocalConfig::try_rules(const std::string& description, Rules candidates,
                             const std::function<void(const std::string&)>& take) {
   if (candidates.empty()) return take(description + '\n' + std::string(kNotUnderstood) + "rights");
   const std::string rules = std::move(candidates.front());
   candidates.erase(candidates.begin());
-  // After a `|`, one rule with a blank is described like two.
+  // Redis's own description needs no trial unless it contains `|`. For example, the single rule
+  // `+select|0 +set` is described like two rules.
   if (rules == description && rules.find('|') == rules.npos) return take(rules);
   Command command = split(rules, '\n');
   command.insert(command.begin(), {"ACL", "SETUSER", kTrialUser, "reset"});

@@ -1,6 +1,6 @@
-// What nodes say to each other about users and settings. Versions travel as datagrams, which may be
-// lost, doubled or late. Values travel only over links, as a question and its answer.
-//
+// The messages between nodes about the record of users and settings (record.h). Versions travel in
+// datagrams, which may be lost, duplicated or late. Values travel only over TCP links, as a
+// Question and its answer.
 // Invariants: a datagram fits in kDatagramBytesMax; fields that a later release appends are
 // skipped. Pure.
 #pragma once
@@ -33,7 +33,7 @@ struct Note {
   bool is_limit() const { return kind == Kind::kLimit; }
 };
 
-// A member or witness tells the leader what it has.
+// A member or witness tells the leader which version of the record it has.
 struct Report {
   std::uint64_t epoch = 0;
   std::uint64_t asked_ms = 0;  // the sender's clock; comes back in the Notice
@@ -42,20 +42,21 @@ struct Report {
   Stamp saved, applied;       // the versions on its disk and in its Redis
   std::uint64_t present = 0;  // LocalConfig::digest()
   std::vector<Note> notes;
-  bool informed = false;       // else its record may be empty because it has lost its disk
-  std::uint32_t lease_ms = 0;  // the sender's, if it has a Redis; an older release does not say
+  bool informed = false;       // if false, the sender's record may be empty because of a lost disk
+  std::uint32_t lease_ms = 0;  // the sender's lease; 0 without a Redis, or from an older release
 };
 
 // The leader answers a Report, or asks for one.
 struct Notice {
   std::uint64_t epoch = 0;
-  std::uint64_t asked_ms = 0;  // of the Report; 0: it asks for one
-  bool ready = false;          // its record holds every change that was ever answered
+  std::uint64_t asked_ms = 0;  // copied from the Report; 0 asks for a Report
+  bool ready = false;          // the leader's record holds every acknowledged change
   Stamp version;
   std::uint64_t digest = 0;
   bool may_read = false;  // the receiver may answer reads, for a time that counts from `asked_ms`
   std::vector<Note> notes;
-  bool users_alike = false;  // the receiver's users are the primary's; an older leader does not say
+  // The receiver has the same users as the primary. Always false from a leader of an older release.
+  bool users_alike = false;
 };
 
 using Datagram = std::variant<Report, Notice>;
@@ -63,15 +64,18 @@ using Datagram = std::variant<Report, Notice>;
 std::string encode(const Datagram& datagram);
 std::optional<Datagram> decode_datagram(std::string_view bytes);
 
-// The two steps around a client's command (README.md).
+// A request to the leader. kPrepare comes before a client's command runs, and kCommit after it
+// (README.md).
 struct Request {
   enum class Step : std::uint8_t { kPrepare, kCommit };
   Step step = Step::kPrepare;
   Change change;
-  // For kCommit, from the Verdict of kPrepare. Without them it goes to whichever node leads.
+  // For kCommit, these two are copied from the Verdict of kPrepare. If they are unset, any leader
+  // may serve the request.
   std::string leader = {};
   std::uint64_t generation = 0;
-  // For kCommit: there is no client, so the leader runs the rules. Without any it deletes the user.
+  // Set in a kCommit that comes from users_dir. No client has run a command, so the leader applies
+  // the rules itself. If there are no rules, it deletes the user.
   std::optional<FilesChange> files = {};
 };
 
@@ -81,18 +85,21 @@ struct Verdict {
   enum class Kind : std::uint8_t {
     kWait,       // between nodes only: ask again
     kDone,       // kPrepare: the command may run. kCommit: the cluster has the change (I12)
-    kAlone,      // it cannot be shared, and concerns the primary alone
-    kRefused,    // kPrepare: it must not run. kCommit: a part of it was undone
-    kDown,       // it cannot run now
-    kUncertain,  // it has run, and the others may not have it
+    kAlone,      // the change cannot be shared, and affects only the primary
+    kRefused,    // kPrepare: the command must not run. kCommit: part of the change was undone
+    kDown,       // the command cannot run now
+    kUncertain,  // the command has run, but other members may lack the change
   };
   Kind kind = Kind::kWait;
-  std::string why = {};  // kDone of an align: lines for the operator; an older leader has none
+  // The reason for the verdict. After a successful align, a report for the operator (empty from an
+  // older leader).
+  std::string why = {};
   std::string leader = {};
   std::uint64_t epoch = 0;
   std::uint64_t generation = 0;  // LocalConfig::generation() at the leader
-  std::string own_user = {};     // a change of any other user needs no kPrepare of its own
-  bool takes_files = true;       // the leader's release knows Request::files
+  // Azimuth's own Redis user. A change of any other user needs no kPrepare of its own.
+  std::string own_user = {};
+  bool takes_files = true;  // the leader's release knows Request::files
 };
 
 struct Question {
@@ -103,20 +110,21 @@ struct Question {
     kRequest,  // answered by a Verdict
   };
   Kind kind = Kind::kDelta;
-  std::uint64_t epoch = 0;  // the first three are answered only in this epoch
+  std::uint64_t epoch = 0;  // must match the receiver's epoch, except for kRequest
   Stamp since = {};
-  std::uint64_t id = 0;  // of the request; the same when it is asked again
+  std::uint64_t id = 0;  // the request's id, which stays the same in retries
   Request request = {};
 };
 
-// What a member's Redis has, as hashes.
+// The users and settings of a member's Redis, as hashes.
 struct Survey {
-  std::string version;  // of Redis
+  std::string version;  // the Redis version
   bool has_users = false;
   Stamp applied;
   std::map<Name, std::uint64_t> present;
   std::map<std::string, std::string> startup = {};  // Startup::facts; an older release has none
-  // The users that Redis lacks and may restart with. An older release does not say.
+  // The users that Redis lacks now, but may load from its files at a restart. Unset from an older
+  // release.
   std::optional<std::set<Name>> filed = {};
 };
 

@@ -8,7 +8,7 @@
 namespace azimuth::config {
 namespace {
 
-// What an item takes beside its texts, roughly.
+// The approximate size of an item without its name and value.
 constexpr std::size_t kItemOverheadBytes = 32;
 
 std::uint64_t digest_of(const Name& name, const Item& item) {
@@ -17,7 +17,7 @@ std::uint64_t digest_of(const Name& name, const Item& item) {
   return hash_of(out.take());
 }
 
-// Stored, so it must stay the same function.
+// These hashes are stored on disk, so this function must not change.
 std::string forgotten_hash(const std::string& text) {
   std::string bytes(kForgottenHashBytes, '\0');
   const std::uint64_t hash = hash_of(text);
@@ -25,7 +25,7 @@ std::string forgotten_hash(const std::string& text) {
   return bytes;
 }
 
-// No user has a blank in its name.
+// The hashed text contains a space, so it cannot equal a user's name.
 std::string forgotten_hash(Stamp stamp) {
   return forgotten_hash(std::to_string(stamp.epoch) + ' ' + std::to_string(stamp.number));
 }

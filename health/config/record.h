@@ -1,8 +1,7 @@
-// The users, settings and scripts that were set through azimuth: the record that a cluster
-// replicates.
-//
-// Invariants: no two items have the same `revised` stamp, and version() is at least the highest.
-// Two records with the same version and digest hold the same items. Pure.
+// The record that a cluster replicates: the users, settings and scripts that were set through
+// azimuth.
+// Invariants: no two items have the same `revised` version, and version() is at least the highest
+// of these. Two records with the same version and digest hold the same items. Pure.
 #pragma once
 
 #include <compare>
@@ -22,7 +21,8 @@
 
 namespace azimuth::config {
 
-// Of names and values together. A whole record has to fit into one answer between nodes.
+// The limit for all names and values together. A whole record must fit into one message between
+// nodes.
 inline constexpr std::size_t kRecordBytesMax = 16 * kMiB;
 inline constexpr std::size_t kScriptsBytesMax = 4 * kMiB;
 
@@ -31,11 +31,12 @@ enum class Kind : std::uint8_t {
   kUser,       // value: its ACL rules, one a line (user_rules.h)
   kSetting,    // value: as CONFIG GET gives it
   kScript,     // named by its SHA1; value: its text
-  kCommand,    // what each member runs once, such as "ACL SAVE"
-  kPassword,   // of azimuth's own user; it has no name
+  kCommand,    // a command that each member runs once, such as "ACL SAVE"
+  kPassword,   // the password of azimuth's own user; the name is empty
   kUserFiles,  // named as a user; value: the digests of its last files (user_files.h)
-  kForgotten,  // it has no name; ordered whenever deleted users are dropped from the record
-  // A client has run the script of this name. In a Change only, where an older leader ignores it.
+  kForgotten,  // lists the deleted users that were dropped from the record; the name is empty
+  // Reports that a client has run the named script. It occurs only in a Change, never in the
+  // record. A leader of an older release ignores it.
   kScriptUsed,
 };
 
@@ -49,12 +50,14 @@ struct Name {
 
 inline bool is_user(const Name& name) { return name.kind == Kind::kUser; }
 
-// Nothing: Redis has no such user or setting.
+// An unset Value means that Redis has no such user or setting.
 using Value = std::optional<std::string>;
-// 0 for nothing, and for nothing else. Stored, so it must stay the same function.
+// Returns 0 if and only if `value` is unset. Hashes are stored on disk, so this function must not
+// change.
 std::uint64_t hash_of(const Value& value);
 
-// Orders all changes of a cluster: the epoch of the leader that made one, and a running number.
+// A version of the record, which orders all changes of a cluster. It consists of the leader's epoch
+// and a sequence number.
 struct Stamp {
   std::uint64_t epoch = 0;
   std::uint64_t number = 0;
@@ -65,15 +68,17 @@ struct Stamp {
 
 struct Item {
   Value value;
-  Stamp ordered;  // when a client last set it. Each member applies each such stamp once
-  Stamp revised;  // when the value last changed, perhaps by a direct change at the primary's Redis
+  // The version at which a client last set the item. Each member applies each such version once.
+  Stamp ordered;
+  // The version at which the value last changed, including direct changes at the primary's Redis.
+  Stamp revised;
 };
 
-// What turns an older record into the one with this version and digest.
+// The items that bring an older record up to this version and digest.
 struct Delta {
   Stamp version;
   std::uint64_t digest = 0;
-  bool whole = false;  // it replaces the older record
+  bool whole = false;  // `items` is complete, and replaces the older record
   std::vector<std::pair<Name, Item>> items = {};
 };
 
@@ -85,14 +90,14 @@ class Record {
   std::string text_of(const Name& name) const;
   const std::map<Name, Item>& items() const { return items_; }
   Stamp version() const { return version_; }
-  // Covers names and stamps, and so gives away no value.
+  // A hash of all names and versions. It omits the values, so it reveals no secret.
   std::uint64_t digest() const { return digest_; }
   std::size_t bytes() const { return bytes_; }
   // The part of bytes() that deleted users take.
   std::size_t deleted_bytes() const { return deleted_bytes_; }
   std::size_t script_bytes() const { return script_bytes_; }
 
-  // The stamp for the next change by the leader of `epoch`.
+  // Returns the version for the next change by the leader of `epoch`.
   Stamp next_stamp(std::uint64_t epoch) const;
   void put(const Name& name, Item item);
   // A delta does not carry removals, so the other nodes then need the whole record.
@@ -113,12 +118,14 @@ class Record {
   std::size_t bytes_ = 0, deleted_bytes_ = 0, script_bytes_ = 0;
 };
 
-// The value of Kind::kForgotten is a list: a hash of each deleted user that the record has dropped,
-// oldest first, and a hash of the stamp after each round.
+// The value of Kind::kForgotten is a list of hashes, oldest first. Each time deleted users are
+// dropped from the record, it gets a hash of each name, and then a hash of the record's version.
 inline constexpr std::size_t kForgottenHashBytes = 8, kForgottenBytesMax = 2 * kMiB;
-// `list` after `names` were dropped at `stamp`. The oldest go if it is full.
+// Returns `list` extended by `names`, which were dropped at the given version. A full list loses
+// its oldest hashes.
 std::string with_forgotten(std::string list, const std::set<Name>& names, Stamp stamp);
-// Those of `users` that were dropped after `since`, or at any time if `list` lacks that stamp.
+// Returns the `users` that were dropped after the version `since`. If `list` lacks that version,
+// the whole list is searched.
 std::vector<std::string> forgotten_among(std::string_view list,
                                          const std::vector<std::string>& users, Stamp since);
 

@@ -16,7 +16,8 @@
 namespace azimuth {
 namespace {
 
-// Where Redis listens, and how it relates to its parent.
+// The directives that azimuth always controls: where Redis listens, and how it runs as a child
+// process.
 constexpr std::string_view kSupervisorsDirectives[] = {
     "port",      "tls-port",   "bind",    "unixsocket",     "unixsocketperm",
     "daemonize", "supervised", "pidfile", "cluster-enabled"};
@@ -24,12 +25,14 @@ constexpr std::string_view kMembersDirectives[] = {
     "replicaof",       "slaveof",          "masterauth",          "masteruser",
     "primaryauth",     "primaryuser",      "min-replicas-*",      "min-slaves-*",
     "tls-replication", "slave-announce-*", "replica-announce-ip", "replica-announce-port"};
-// The rest is for azimuth, for Redis's buffers, and for the pages that are copied during a save.
+// The default `maxmemory`, as a share of the memory limit. The remainder is for azimuth, Redis's
+// buffers, and copy-on-write during a save.
 constexpr std::uint64_t kMaxmemoryPercent = 60;
 // A Redis that evicts takes writes while it is full, so a save can copy all its pages.
 constexpr std::uint64_t kEvictingMaxmemoryPercent = 40;
 constexpr int kIncludeDepthMax = 8;
-// Only under this head, of earlier releases, may a line that begins with `user "` be azimuth's.
+// The header that earlier releases wrote. Only in such a file can a line that begins with `user "`
+// come from azimuth, and thus use quoting.
 constexpr std::string_view kEarlierHead = "# Written by azimuth at each start,";
 
 bool sets_user(const Directive& line) { return line[0] == "user" && line.size() > 1; }
@@ -52,7 +55,8 @@ bool becomes_listener(std::string_view directive) {
          directive.starts_with("unixsocket");
 }
 
-// Lines with one subject replace each other.
+// Returns what a line configures: the directive's name, or "user NAME". Lines with the same subject
+// replace each other.
 std::string subject_of(const Directive& line) {
   return sets_user(line) ? "user " + line[1] : line[0];
 }
@@ -92,7 +96,8 @@ void set_default_password(RedisConf& conf, const Directive& password) {
   line->insert(line->end(), password.begin(), password.end());
 }
 
-// Where redis.password is another user's, the default user keeps passwords of its own.
+// Whether the user `default` gets redis.password. It does not if that password belongs to another
+// user and `default` has its own.
 bool takes_password(const RedisConf& users, const RedisSettings& redis) {
   return !redis.password.empty() &&
          (redis.username.empty() || redis.username == "default" || !has_default_password(users));
@@ -109,8 +114,8 @@ Outcome check_renames(const RedisConf& conf) {
   return Done{};
 }
 
-// Redis takes users from an aclfile or from its configuration, not from both, and forgets
-// `requirepass` with the first. So the file's users become lines.
+// Copies `conf` to `out`, expanding `include` and `aclfile`. The aclfile is inlined because Redis
+// would otherwise refuse `user` lines and ignore `requirepass`.
 Outcome flatten(const RedisConf& conf, const ReadFiles& read, int depth, RedisConf& out) {
   for (const Directive& line : conf) {
     if (line.size() != 2 || (line[0] != "include" && line[0] != "aclfile")) {
@@ -171,7 +176,8 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   if (plan.as_stock()) {
     offer({"save", "300", "100"});
     offer({"save", "60", "10000"});
-    // Its own port is 0, which a replica would tell its primary and the Sentinels.
+    // Redis itself has `port 0`, which as a replica it would announce to its primary and the
+    // Sentinels.
     const std::string port = value_in(users, "port", "6379");
     offer({"replica-announce-port", port == "0" ? value_in(users, "tls-port", "0") : port});
     // Priority 0 stops Sentinels from promoting this server: azimuth would refuse their REPLICAOF.
@@ -204,7 +210,8 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
   bool has_input = false;
   for (; next != words.end(); ++next) {
     const bool in_option = std::ssize(given) > first_option;
-    // Redis takes a first or last `-` for its input. An entry point may have added options since.
+    // A `-` as first or last argument makes Redis read standard input. It is accepted between
+    // options too, since a container's entry point may have appended more.
     if (*next == "-" && (!in_option || given.back().size() > 1 || next + 1 == words.end())) {
       has_input = true;
     } else if (next->starts_with("--") && !(in_option && awaits_value(given.back()))) {
@@ -224,7 +231,8 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
   for (Directive& line : given) {
     if (line == Directive{"save"}) line.emplace_back();
     if (line.size() <= 2) continue;
-    // Redis never sees these lines, so it cannot refuse a file that was named behind one.
+    // Azimuth drops these options, so Redis could not report a misplaced file name, as in `--port
+    // 6379 redis.conf`.
     if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
       return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
@@ -240,7 +248,7 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
 
 RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan) {
   RedisConf conf = default_directives(users, plan);
-  // A relative `dir` of the user's starts here.
+  // This line comes first, so that a relative `dir` from the user is resolved against it.
   conf.insert(conf.begin(),
               {"dir", plan.working_directory.empty() ? plan.directory : plan.working_directory});
   for (const Directive& line : users) {
@@ -253,7 +261,8 @@ RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan) {
   } else {
     conf.push_back({"bind", address.host == "localhost" ? "127.0.0.1" : address.host});
   }
-  // CONFIG GET shows `requirepass`, so it gets no password that is only another user's.
+  // CONFIG GET reveals `requirepass`, so do not set it to a password that belongs only to another
+  // user.
   const auto closes = [](const std::string& rule) {
     return rule == "off" || rule.find_first_of(">#") == 0;
   };
@@ -296,7 +305,7 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   std::map<std::string, RedisConf> as_given = by_subject(unchanged), found = by_subject(left);
   // This setting changes what a user's line means.
   if (value_in(left, "acl-pubsub-default") != value_in(before, "acl-pubsub-default")) as_given = {};
-  // With another `requirepass`, only the rewritten line says what `default` is.
+  // If `requirepass` was changed at run time, only the rewritten `user default` line is accurate.
   if (value_in(left, "requirepass") != value_in(before, "requirepass"))
     as_given.erase("user default");
   std::erase_if(as_given, [&](const auto& user) { return found[user.first] != user.second; });
@@ -313,8 +322,8 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
     return now[subject_of(line)] == then[subject_of(line)];
   };
   RedisConf conf = now["dir"];
-  // A rewritten `replicaof` may have ended since, and would then wipe the data. The user's own
-  // holds until a rewrite has removed it.
+  // Drop a `replicaof` that CONFIG REWRITE has saved. Replication may have been stopped since, and
+  // resuming it would wipe the data. The user's own `replicaof` applies until a rewrite removes it.
   for (const Directive& line : left) {
     if (is_kept(line) && !is_replicaof(line)) conf.push_back(line);
   }
@@ -353,7 +362,8 @@ RedisConf conf_after_leave(RedisConf conf, const config::Record& record,
   return conf;
 }
 
-// Redis names a rule for an unknown command. Of any other fault, only the line's number is right.
+// Redis's log names the faulty rule only for an unknown command. For other errors, only the line
+// number is reliable.
 std::vector<DroppedRule> drop_refused_rule(RedisConf& conf, const RedisConf& planned,
                                            std::string_view log) {
   const auto says = [&](const std::string& text) { return log.find(text) != log.npos; };
@@ -384,7 +394,7 @@ std::vector<DroppedRule> drop_refused_rule(RedisConf& conf, const RedisConf& pla
 }
 
 std::string why_no_text(std::span<const std::string_view> args) {
-  bool in_selector = false;  // where Redis itself parts the rules at spaces
+  bool in_selector = false;  // inside a selector, Redis itself splits the rules at spaces
   for (const std::string_view rule : args.subspan(3)) {
     in_selector = in_selector || rule.starts_with('(');
     const bool has_blank =

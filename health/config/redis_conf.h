@@ -26,25 +26,26 @@ namespace azimuth {
 using Directive = std::vector<std::string>;
 using RedisConf = std::vector<Directive>;
 
-// The user that azimuth logs in as where its Redis is in no cluster.
+// The user that azimuth logs in as when its Redis is not part of a cluster.
 inline constexpr std::string_view kSupervisorUser = "azimuth-supervisor";
 inline constexpr const char *kFenceDirective = "min-replicas-to-write", *kFenceReplicas = "999999";
 
 struct RedisCommand {
   std::vector<std::string> program;  // the server, after any wrapper such as numactl
-  RedisConf conf;                    // its file with includes and aclfile, then its arguments
+  RedisConf conf;  // the directives of its file (with includes and aclfile), then its arguments
 };
 // Returns the text of a file, or of all files that match a pattern. A `-` is read as /dev/stdin.
 using ReadFiles = std::function<Result<std::string>(const std::string& pattern)>;
-// `words` is not empty. An error names the file and line, or the argument, and quotes no value.
-// To rename CONFIG or INFO is an error.
+// Parses a redis-server command line and the files that it names. `words` must not be empty. An
+// error names the file and line, or the argument, but quotes no value. Renaming CONFIG or INFO is
+// an error.
 Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
                                         const ReadFiles& read);
 
 struct RedisPlan {
-  RedisSettings redis;              // with an absolute path, if the address is one
-  std::string directory;            // absolute
-  bool member = false;              // of a cluster
+  RedisSettings redis;              // a UNIX socket's path must be absolute here
+  std::string directory;            // an absolute path
+  bool member = false;              // this Redis is a member of a cluster
   std::string supervisor_password;  // of kSupervisorUser; not used by a member
   std::uint64_t memory_bytes = 0;   // the limit that azimuth and Redis share; 0: none
   // Set by `azimuth wrap` (health/config/stand_in.h): the absolute folder in which the server
@@ -54,15 +55,18 @@ struct RedisPlan {
   // True under `azimuth wrap` outside a cluster. Redis must then save and exit as stock Redis does.
   bool as_stock() const { return !working_directory.empty() && !member; }
 };
-// The user's directives between azimuth's defaults and what azimuth must set.
+// Returns azimuth's defaults, then the user's directives (`users`), then the directives that
+// azimuth must set.
 RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan);
 // The names of the user's directives that planned_conf() leaves out, each once.
 std::vector<std::string> ignored_directives(const RedisConf& users, const RedisPlan& plan);
 
-// Of the users that a Redis has `described` after its start with `conf`, those that are as planned.
+// `described` holds Redis's descriptions of its users after a start with `conf`. Returns the
+// descriptions of those users whose lines are the same in `conf` and `planned`.
 RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, RedisConf described);
-// What to start with. `before` is planned_conf() at the last start, `unchanged` is
-// users_as_planned() then, and `left` is the file as that Redis left it. All are empty at first.
+// Returns the configuration to start with: `planned`, plus the changes that CONFIG REWRITE has
+// saved. `before` and `unchanged` are the results of planned_conf() and users_as_planned() at the
+// last start. `left` is the file as the last Redis left it. All three are empty at the first start.
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left, const RedisConf& unchanged = {});
 
@@ -77,23 +81,24 @@ struct DroppedRule {
   std::string user, rule;
   bool closes = false;  // the rule may have denied something, so the user is switched off
 };
-// Removes from the kept users of `conf` the rule that ended a start of Redis, by that start's
-// `log`. Redis refuses some descriptions of another version's, and a few of its own.
+// Finds the ACL rule that made Redis fail to start, using Redis's `log`, and removes it from
+// `conf`. Lines from `planned` are never changed. Redis refuses some rules that another version has
+// written, and even a few that it wrote itself.
 std::vector<DroppedRule> drop_refused_rule(RedisConf& conf, const RedisConf& planned,
                                            std::string_view log);
 
-// Why this ACL SETUSER, given as the whole command, is refused; empty if it is not. Up to 7.0,
-// Redis takes `+select|0 +@all` for one rule, and writes it into its file as it is.
+// Returns why azimuth refuses the ACL SETUSER command `args`, or "". Up to 7.0, Redis accepts
+// `+select|0 +@all` as one rule and saves it unquoted, so it would be loaded as two.
 std::string why_no_text(std::span<const std::string_view> args);
 // Why this CONFIG SET, given as the whole command, is refused outside a cluster; empty if it is
 // not.
 std::string why_supervised(std::span<const std::string_view> args);
 
-// The last value of a directive with one value.
+// Returns the value of the last directive called `name`, or `otherwise` if there is none.
 std::string value_in(const RedisConf& conf, std::string_view name, std::string_view otherwise = {});
 // Whether a new client has to log in.
 bool has_default_password(const RedisConf& conf);
-// Whether it blocks writes, as a member's does.
+// Whether `conf` blocks all writes by kFenceDirective, as a member's configuration does.
 bool has_fence(const RedisConf& conf);
 bool has_aof(const RedisConf& conf);
 // Whether Redis takes periodic snapshots. It does unless the last `save` directive is `save ""`.
@@ -101,7 +106,7 @@ bool has_save_points(const RedisConf& conf);
 // Whether Redis writes an AOF or snapshots. With neither, it restarts empty or with outdated data.
 constexpr bool keeps_data(bool appends, bool saves) { return appends || saves; }
 
-// One line, without its end.
+// Formats one line of the file, without the newline.
 std::string directive_text(Directive line);
 std::string conf_text(const RedisConf& conf);
 // Set `by_redis` if Redis or conf_text() wrote `text`: `user` and `requirepass` lines may then hold

@@ -16,7 +16,8 @@ std::string flattened_text(const Reply& field) {
   return field.text + '[' + joined(field.elements, ",", flattened_text) + ']';
 }
 
-// Descriptions differ if the field does.
+// Returns a placeholder rule for an unknown field. It includes a hash of the field, so that users
+// who differ only there still compare as different.
 std::string not_understood(const std::string& name, const Reply& field) {
   return std::string(kNotUnderstood) + (is_plain(name) ? name : "") + ':' +
          std::to_string(hash_of(flattened_text(field)) % 1'000'000'000);
@@ -48,7 +49,8 @@ void add_commands(Rules& rules, const Reply& field) {
   sort_commands(rules);
 }
 
-// Redis takes no pattern after `~*`, although it describes `%R~* %W~*` so.
+// Redis describes `%R~* %W~*` as `~*`, but refuses further patterns after `~*`. So `%RW~*` is used
+// if there are several patterns.
 void add_keys(Rules& rules, const Reply& field) {
   const auto first = std::ssize(rules);
   add_patterns(rules, field, '~');
@@ -56,14 +58,15 @@ void add_keys(Rules& rules, const Reply& field) {
     std::replace(rules.begin() + first, rules.end(), std::string("~*"), std::string("%RW~*"));
 }
 
-// Of a user or of one of its selectors.
+// Converts the ACL GETUSER fields of a user, or of one of its selectors, to rules.
 Rules rules_of(const Reply& fields) {
   Rules rules;
   for (std::size_t i = 0; i + 1 < fields.elements.size(); i += 2) {
     const std::string& name = fields.elements[i].text;
     const Reply& field = fields.elements[i + 1];
     if (name == "flags") {
-      // Redis 6 repeats its other fields here. `reset` implies sanitize-payload.
+      // Skip redundant flags. Redis 6 repeats other fields as flags such as `allkeys`, and `reset`
+      // implies sanitize-payload.
       for (const Reply& flag : field.elements) {
         if (!flag.text.starts_with("all") && flag.text != "sanitize-payload") {
           rules.push_back(flag.text);
@@ -79,7 +82,7 @@ Rules rules_of(const Reply& fields) {
     } else if (name == "keys") {
       add_keys(rules, field);
     } else if (name == "channels") {
-      rules.emplace_back("resetchannels");  // against acl-pubsub-default
+      rules.emplace_back("resetchannels");  // overrides acl-pubsub-default
       add_patterns(rules, field, '&');
     } else if (name == "databases" && field.elements.empty()) {
       std::ranges::copy(split(field.text.empty() ? "resetdbs" : field.text, ' '),
@@ -94,6 +97,7 @@ Rules rules_of(const Reply& fields) {
   return rules;
 }
 
+// Returns the number of successful calls of `command`, from an INFO line such as
 // cmdstat_acl|save:calls=2,usec=90,usec_per_call=45.00,rejected_calls=0,failed_calls=1
 std::uint64_t successes(std::string_view info, const std::string& command) {
   const std::string_view stats = info_value(info, "cmdstat_" + command);

@@ -17,16 +17,19 @@ struct Reply {
   bool error = false;
 };
 
-// The reply to ACL GETUSER as rules that make the same user after `reset`, one a line. Passwords
-// are hashes. A field that azimuth does not know gives a rule of kNotUnderstood. Nothing if there
-// is no such user.
+// Converts a reply to ACL GETUSER into rules, one per line, that recreate the user after `reset`.
+// Passwords appear as hashes. An unknown field becomes a kNotUnderstood rule. Returns nothing if
+// there is no such user.
 Value user_of(const Reply& reply);
-// The reply to CONFIG GET of one setting.
+// Returns the value in a reply to CONFIG GET of one setting, or nothing if there is no such
+// setting.
 Value setting_of(const Reply& reply);
-// From INFO commandstats. Redis 6 does not count subcommands, so there it is always zero. Without
-// an ACL file, CONFIG REWRITE saves the users, too.
+// Counts the saves and loads of Redis's files in INFO commandstats. Redis 6 does not count
+// subcommands, so its counts are always zero. Without an ACL file, CONFIG REWRITE also saves the
+// users.
 Memory::Saves saves_of(std::string_view info, bool has_acl_file);
-// From the same: how often users or settings were changed. Zero if Redis does not count that.
+// Counts the changes of users and settings in INFO commandstats. Returns 0 for Redis 6, which does
+// not count them.
 std::uint64_t changes_of(std::string_view info);
 
 }  // namespace azimuth::config

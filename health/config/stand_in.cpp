@@ -16,8 +16,8 @@ bool is_yes(const RedisConf& conf, std::string_view name, bool otherwise = false
   return lower_case(value_in(conf, name, otherwise ? "yes" : "no")) == "yes";
 }
 
-// A leading "-" marks an address that Redis does without if it is not there. So does azimuth,
-// always, unless there is no other.
+// Returns the hosts of the `bind` directive. In Redis, a leading "-" makes an address optional.
+// Azimuth skips an optional address unless it comes first.
 std::vector<std::string> bound_hosts(const RedisConf& conf, const std::string& otherwise) {
   std::vector<std::string> words = {otherwise};
   for (const Directive& line : conf) {
@@ -113,7 +113,7 @@ Result<StandIn> stand_in_for(const RedisConf& conf, const Settings& given) {
       has_default_password(conf) ||
       (given.redis && !(given.redis->password.empty() && given.redis->password_file.empty()));
   StandIn stand_in;
-  // To Redis every client of azimuth is a local one, so it cannot protect itself.
+  // Redis sees all of azimuth's clients as local, so azimuth must enforce protected mode itself.
   stand_in.is_protected = is_yes(conf, "protected-mode", !has_listener) && !has_password &&
                           std::ranges::any_of(hosts, is_public);
   if (stand_in.is_protected) hosts = {"127.0.0.1"};

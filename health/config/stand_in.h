@@ -15,18 +15,18 @@ namespace azimuth {
 
 struct StandIn {
   struct Setting {
-    std::string directive;  // what the user wrote, for errors: "port"
-    std::string key;        // "listen.0.address"
-    std::string value;      // as after the `=` of --set
+    std::string directive;  // the Redis directive to name in errors, such as "port"
+    std::string key;        // azimuth's setting, such as "listen.0.address"
+    std::string value;      // the value, in the syntax of `--set key=value`
   };
   std::vector<Setting> settings;
   bool is_protected = false;  // protected-mode has confined the listeners to loopback
 };
 
-// `conf` holds the user's directives, and `given` what azimuth's own settings say so far. The first
-// listener of `given` gets the server's first port, and supplies what `port` and `bind` leave open;
-// further ports are added behind the other listeners. An error says what cannot work behind
-// azimuth.
+// Translates the user's Redis directives `conf` into listener settings. `given` holds azimuth's
+// settings so far. Its first listener takes over the server's first port, and supplies the defaults
+// for `port` and `bind`. Further ports are appended as new listeners. Returns an error for a
+// directive that cannot work behind azimuth.
 Result<StandIn> stand_in_for(const RedisConf& conf, const Settings& given);
 
 }  // namespace azimuth

@@ -14,13 +14,15 @@ namespace {
 
 using Weight = Difference::Weight;
 
-// The facts are "module NAME" with its version, "command NAME" with what follows it in a
-// rename-command, and these, if Redis tells them: a number, the server's version, and nothing.
+// Keys of Startup::facts, present only if Redis reports that information. kDatabases maps to the
+// number of databases, kModules to the server's version, and kHidden to "". In addition, "module
+// NAME" maps to the module's version, and "command NAME" to kDisabled, kRenamed or "".
 constexpr const char *kDatabases = "databases", *kModules = "modules",
                      *kHidden = "disabled commands";
 constexpr const char *kDisabled = " \"\"", *kRenamed = " ITS-NEW-NAME";
-constexpr std::size_t kSummaryBytes = 120;  // one that is so long names no further difference
-// A managed source hides these, and a member needs them.
+// A summary that has reached this length lists no further differences.
+constexpr std::size_t kSummaryBytes = 120;
+// These commands are not compared. A managed Redis service hides them, but a member needs them.
 constexpr std::string_view kNeverHidden[] = {"acl",   "config",   "hello",     "info",
                                              "psync", "replconf", "replicaof", "role"};
 // A primary sends these to its replicas, though no flag says so.
@@ -82,7 +84,8 @@ Difference of_command(const std::string& command, const std::string& own, const 
   const bool replicated = row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0 ||
                           std::ranges::count(kAlsoReplicated, command) != 0;
   if (!model.empty()) {
-    // Azimuth needs these two. A managed source renames others, and tells nobody the new names.
+    // Azimuth needs CLIENT and SHUTDOWN, so a member need not hide them. A managed service also
+    // renames commands such as MIGRATE, and keeps the new names secret.
     const bool needed = command == "client" || command == "shutdown";
     const bool lacks = !needed && (model == kDisabled || (replicated && command != "migrate"));
     return {lacks ? Weight::kLack : Weight::kExtra,

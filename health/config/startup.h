@@ -1,8 +1,9 @@
-// What a Redis has from its start, and CONFIG SET cannot give it: its databases, its modules and
-// the names of its commands. A replica that lacks any of it fails to apply its primary's writes.
-//
-// Invariants: what a server does not tell, or only one of two versions has, is never a lack. No
-// server tells a renamed command's new name. Pure. Sources: config.c and acl.c of Redis 6.0 to 8.
+// Compares the configuration that Redis gets only at startup, not by CONFIG SET: the number of
+// databases, the modules and the names of commands. A replica that lacks any of these fails to
+// apply its primary's writes.
+// Invariants: nothing counts as missing if a server does not report it, or if only one of the two
+// Redis versions has it. No server reveals a renamed command's new name. Pure. Sources: config.c
+// and acl.c of Redis 6.0 to 8.
 #pragma once
 
 #include <cstdint>
@@ -16,32 +17,37 @@
 namespace azimuth::config {
 
 struct Startup {
-  // Members send these to each other, so their spelling stays.
+  // Members exchange these keys and values, so their spelling must not change.
   std::map<std::string, std::string> facts;
   // Each module's path and arguments, which may be secret. Redis 6 does not tell them.
   std::map<std::string, std::vector<std::string>> modules = {};
-  std::uint64_t databases_used = 0;  // 1 + the highest that has keys
+  std::uint64_t databases_used = 0;  // 1 + the number of the highest database that has keys
 };
 
-// Commands that change nothing, and what their replies say. Errors and missing replies say nothing.
+// startup_questions() returns read-only commands for Redis, and read_startup() parses their
+// replies. An error or a missing reply leaves its facts unknown.
 std::vector<std::vector<std::string>> startup_questions();
 Startup read_startup(std::span<const Reply> replies);
-// The server of `model`, started without a file.
+// Returns what the server of `model` would have if it started without a configuration file.
 Startup without_file(Startup model);
 
 struct Difference {
-  // A remark cannot be judged, or is usual during an upgrade. An extra matters once this Redis is
-  // the primary. With a fatal one it cannot load the data.
+  // The severity. kRemark cannot be judged, or is normal during an upgrade. kExtra matters once
+  // this Redis is the primary. kLack means that it lacks something that the other has. With kFatal,
+  // it cannot load the data.
   enum class Weight : std::uint8_t { kRemark, kExtra, kLack, kFatal };
   Weight weight = Weight::kRemark;
-  std::string text;       // calls the Redis "it", and names the line to add; holds no secret
-  std::string line = {};  // of redis.conf, which ends the difference; empty if it is not known
-  std::string file = {};  // that the line needs
+  // A message without secrets. It refers to this Redis as "it", and names the line to add.
+  std::string text;
+  std::string line = {};  // the redis.conf line that removes the difference; empty if unknown
+  std::string file = {};  // a file that `line` needs, such as a module
 };
 using Differences = std::vector<Difference>;
-// How `own` differs from `model`, the worst first. `name` is the model's: "the primary".
+// Returns how `own` differs from `model`, worst first. `name` is what the messages call `model`,
+// such as "the primary".
 Differences differences(const Startup& own, const Startup& model, const std::string& name);
-// The first few that weigh at least `least`, about the Redis of `node`; empty if there are none.
+// Returns a message about the Redis of `node` with the first few differences of at least the weight
+// `least`; empty if there are none.
 std::string summary(const std::string& node, const Differences& all, Difference::Weight least);
 
 }  // namespace azimuth::config

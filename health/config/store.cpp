@@ -116,8 +116,8 @@ Save Store::begin_save(const Cipher& cipher) {
   if (whole) frame.raw(kHeader);
   frame.text(payload.bytes());
   frame.number(hash_of(payload.bytes()));
-  // What a power failure takes of the memory is about a Redis process that it has ended. Scripts
-  // come from applications, which must not have to wait for the disk.
+  // Two kinds of change need no fsync. `memory` describes a Redis process, which a power failure
+  // ends anyway. Scripts come from applications, which must not wait for the disk.
   const bool durable = whole || std::ranges::any_of(delta.items, [](const auto& each) {
                          return each.first.kind != Kind::kScript && each.first.text != kScriptFlush;
                        });

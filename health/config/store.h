@@ -1,9 +1,8 @@
-// What a node keeps of the cluster's users and settings, and the bytes of its file.
-//
-// The file is a header and frames, each a length, a payload and its hash. The first frame holds
-// everything and is written with a rename; later ones are appended and hold what has changed, so a
-// change costs the same however many users there are. A torn frame ends the file. Passwords of
-// azimuth's own user are encrypted. Pure.
+// A node's persistent copy of the cluster's users and settings, and the format of its file.
+// The file has a header, followed by frames. Each frame is a length, a payload and the payload's
+// hash. The first frame holds everything, and is written by an atomic rename. Later frames are
+// appended and hold only changes, so the cost of a change does not grow with the number of users.
+// Reading stops at a torn frame. The passwords of azimuth's own user are encrypted. Pure.
 #pragma once
 
 #include <cstdint>
@@ -24,16 +23,17 @@ namespace azimuth::config {
 // what Redis's files hold. Values are kept as hashes (hash_of).
 class Memory {
  public:
-  // For `filed`: Redis has saved while a client was changing the value, so the file may have
-  // either. For `seen`, while nothing is applied: the user was known before an ACL LOAD.
+  // A placeholder hash. In `filed`, it means that Redis saved during a client's change, so the file
+  // may hold the old or the new value. In `seen` of an item that is not applied, it means that the
+  // user existed before an ACL LOAD.
   static constexpr std::uint64_t kUnknown = 1;
 
   struct Entry {
-    Stamp applied;            // the item's ordered stamp, once Redis has it
-    std::uint64_t seen = 0;   // Redis's value right after that
+    Stamp applied;            // the version (`Item::ordered`) that was last applied to Redis
+    std::uint64_t seen = 0;   // Redis's value right after the item was applied
     std::uint64_t filed = 0;  // the value that Redis started with, or has saved since
     bool kept = false;        // the file's value is an operator's, and overrides the cluster's
-    bool doubted = false;     // Redis has restarted with a user that nobody has seen before
+    bool doubted = false;     // Redis has restarted with unknown rules for this user
 
     friend bool operator==(const Entry&, const Entry&) = default;
   };
@@ -44,14 +44,14 @@ class Memory {
     friend bool operator==(const Saves&, const Saves&) = default;
   };
 
-  // Of the Redis process that all this is about; empty before the first.
+  // The run id of the Redis process that the entries describe; empty until one has been seen.
   const std::string& run_id() const { return run_id_; }
   const std::string& version() const { return version_; }
   Saves saves() const { return saves_; }
   void set_process(const std::string& run_id, const std::string& version);
   void set_saves(Saves saves);
 
-  // A name without an entry has the default one.
+  // Returns a default Entry if `name` has none.
   Entry get(const Name& name) const;
   void set(const Name& name, const Entry& entry);
   template <class T>
@@ -80,22 +80,23 @@ class Memory {
 
 struct Cipher {
   std::function<std::string(std::string_view text)> seal;
-  // Nothing if it was sealed under a key that the node no longer has.
+  // Decrypts `sealed`. Returns nothing if the node no longer has the key.
   std::function<std::optional<std::string>(std::string_view sealed)> open;
 };
 
 struct Save {
   std::string bytes;
-  bool replaces = false;  // the file, atomically; else they are appended
-  bool durable = false;   // they must be on the disk when the save ends
+  bool replaces = false;  // if true, `bytes` replace the file atomically; if not, they are appended
+  bool durable = false;   // the bytes must be synced to disk before the save ends
 };
 // Starts a save. Returns its result, or nothing if the save goes on in the background.
 using Disk = std::function<std::optional<Outcome>(const Save&)>;
 
 class Store {
  public:
-  // `bytes` is the file, or empty if there is none. A password that does not open is left out, and
-  // the record's digest then makes the node fetch it again.
+  // `bytes` is the file's content, or empty if there is no file. A password that cannot be
+  // decrypted is left out. The record's digest then differs from the leader's, so the node fetches
+  // the record again.
   static Result<Store> load(std::string_view bytes, const Cipher& cipher);
 
   Record record;
@@ -120,7 +121,7 @@ class Store {
   Stamp saved_;
   std::optional<Stamp> saving_;  // the version that is being written
   bool rewrite_ = false;
-  std::size_t room_bytes_ = 0;  // that may be appended before the file is written anew
+  std::size_t room_bytes_ = 0;  // how much may still be appended before the file is rewritten
 };
 
 }  // namespace azimuth::config

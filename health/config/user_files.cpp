@@ -15,9 +15,10 @@ constexpr std::size_t kHistoryMax = 8;
 
 bool is_unprintable(char c) { return static_cast<unsigned char>(c) <= ' ' || c == '\x7f'; }
 
-// These return the file's fault, or nothing.
+// The next two functions return an error message for a faulty file, or an empty string.
 
-// `echo` ends a Secret with a line end, which a client that takes it from its environment sends.
+// A Kubernetes Secret made with `echo` ends in a newline, and a client that reads it from its
+// environment sends that newline. So both forms of the password are accepted.
 std::string add_password(FiledUser& user, const std::string& bytes, const PasswordHash& hash) {
   const Result<std::string> password = password_in_file(bytes);
   if (!password.ok()) return password.error().message;
@@ -48,7 +49,7 @@ std::string add_rules(FiledUser& user, const std::string& bytes, bool may_open) 
   return {};
 }
 
-// `files`: the user's, by what follows the last dot.
+// `files` holds the contents of the user's files, keyed by extension, such as "rules".
 FiledUser user_in(const std::string& name, std::map<std::string, std::string> files,
                   const PasswordHash& hash) {
   FiledUser user;
@@ -74,7 +75,8 @@ FiledUser user_in(const std::string& name, std::map<std::string, std::string> fi
     check("previous-password", add_password(user, files["previous-password"], hash));
   }
   const std::string text = name + (user.opens ? "\nopens\n" : "\n") + joined(user.rules, "\n");
-  // Empty optional files alone do not take away a password that was set in another way.
+  // If `default` has only empty optional files, the digest stays 0. Such files must not remove a
+  // password that was set in another way.
   if (text != "default\nnopass") user.digest = hash_of(hash(text));
   return user;
 }
@@ -85,7 +87,8 @@ std::vector<std::string> digests_in(const Item* history) {
 
 }  // namespace
 
-// A mistyped name holds its user up, since the user would otherwise lose the file that was meant.
+// A file with a mistyped extension blocks all changes of its user. Ignoring the file could remove a
+// password or rules by accident.
 std::map<std::string, FiledUser> users_in(const Folder& folder, const PasswordHash& hash) {
   std::map<std::string, std::map<std::string, std::string>> files;
   std::map<std::string, FiledUser> users;
@@ -109,6 +112,7 @@ std::map<std::string, FiledUser> users_in(const Folder& folder, const PasswordHa
   return users;
 }
 
+// `error` looks like this:
 // ERR Error in ACL SETUSER modifier '+gte': Unknown command or category name in ACL
 std::string rules_error(std::string_view error) {
   const std::size_t open = error.find('\''), close = error.rfind("': ");

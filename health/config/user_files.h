@@ -1,5 +1,5 @@
-// What the files of cluster.users_dir say of each user, and whether a member's change of them is
-// news to the cluster. No fault shows a password. Pure; the rules are in user_files.md.
+// Parses the users in the files of cluster.users_dir, and decides whether a member's changed files
+// are new to the cluster. No error message shows a password. Pure; the rules are in user_files.md.
 #pragma once
 
 #include <cstdint>
@@ -13,23 +13,25 @@
 
 namespace azimuth::config {
 
-// A user's rules must fit into a change.
+// The size limit of one file. A user's rules must fit into one Change.
 inline constexpr std::size_t kUserFileBytesMax = 16 * kKiB;
 
-// The bytes of each file, or why it cannot be read, by its name.
+// Maps each file's name to its content, or to the error from reading it.
 using Folder = std::map<std::string, Result<std::string>>;
 
 struct FiledUser {
-  std::string fault;  // names a file and its cause. Unless it is empty, the rest does not count
-  std::vector<std::string> passwords;  // the current one first; none only for `default`
+  // An error that names the faulty file. If it is set, the other fields are invalid.
+  std::string fault;
+  std::vector<std::string> passwords;  // the current one first; only `default` may have none
   std::vector<std::string> rules;      // for ACL SETUSER, with hashes for passwords
   bool opens = false;                  // default.rules says `nopass`
-  std::uint64_t digest = 0;            // of name and rules; 0 stands for a user without files
+  std::uint64_t digest = 0;            // a hash of the name and rules; 0 for a user without files
 };
 
-// By the users' names.
+// Returns the users that the files define, by user name.
 std::map<std::string, FiledUser> users_in(const Folder& folder, const PasswordHash& hash);
-// Redis's error for a user's rules, without a word that may be a misplaced password.
+// Rewrites Redis's error about a user's rules, leaving out any word that may be a misplaced
+// password.
 std::string rules_error(std::string_view error);
 
 // A member's files for one user have changed between these digests.
@@ -37,9 +39,11 @@ struct FilesChange {
   std::uint64_t from = 0, to = 0;
 };
 
-// `history` is the value of Kind::kUserFiles, or null: the last digests that were applied.
+// Whether `digest` identifies the files that the cluster applied last. `history` is the user's item
+// of Kind::kUserFiles, which lists the latest digests, or null.
 bool is_current(const Item* history, std::uint64_t digest);
-// False if the cluster has these files, or has had them and moved on while the member lagged.
+// Whether the cluster should apply `change`. False if it already has these files, or has replaced
+// them with newer ones while the member lagged.
 bool is_news(const Item* history, FilesChange change);
 std::string history_with(const Item* history, std::uint64_t digest);
 

@@ -15,7 +15,7 @@ bool is_command_rule(std::string_view rule) { return rule.find_first_of("+-") ==
 
 bool has_quote(std::string_view rule) { return rule.find_first_of("\"'") != rule.npos; }
 
-// Redis takes a selector with unbalanced quotes for an empty one.
+// Splits a selector into rules. Like Redis, it treats a selector with unbalanced quotes as empty.
 Rules rules_in_selector(std::string_view selector) {
   InlineArgs words;
   if (!split_inline(until_nul(selector.substr(1, selector.size() - 2)), words)) return {};
@@ -38,7 +38,8 @@ void add_command_rule(Rules& commands, std::string_view rule, bool& odd) {
   }
 }
 
-// `index` counts as in Given::commands.
+// Replaces the command rules in `rules` with `given.commands[index]`. Index 0 is the user itself,
+// and 1 its first selector.
 Rules with_commands(const Rules& rules, const Given& given, std::size_t index) {
   Rules result;
   bool placed = index >= given.commands.size();
@@ -60,7 +61,7 @@ Rules with_commands(const Rules& rules, const Given& given, std::size_t index) {
 
 Given Given::then(const Rules& arguments) const {
   Given next = *this;
-  std::string selector;  // it may be spread over several arguments
+  std::string selector;  // collects a selector that spans several arguments
   for (const std::string& argument : arguments) {
     if (!selector.empty() || argument.starts_with('(')) {
       selector += (selector.empty() ? "" : " ") + argument;
@@ -105,8 +106,8 @@ std::string selector_of(const Rules& rules) {
 
 Rules rules_for(std::string_view user, std::string_view version) {
   Rules rules = split(user, '\n');
-  // `reset` allows all databases. Only Redis 6 has, and lists, the two names that end an HTTP
-  // request.
+  // Drop rules that some versions refuse. `alldbs` is implied by `reset`. The pseudo-commands
+  // `post` and `host:`, which reject HTTP requests, exist only in Redis 6.
   std::erase_if(rules, [&](const std::string& rule) {
     const std::string command = is_command_rule(rule) ? rule.substr(1) : "";
     return rule == "alldbs" ||

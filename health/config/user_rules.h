@@ -1,9 +1,8 @@
-// A user's ACL rules in the record: what Redis's description says of its passwords, keys and
-// channels, with the rules for commands as the operator gave them. Up to 7.0, Redis describes
-// commands by a list of its own, which means something else to another version.
-//
-// Invariant: every text here is the arguments of ACL SETUSER after `reset`, one a line. Pure.
-// Source: acl.c of Redis 6.0 to 8 and Valkey 9.
+// A user's ACL rules as the cluster records them. Passwords, keys and channels come from Redis's
+// description (ACL GETUSER). Command rules are kept as the operator gave them, because Redis up to
+// 7.0 rewrites them into a list that means something else to another version.
+// Invariant: every user's text here holds the arguments of ACL SETUSER after `reset`, one per line.
+// Pure. Source: acl.c of Redis 6.0 to 8 and Valkey 9.
 #pragma once
 
 #include <string>
@@ -14,39 +13,46 @@ namespace azimuth::config {
 
 using Rules = std::vector<std::string>;
 
-// Begins a rule that stands for what azimuth does not understand. Every Redis refuses it, so a
-// member of any release closes that user.
+// The prefix of a placeholder rule for anything that azimuth does not understand. Every Redis
+// refuses the rule, so a member of any release disables that user.
 inline constexpr std::string_view kNotUnderstood = "azimuth-cannot-copy:";
 
-// What the arguments of ACL SETUSER say, and Redis's description may not.
+// The information in the arguments of ACL SETUSER that Redis's description may lose.
 struct Given {
-  // The user's rules for commands, then each selector's. A rule drops those that it overrides.
+  // The user's own command rules at index 0, then those of each selector. Rules that a later rule
+  // overrides are left out.
   std::vector<Rules> commands = {{"-@all"}};
-  // `%R~* %W~*` is described as `~*`, but unlike that it may be followed by more patterns.
+  // True if all keys were granted by a rule such as `%R~*`. Redis describes `%R~* %W~*` as `~*`,
+  // but only the first form may be followed by more patterns.
   bool all_keys_by_pattern = false;
   // A rule was left out, since is_plain() is false for it.
   bool odd = false;
 
-  // Goes on as after these arguments, which Redis has accepted.
+  // Returns the state after further ACL SETUSER `arguments`, which Redis must have accepted.
   [[nodiscard]] Given then(const Rules& arguments) const;
 };
 Given given_in(std::string_view user);
-// `user` with the rules of `given` in place of its own, and without what was not understood.
+// Returns `user` with its command rules replaced by those of `given`, and without kNotUnderstood
+// rules.
 std::string with_given(std::string_view user, const Given& given);
 
-// False for a rule with a blank or a quote, which no description tells from several rules.
+// False if `rule` contains white space or a quote. In Redis's description, such a rule is
+// indistinguishable from several rules.
 bool is_plain(std::string_view rule);
-// These rules as one argument.
+// Joins `rules` into one selector argument, such as "(~a* +get)".
 std::string selector_of(const Rules& rules);
 
-// The arguments for a server of this version, such as "6.2" or "Valkey 9.1".
+// Returns the ACL SETUSER arguments for `user`, adapted to a server `version` such as "6.2" or
+// "Valkey 9.1".
 Rules rules_for(std::string_view user, std::string_view version);
-// Whether that server's description is of `user`, as far as versions use the same words.
+// Whether `description`, from a server of this `version`, matches `user`. Command rules are
+// ignored, since versions describe them differently.
 bool reads_back(std::string_view user, std::string_view description, std::string_view version);
 // Whether two descriptions by one server differ only in how the user logs in.
 bool same_rights(std::string_view one, std::string_view other);
-// `user` in the words that earlier releases have for it. Hashes are of these, or such a release
-// would take the user for changed, and record its own description, which may allow more.
+// Returns `user` as earlier azimuth releases spell it. Hashes must use this spelling. Otherwise
+// such a release would consider the user changed and record its own description, which may allow
+// more.
 std::string in_older_words(std::string_view user);
 // `user` without the text of its passwords and patterns.
 std::string shape_of(std::string_view user);
