@@ -11,19 +11,21 @@ namespace {
 
 // Redis up to 7.0 rounds a timeout down, and takes 0 for no timeout.
 constexpr double kRestMsMin = 10;
-// A year. A longer timeout stays as it is.
+// One year. A longer timeout is not reduced when the command is resent.
 constexpr double kTimeoutMsMax = 3.2e10;
 
 bool reads_streams(const Entry& entry) {
   return entry.is(CommandId::kXread) || entry.is(CommandId::kXreadgroup);
 }
 
-// Of the word after `option` in an XREAD or XREADGROUP; args.size() if there is none.
+// Returns the index of the word after `option` in an XREAD or XREADGROUP; args.size() if there is
+// none.
 size_t index_after(std::span<const std::string_view> args, std::string_view option) {
   for (size_t i = 1; i < args.size(); ++i) {
     if (same_word(args[i], option)) return i + 1;
     if (same_word(args[i], "streams")) break;
-    if (same_word(args[i], "group")) i += 2;  // a name may look like an option
+    // Skip the names of the group and the consumer, which may look like options.
+    if (same_word(args[i], "group")) i += 2;
   }
   return args.size();
 }

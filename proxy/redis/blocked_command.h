@@ -22,18 +22,21 @@ class BlockedCommand {
  public:
   // True for the pops and the reads of streams; false for WAIT and for modules' commands.
   static bool can_go_on(const Entry& entry);
-  // The requests that must stand in front of the XREAD `request`: one for each `$`.
+  // Returns the XREVRANGE requests to send before the XREAD `request`, one for each `$`.
   static std::vector<std::string> questions(std::string_view request);
 
   void begin(uint64_t now_ms) {
     since_ms_ = now_ms;
     last_ids_.clear();
   }
-  // Takes the answer to the next question, or its beginning. Empty: it was not asked.
+  // Takes the reply to the next of questions(); its beginning is enough. Pass an empty reply for a
+  // question that was not sent.
   void on_answer(std::string_view reply);
-  // False: a `$` cannot be replaced, so the command would miss entries if it ran again.
+  // Returns false if the id for a `$` is unknown. The command would then miss entries if it ran
+  // again.
   bool knows_start() const { return std::ranges::count(last_ids_, "$") == 0; }
-  // Returns the `request` of `entry` as it is to be sent now. The next call takes that result.
+  // Returns `request` rewritten for resending, with the remaining timeout and an id for each `$`.
+  // If the command moves again, pass the rewritten request to the next call.
   std::string rest_of(const Entry& entry, std::string_view request, uint64_t now_ms);
 
  private:

@@ -23,8 +23,11 @@ constexpr uint64_t kPollMs = 20;
 void ClientWait::prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms,
                          bool tapped, bool wrote) {
   wait_ = {.probe = is_wait_probe(args), .tapped = tapped};
-  if (wait_.probe && !wrote) wait_.offset = tapped ? 1 : 0;  // all that count have its writes
-  if (wait_.offset && args.size() == 4) {  // only Redis knows of its disk, and a mark is not on it
+  // The client has written nothing, so every replica qualifies unless it is to be left uncounted.
+  if (wait_.probe && !wrote) wait_.offset = tapped ? 1 : 0;
+  // Only Redis can answer WAITAOF for its disk. No SPUBLISH is sent, as it would not be on disk
+  // yet.
+  if (wait_.offset && args.size() == 4) {
     wait_.trusted = !tapped;
     return;
   }
@@ -65,8 +68,9 @@ std::optional<Reply> ClientWait::on_copies(std::string_view role, uint64_t now_m
   const bool counts_tap = wait_.tapped && offset == 0U;
   wait_.trusted = wait_.trusted && !counts_tap;
   if (!wait_.counted) return std::nullopt;
-  if (!wait_.offset) wait_.offset = counts_tap ? 1 : offset;  // the WAIT below moves the offset
-  // If ROLE is forbidden too, Redis's own count will do only where there is no write to cover.
+  // Require offset 1 instead of 0, which every replica has. The WAIT below advances the offset.
+  if (!wait_.offset) wait_.offset = counts_tap ? 1 : offset;
+  // If ROLE is forbidden too, Redis's own count is used, but only if there is no write to cover.
   const int64_t unseen = wait_.offset == 0U ? wait_.said : 0;
   const int64_t copies = offset ? copies_at(role, *wait_.offset) : unseen;
   if (!offset || copies >= wait_.replicas || now_ms >= wait_.until_ms) {

@@ -3,9 +3,11 @@
 //
 // Up to Redis 7.0, any command in front makes WAIT cover the whole stream. In later servers only a
 // command that replicates does. SPUBLISH replicates and changes no data, so it goes in front. If
-// the user may not publish, azimuth polls ROLE and counts the replicas itself. It does the same
-// at offset 0 in its own cluster, where Redis would count the tap and the non-voters, and for the
-// probe of a client that has not written, to which Redis would name all of its replicas. Pure.
+// the user may not publish, azimuth polls ROLE and counts the replicas itself.
+//
+// Azimuth also counts for itself in two cases where Redis would count all replicas: at offset 0 in
+// azimuth's own cluster, and for a probe (WAIT 0) of a client that has not written. Redis's count
+// would include the non-voters and the tap, which is azimuth's own replication connection. Pure.
 #pragma once
 
 #include <cstdint>
@@ -18,33 +20,35 @@
 
 namespace azimuth {
 
-// Of the words of a WAIT or WAITAOF: it asks for no copy, so it returns at once.
+// Whether the WAIT or WAITAOF in `args` is a probe: it asks for no copies, and so returns at once.
 inline bool is_wait_probe(std::span<const std::string_view> args) {
   return args[1] == "0" && args[args.size() - 2] == "0";
 }
-// The reply to such a WAITAOF, if azimuth cannot tell which disks have the client's writes.
+// The reply to a WAITAOF probe if azimuth cannot tell which disks have the client's writes.
 inline constexpr std::string_view kOnNoDiskReply = "*2\r\n:0\r\n:0\r\n";
 
 class ClientWait {
  public:
   explicit ClientWait(RequestQueue& queue) : queue_(queue) {}
 
-  // Queues what must stand in front of the WAIT or WAITAOF whose words are `args`. `tapped`: this
-  // Redis has replicas that acknowledge offset 0 so as not to count. `wrote`: the client has.
+  // Queues the commands that must precede the WAIT or WAITAOF in `args`. `tapped` says that this
+  // Redis has replicas that always acknowledge offset 0, so as not to be counted. `wrote` says that
+  // the client has sent a write.
   void prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms, bool tapped,
                bool wrote);
-  // The answers to that.
+  // These take the replies to the HELLO and the SPUBLISH that prepare() has queued.
   void on_version(std::string_view hello);
   void on_mark(std::string_view answer);
 
   // Redis's count covers the client's writes.
   bool trusted() const { return wait_.trusted; }
   // Takes Redis's reply to a wait that is not trusted. This and on_copies() return the client's
-  // reply, or nothing if they have queued a question for it.
+  // reply, or nothing if they have queued a ROLE to count the replicas.
   std::optional<Reply> on_untrusted(const Reply& reply);
   std::optional<Reply> on_copies(std::string_view role, uint64_t now_ms);
 
-  // Redis will not answer. Returns the client whose reply was still being worked out, if any.
+  // Call when Redis will not answer. Returns the client whose reply was still being worked out, if
+  // any.
   std::optional<ClientRef> drop();
 
  private:
@@ -56,8 +60,8 @@ class ClientWait {
     bool trusted = true;
     bool tapped = false;
     std::optional<Entry> counted = {};    // the client's request, while azimuth counts
-    std::optional<uint64_t> offset = {};  // that the replicas must reach
-    std::string head = {};                // of the reply, in front of the count
+    std::optional<uint64_t> offset = {};  // the offset that the replicas must reach
+    std::string head = {};                // the part of the reply before the count
     int64_t said = 0;                     // Redis's own count
   };
 

@@ -63,7 +63,7 @@ class Connector {
   Handshake& handshake() { return *handshake_; }
   // Redis's id for the connection; 0 unless it is ready.
   uint64_t client_id() const { return hello_.client_id; }
-  // See ServerHello; false unless it is ready.
+  // See ServerHello; false unless the connection is ready.
   bool aborts_refused_exec() const { return hello_.aborts_refused_exec; }
   bool due(uint64_t now_ms) const { return opening() && now_ms >= deadline_ms_; }
   // Whether the attempt under way has missed its deadline. A caller that is itself late gets one
@@ -76,7 +76,7 @@ class Connector {
   }
 
   // --- the next attempt
-  // Schedules it after a growing delay, which is returned.
+  // Schedules the next attempt after a growing delay, and returns that delay.
   uint64_t back_off(uint64_t now_ms, uint64_t random) {
     const auto delay_ms = static_cast<uint64_t>(backoff_.next(random).ms);
     retry_at_ms_ = now_ms + delay_ms;
@@ -112,7 +112,7 @@ class Connector {
   // The primary's node had no connection left (limits.peer_connections_max).
   bool over_limit() const { return over_limit_; }
   void set_over_limit(bool over) { over_limit_ = over; }
-  // That, or Redis had none left (`maxclients`).
+  // Whether a connection limit was hit: over_limit(), or Redis's `maxclients`.
   bool turned_away() const { return over_limit_ || is_full(refusal_); }
 
  private:

@@ -31,12 +31,12 @@ constexpr Disposition disposition_of(const Interruption& request) {
   return request.may_have_run ? Disposition::kUncertain : Disposition::kDidNotRun;
 }
 
-// No server is replaced for a shorter silence: it is the least cluster.redis_silence_ms.
+// The minimum of cluster.redis_silence_ms. No server is replaced after a shorter silence.
 inline constexpr uint64_t kStallMsMin = 100;
 
 // Whether a request that was sent `age_ms` ago may be why its connection has been silent for
 // `silent_ms`. Redis runs a whole batch before it replies, so the oldest request is not the only
-// suspect. A request that was sent well into the silence is none.
+// suspect. A request that was sent well into the silence cannot have caused it.
 constexpr bool may_have_stalled(uint64_t age_ms, uint64_t silent_ms) {
   return silent_ms >= kStallMsMin && age_ms + kStallMsMin >= silent_ms;
 }

@@ -47,17 +47,17 @@ enum class Topic : uint8_t {
   kExecLost,        // the watched keys may have changed unseen
   kExecBroken,      // the transaction began at a primary that is gone
   kExecAfterLoss,   // a failover has lost what the session wrote or read before the transaction
-  kExecBehindLoss,  // a write in front of the transaction is uncertain
+  kExecBehindLoss,  // a write before the transaction may or may not have run
   kUncounted,       // the primary does not say how many replicas a quorum takes
   // The client waits for this reply, and its continuation reads it (ClientExtra::then).
   kAwaited,
   kSessionChange,  // later requests depend on its success: AUTH, SELECT ...
   kToken,          // ROLE for AZIMUTH TOKEN
   // Replies that azimuth reads while the client goes on.
-  kScan,         // SCAN and its kin, whose cursor gets a mark
+  kScan,         // SCAN and its kin, whose cursor is tagged with the server
   kInfo,         // INFO, which gets azimuth's section
-  kReplicas,     // ROLE and sections of INFO, which must not show taps or the checkpoint
-  kLibraries,    // FUNCTION LIST and DUMP, which must not show the checkpoint
+  kReplicas,     // ROLE or INFO sections, from which azimuth's own replicas and library are removed
+  kLibraries,    // FUNCTION LIST and DUMP, from which azimuth's checkpoint library is removed
   kPoison,       // a malformed command that makes Redis abort a transaction
   kProtocolNow,  // which RESP version does the connection speak?
   kNameNow,      // which name does it have?
@@ -72,7 +72,7 @@ enum class Topic : uint8_t {
   kLoaded,       // PING in front of a script: if Redis answers it, the script was not refused
   kProcess,      // INFO server in front of the connection's first kScan
   kCheckpoint,   // FUNCTION LIST in front of a request that counts libraries
-  kTouch,        // TOUCH, by which reads at a replica count at the primary
+  kTouch,        // TOUCH of keys read at a replica, so that the primary does not evict them
   kLogin,        // AUTH with a listener's new secret (listener_login.h)
   kLastEntry,    // XREVRANGE in front of an XREAD from `$` (blocked_command.h)
   kTracking,     // CLIENT TRACKING for a client whose connection was lost
@@ -99,7 +99,8 @@ struct Entry {
   uint64_t size = 0;      // bytes of the request, so far
   uint32_t start_us = 0;  // when it was queued, by the worker's clock
   uint32_t replies = 1;   // frames that answer it: three for SUBSCRIBE a b c
-  uint16_t command = 0;   // row of the command table; for kQuorum, the replicas that WAIT asks for
+  // The row in the command table. For kQuorum, the number of replicas that WAIT asks for.
+  uint16_t command = 0;
   EntryKind kind = EntryKind::kReply;
   Topic topic = Topic::kNone;
   Canned canned = Canned::kNone;
@@ -113,15 +114,16 @@ struct Entry {
   bool confirmed : 1 = false;   // SUBSCRIBE has had a confirmation
   bool opened : 1 = false;      // kTransaction: Redis has accepted its MULTI
   bool must_pass : 1 = false;   // MULTI: nothing follows it before Redis has accepted it
-  uint8_t moves : 2 = 0;        // how often it has left a connection to the primary; at most 3
-  bool tried : 1 = false;       // sent again although it may have stalled a primary
-  bool refused : 1 = false;     // sent again after Redis refused it, or a request in front of it
-  bool quorum : 1 = false;      // the reply is withheld until enough voters have caught up
-  bool strong : 1 = false;      // a read at level `strong`
-  bool anywhere : 1 = false;    // a read that a replica may answer
-  bool dry_run : 1 = false;     // asks for a right: Redis judges it in a MULTI that is discarded
-  bool plain : 1 = false;       // the reply only has to be passed on: the fast path may take it
-  bool tags : 1 = false;        // kQuorum: this ROLE is a position tag, too
+  uint8_t moves : 2 = 0;   // how often the request has left a connection to the primary; at most 3
+  bool tried : 1 = false;  // sent again although it may have stalled a primary
+  bool refused : 1 = false;   // sent again after Redis refused it, or a request in front of it
+  bool quorum : 1 = false;    // the reply is withheld until enough voters have caught up
+  bool strong : 1 = false;    // a read at level `strong`
+  bool anywhere : 1 = false;  // a read that a replica may answer
+  // The request only checks a permission. Redis queues it in a MULTI, which is then discarded.
+  bool dry_run : 1 = false;
+  bool plain : 1 = false;  // the reply only has to be passed on: the fast path may take it
+  bool tags : 1 = false;   // for kQuorum: this ROLE also gives the batch its position, like kTag
   // The reply to INFO or FUNCTION STATS includes the checkpoint's library in its numbers.
   bool counts_checkpoint : 1 = false;
 
@@ -147,19 +149,20 @@ struct Entry {
   bool ends_transaction() const {
     return topic == Topic::kExec || topic == Topic::kDiscard || is_aborted_exec();
   }
-  // It may need SCRIPT LOAD in front.
+  // Whether this is a client's EVALSHA, which may need a SCRIPT LOAD before it.
   bool is_evalsha() const {
     return !injected && (is(CommandId::kEvalsha) || is(CommandId::kEvalshaRo));
   }
   bool runs_evalsha() const { return !bound && is_evalsha(); }
-  // Its SCRIPT LOAD must stand in front of the MULTI, or Redis would only queue it.
+  // Whether this is an EVALSHA inside a transaction. Its SCRIPT LOAD must precede the MULTI, or
+  // Redis would only queue the load.
   bool queues_evalsha() const { return bound && !answered() && is_evalsha(); }
   bool changes_data() const { return write || topic == Topic::kExec; }
 
   // On the connection for `quorum` writes, a read that has followed them needs no quorum itself.
   bool is_ordinary_read() const { return repeatable && !strong; }
 
-  // Azimuth answers it, and nothing is sent for it.
+  // Whether azimuth answers the request with an error of its own, and sends nothing to Redis.
   bool answered() const { return canned != Canned::kNone; }
   void answer_with(Canned answer) {
     canned = answer;

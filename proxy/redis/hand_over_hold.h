@@ -1,8 +1,9 @@
-// Stops a connection at a clean place while the primary hands over. Requests behind that place
-// have not left, so they can go to the successor and a planned move loses nothing.
+// Stops sending on a connection while the primary hands over to a successor. Sending stops at the
+// fence, a byte offset in the queue. Requests after the fence are unsent, so they can go to the
+// successor, and a planned move loses nothing.
 //
-// Invariant: until break_off() or stop(), the fence splits no request, no transaction, and no
-// `quorum` write from its question. Pure.
+// Invariant: until break_off() or stop(), the fence is at a clean place. It splits no request or
+// transaction, and does not separate a `quorum` write from the ROLE or WAIT that follows it. Pure.
 #pragma once
 
 #include <algorithm>
@@ -35,7 +36,8 @@ class HandOverHold {
     bool question_ahead = quorum.asking();
     bool needs_question = !quorum.empty();
     const auto clean = queue_.find([&](const Entry& entry, uint64_t place) {
-      // Somebody else's failover may lose writes, so the last ones need their position.
+      // A failover by Sentinel or a managed service may lose writes. So the request for the offset
+      // of the last writes must still be sent.
       const bool places = entry.topic == Topic::kTag && queue_.followed();
       const bool continues = places || entry.topic == Topic::kQuorum ||
                              (needs_question && question_ahead) ||
@@ -46,11 +48,12 @@ class HandOverHold {
     });
     if (!unfinished || clean.index != queue_.size()) queue_.set_fence(clean.place);
   }
-  // Stops where sending has got to, clean or not. A request that is cut there does not run.
+  // If there is no fence yet, sets it after the bytes sent so far, even inside a request. A request
+  // that is cut off does not run.
   void break_off() {
     if (lacks_fence()) queue_.set_fence(queue_.sent());
   }
-  // The same, even if a clean place lies further on.
+  // Like break_off(), but also pulls back a fence that has been set further on.
   void stop() {
     if (held_) queue_.set_fence(std::min(queue_.fence(), queue_.sent()));
   }
@@ -60,15 +63,15 @@ class HandOverHold {
     if (std::exchange(moved_to_, progress()) != progress()) moved_ms_ = now_ms;
     return now_ms - moved_ms_;
   }
-  // True if the far node is to be told now that it waits for this client. That is repeated, so that
-  // the last word of a node that has frozen prevents no switchover.
+  // Returns true if the primary's node should now be told that its hand-over waits for `client`.
+  // The report is repeated, so that a frozen node's last report can expire and block no switchover.
   bool is_news(ClientRef client, uint64_t now_ms) {
     if (told_client_ == client && now_ms - told_ms_ < kTellAgainMs) return false;
     told_client_ = client;
     told_ms_ = now_ms;
     return true;
   }
-  // The queue has been emptied: whatever is queued again stays for the successor.
+  // Call when the queue has been emptied. During a hold, requeued requests wait for the successor.
   void on_emptied() {
     if (held_) queue_.set_fence(0);
   }
@@ -78,11 +81,11 @@ class HandOverHold {
   }
   // Call this before the queue is written.
   void on_sending() { stopped_sending_ = held_; }
-  // It is a hand-over that has kept the unsent requests back, even if it is over by now.
+  // Whether a hand-over, even one that has ended since, is why the unsent requests were not sent.
   bool stopped_sending() const { return stopped_sending_; }
 
-  // Redis has a whole request, and has not answered it. `streams`: the client is still sending the
-  // last request.
+  // Whether Redis has received a whole request and not yet answered it. `streams` says that the
+  // client is still sending the last request.
   bool is_owed_reply(bool streams) {
     return queue_.size() > (streams ? 1U : 0U) && queue_.begin() < queue_.sent() &&
            queue_.place_of(1) <= queue_.sent();
@@ -93,7 +96,7 @@ class HandOverHold {
     if (queue_.empty()) return true;
     if (quorum.awaited()) return false;
     if (queue_.begin() >= queue_.fence()) return true;
-    // Withheld replies may wait for a question that has not been sent yet.
+    // Withheld replies may wait for a ROLE or WAIT that has not been sent yet.
     if (quorum.asking() && !quorum.empty()) return false;
     if (!is_owed_reply(streams)) return queue_.sent() >= queue_.fence();
     return queue_.front().topic == Topic::kBlocking;

@@ -103,7 +103,8 @@ std::size_t RedisProof::feed(const char* p, std::size_t n) {
 }
 
 void RedisProof::take(std::string_view reply) {
-  const unsigned place = replies_++ + (logs_in_ ? 0U : 1U);  // AUTH, INFO, RESET
+  // The replies are numbered 0 for AUTH, 1 for INFO and 2 for RESET.
+  const unsigned place = replies_++ + (logs_in_ ? 0U : 1U);
   if (reply.starts_with('-')) {
     state_ = State::kRefused;
     why_ = error_text(reply);

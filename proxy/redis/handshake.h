@@ -1,4 +1,4 @@
-// The first exchange on a connection to Redis: the proof of the process where one is wanted
+// The first exchange on a connection to Redis: an optional check of which process has answered
 // (RedisProof), HELLO with the login, and SELECT. Pure.
 #pragma once
 
@@ -20,9 +20,10 @@ std::uint64_t process_of(std::string_view run_id);
 // one's address, and may be empty (I3). A connection never changes its process, so one check is
 // enough.
 //
-// The node's own user asks INFO, which a client's may not be allowed. RESET then logs it out (Redis
-// 7, server.c, resetCommand). Redis 6.0 has no RESET, so with a password the check is skipped
-// (Lease::kAnyProcess), and only the fence that Redis starts with keeps writes out.
+// The node's own user asks INFO, which a client's user may be denied. RESET then logs the
+// connection out (Redis 7, server.c, resetCommand). Redis 6.0 has no RESET, so with a password the
+// check is skipped (Lease::kAnyProcess), and only the fence that Redis starts with keeps writes
+// out.
 //
 // Invariant: kAnswered only if INFO named a run_id and any RESET succeeded, so no client inherits
 // the node's login. Pure; owned by whoever made the connection.
@@ -43,8 +44,8 @@ class RedisProof {
   std::size_t feed(const char* p, std::size_t n);
 
   State state() const { return state_; }
-  // In kAnswered: process_of() the id that was asked for; Lease::kNoProcess for a replica's
-  // kReplid.
+  // Valid in kAnswered. Returns process_of() the run_id or replication id. With kReplid, returns
+  // Lease::kNoProcess if the server is a replica.
   std::uint64_t process() const { return process_; }
   // In kRefused: the reason, usually Redis's error.
   const std::string& why() const { return why_; }
@@ -54,7 +55,7 @@ class RedisProof {
 
   bool logs_in_;
   Subject subject_;
-  std::uint8_t replies_ = 0;  // received so far
+  std::uint8_t replies_ = 0;  // the number of replies received so far
   State state_ = State::kAsked;
   std::uint64_t process_ = 0;
   ReplyCursor cursor_;
@@ -84,9 +85,9 @@ inline std::string_view error_text(std::string_view reply) {
 
 // What a server says of itself and of the connection in its reply to HELLO.
 struct ServerHello {
-  uint64_t client_id = 0;  // 0: it has named none
-  // It answers every EXEC that it refuses with -EXECABORT, and ends the transaction. Early releases
-  // of Redis 6.0 leave the transaction open, and in cluster mode there are other errors.
+  uint64_t client_id = 0;  // 0 if the reply has no id
+  // The server answers every EXEC that it refuses with -EXECABORT, and ends the transaction. Early
+  // releases of Redis 6.0 leave the transaction open, and in cluster mode there are other errors.
   bool aborts_refused_exec = false;
   // Any command in front of WAIT makes it cover the whole stream, as up to Redis 7.0.
   bool wait_covers_stream = false;
@@ -111,8 +112,8 @@ class Handshake {
   Handshake(const Terms& terms, std::optional<RedisProof> proof);
 
   const std::string& request() const { return request_; }
-  // To be sent once the proof is accepted; may be empty. A login waits for that, because Redis from
-  // 7.2 on does not answer a failed one behind a reply that has not left yet.
+  // The bytes to send once the proof is accepted; may be empty. A login is delayed until then,
+  // because Redis 7.2 and later do not answer a failed login while an earlier reply is unsent.
   const std::string& after_proof() const { return after_proof_; }
   // Advances `p` over bytes that answer the handshake, and never beyond them.
   Progress feed(const char*& p, const char* end);

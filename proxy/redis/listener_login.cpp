@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-// Where an error begins to repeat the request, and so the secret; npos if it does not.
+// Returns the index at which `error` starts to echo the request, and so the secret; or npos.
 size_t start_of_echo(std::string_view error, std::string_view secret) {
   constexpr size_t kTellingBytes = 8;
   const size_t arguments = error.find(", with args");

@@ -15,20 +15,21 @@ struct ListenerSecret {
   uint32_t number = 0;  // counts the listener's secrets; 0: there is none yet
 };
 
-// What one connection has presented, by ListenerSecret::number.
+// The secrets that one connection has presented, each identified by its ListenerSecret::number.
 struct LoginState {
   uint32_t accepted = 0, tried = 0;
   uint64_t made_ms = 0, tried_ms = 0;
   bool asking = false;   // `tried` is not answered yet
-  bool refused = false;  // `tried` was
+  bool refused = false;  // the server has refused `tried`
 };
 
 class ListenerLogin {
  public:
-  // How long a refused secret rests before a connection presents it again.
+  // How long a connection waits before it presents a refused secret again.
   static constexpr uint64_t kPauseMs = 1000;
-  // Hears what servers say of the newest secret, when that changes and once a pause while they
-  // refuse it. `refusal` is empty if they accept it, and never holds the secret.
+  // Called when the servers' verdict on the newest secret changes, and at most once per kPauseMs
+  // while they keep refusing the secret. `refusal` is empty if they accept it, and never holds the
+  // secret.
   using Report = std::function<void(uint32_t number, const std::string& refusal)>;
 
   explicit ListenerLogin(Report report) : report_(std::move(report)) {}
@@ -38,10 +39,11 @@ class ListenerLogin {
   void set_age_max(uint32_t age_ms) { age_ms_max_ = age_ms; }
 
   // --- new connections
-  // False while there is no secret, or only the one that was just refused in `last`.
+  // Returns false while there is no secret, or only the one just refused on the connection `last`.
   bool may_connect(const LoginState& last, uint64_t now_ms) const;
-  // Begins `state` anew, and returns the secret for the handshake: empty if there is none. While
-  // the newest is refused that is the one before it, since a file may be ahead of the server.
+  // Resets `state` and returns the secret for the handshake, or empty if there is none. While the
+  // newest secret is refused, returns the last accepted one, because the secret's file may have
+  // been updated before the server.
   std::string_view begin(LoginState& state, uint64_t now_ms) const;
   // Takes the reply to a handshake or to renew(). Returns why the secret is refused; empty if it
   // is accepted, or if the error is about something else.
@@ -49,8 +51,9 @@ class ListenerLogin {
 
   // --- open connections
   bool is_due(const LoginState& state, uint64_t now_ms) const;
-  // The AUTH with the newest secret. Follow it with a HELLO: Redis from 7.2 on does not answer a
-  // failed AUTH behind a reply that has not left, and on_reply() then gets HELLO's.
+  // Returns an AUTH request with the newest secret. Send a HELLO after it. Redis 7.2 and later do
+  // not answer a failed AUTH while an earlier reply is unsent, and on_reply() then gets HELLO's
+  // reply.
   std::string renew(LoginState& state, std::string_view user, uint64_t now_ms) const;
   bool is_old(const LoginState& state, uint64_t now_ms) const {
     return age_ms_max_ != 0 && now_ms - state.made_ms >= age_ms_max_;
@@ -61,8 +64,8 @@ class ListenerLogin {
 
   Report report_;
   ListenerSecret newest_;
-  ListenerSecret proven_;  // the last that a server has accepted, until one refuses it
-  bool refused_ = false;   // `newest_` is
+  ListenerSecret proven_;  // the last accepted secret; cleared if a server refuses it
+  bool refused_ = false;   // a server has refused `newest_`
   uint64_t reported_ms_ = 0;
   uint32_t age_ms_max_ = 0;
 };

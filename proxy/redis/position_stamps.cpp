@@ -24,7 +24,8 @@ std::optional<uint64_t> take_number(std::string_view& text) {
   return static_cast<uint64_t>(*number);
 }
 
-// How often `word` ends in `bytes`. `matched`: how much of it the bytes in front end with.
+// Counts the occurrences of `word` that end in `bytes`. `matched` carries the length of a partial
+// match from one call to the next.
 uint64_t count_word(std::string_view word, std::string_view bytes, size_t& matched) {
   const std::string_view rest = word.substr(matched);
   if (bytes.size() < rest.size() && rest.starts_with(bytes)) {
@@ -113,13 +114,13 @@ PositionStamps::Answer PositionStamps::answer(uint64_t place) const {
   const std::string_view text = latest_.text.empty() ? kNoStamp : std::string_view(latest_.text);
   if (released_frames_ > latest_.frames) return {Verdict::kMissing, kNoStamp};
   if (!wanted_ || place < valid_from_) return {Verdict::kAskAgain, text};
-  // The far node would have confirmed in front of this reply.
+  // A remote node that supports Stamps would have said so before this reply.
   if (!begun_) return {Verdict::kDenied, kOldNode};
   if (text.starts_with("-NOPERM")) return {Verdict::kDenied, text};
   return {text.starts_with('-') ? Verdict::kMissing : Verdict::kStamped, text};
 }
 
-// A message whose head had passed before the counting began has no stamp of its own.
+// A message whose head had passed before the counting began has no Stamp of its own.
 std::string_view PositionStamps::of_message() const {
   const bool stamped = messages_from_ < released_frames_ && released_frames_ <= latest_.frames;
   return stamped ? std::string_view(latest_.text) : std::string_view();

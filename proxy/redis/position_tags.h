@@ -28,11 +28,11 @@ namespace azimuth {
 // The requests that were queued between two ROLEs, and so share a position.
 struct BatchTag {
   uint32_t batch = 0;        // its number; 0 while no client is part of it
-  bool shown = false;        // replies to it have left, and the scopes know
-  bool unannounced = false;  // replies to it are about to leave, and the scopes do not know
+  bool shown = false;        // clients have seen replies of this batch, and the scopes know that
+  bool unannounced = false;  // replies are about to be sent, and the scopes do not know
   bool wrote = false;        // one of those replies acknowledges a write
-  bool again = false;        // it also stands in for earlier batches that got no position
-  uint64_t epoch = 0;        // in which ROLE was asked
+  bool again = false;        // its ROLE also covers earlier batches that got no position
+  uint64_t epoch = 0;        // the epoch in which ROLE was asked
   uint64_t asked_ms = 0;
   std::vector<ClientRef> clients;
   std::vector<ScopePart> parts;
@@ -56,8 +56,8 @@ class PositionTags {
     due_ = true;
     return open_;
   }
-  // The primary's answer covers all that the scope has shown by now, and a replica's only the
-  // batch.
+  // Adds a scope (connections that share a read position) to the open batch. The primary's offset
+  // covers all replies that the scope has seen so far. A replica's offset covers only this batch.
   void add_scope(const std::shared_ptr<Scope>& scope, bool at_primary) {
     std::vector<ScopePart>& parts = open().parts;
     if (std::ranges::find(parts, scope, &ScopePart::scope) != parts.end()) return;
@@ -76,7 +76,8 @@ class PositionTags {
     due_ = false;
     return std::exchange(open_, {});
   }
-  // The ROLEs that are owed will be answered in `epoch`, whenever they were asked.
+  // Assigns `epoch` to all batches whose ROLE is unanswered, even if it was queued in another
+  // epoch.
   void set_epoch(uint64_t epoch) {
     for (BatchTag& tag : asked_) tag.epoch = epoch;
   }
@@ -87,7 +88,7 @@ class PositionTags {
     unannounced_ = true;
     wrote_ |= wrote;
   }
-  // Must be called before such replies are written to a socket.
+  // Records the replies of on_reply() in their scopes. Call before they are written to a socket.
   void announce() {
     if (std::exchange(unannounced_, false) && (due_ || !asked_.empty())) show_oldest();
   }
@@ -101,8 +102,9 @@ class PositionTags {
     return tag;
   }
 
-  // The batches whose clients have seen replies that a failover may lose if no ROLE is answered.
-  // A ROLE that a hand-over has `held_back` is no sign of that, because a hand-over loses nothing.
+  // Returns the batches whose replies clients have seen, but whose offset is unknown, so that a
+  // failover may have lost them. Returns none if a hand-over has `held_back` the oldest ROLE,
+  // because a hand-over loses nothing.
   std::vector<const BatchTag*> unplaced(bool held_back) {
     announce();
     std::vector<const BatchTag*> found;
@@ -148,8 +150,8 @@ class ReadGates {
  public:
   explicit ReadGates(RequestQueue& queue) : queue_(queue) {}
 
-  // Call this before a read is queued: its batch is only believed if the replica has applied
-  // `offset`. With `any`, this read accepts every state; for `detached`, see ReadGate.
+  // Call this before a read is queued: the batch's replies are accepted only if the replica has
+  // applied `offset`. With `any`, this read accepts every state; for `detached`, see ReadGate.
   void require(uint64_t offset, bool any, uint32_t now_us, bool detached = false) {
     if (!std::exchange(batch_open_, true)) {
       gates_.emplace_back();
@@ -163,7 +165,7 @@ class ReadGates {
   // Batches whose ROLE has not been answered.
   size_t owed() const { return gates_.size(); }
 
-  // Judges the answer to the oldest ROLE. `epoch` is what identifies the present one to judge().
+  // Checks the reply to the oldest ROLE. judge() uses `epoch` to recognize the current primary.
   GateVerdict check(std::string_view role, const auto& epoch) {
     if (gates_.empty()) return {};
     const GateVerdict verdict = judge(role, gates_.front(), epoch);
@@ -171,12 +173,12 @@ class ReadGates {
     return verdict;
   }
 
-  // Of the batches that are owed, only those that accept every state will be believed.
+  // Makes check() reject the pending batches, except those that accept any state of the replica.
   void doubt() {
     for (ReadGate& each : gates_) each.require(each.any ? 0 : UINT64_MAX, true);
   }
 
-  // None of the batches that are owed will be believed of a replica that has lost its link.
+  // Makes check() reject the pending batches if the replica has lost its link to the primary.
   void refuse_detached() {
     for (ReadGate& each : gates_) each.detached = false;
   }

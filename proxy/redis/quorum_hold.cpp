@@ -28,7 +28,8 @@ void QuorumHold::ask_offset(Line line, uint32_t now_us) {
     put(*index, kAsksOffset, now_us, queue_.position_question());
     return;
   }
-  // The batch's position tag asks the same, so one ROLE serves both.
+  // The queue already ends with the ROLE for the batch's position, so that ROLE serves both
+  // purposes.
   Entry& tag = queue_.back();
   tag.topic = Topic::kQuorum;
   tag.command = kAsksOffset;
@@ -41,10 +42,10 @@ void QuorumHold::ask_wait(Line line, unsigned replicas, uint32_t now_us) {
   if (const std::optional<size_t> index = question_index(line)) put_wait(*index, replicas, now_us);
 }
 
-// The question stands as far back as it can, so that it covers most. It cannot stand inside a
-// transaction, where Redis would queue it, nor between CLIENT CACHING and the next command. It must
-// not stand behind a request that the client may only complete or unblock after it has seen the
-// withheld replies.
+// Returns the index for the ROLE or WAIT, as late as possible so that it covers the most requests.
+// The question cannot stand inside a transaction, where Redis would queue it, nor between CLIENT
+// CACHING and the next command. It must not stand behind a request that the client may only
+// complete or unblock after it has seen the withheld replies.
 std::optional<size_t> QuorumHold::question_index(Line line) {
   const size_t end = queue_.size();
   if (line == Line::kShared) return end;
@@ -75,7 +76,7 @@ bool QuorumHold::put_wait(size_t index, unsigned replicas, uint32_t since_us) {
              encode_request(std::vector<std::string_view>{"WAIT", count, timeout_ms}));
 }
 
-// False: the request at `index` has begun to leave, so nothing can be put in front of it.
+// Returns false, and inserts nothing, if part of the request at `index` has been sent.
 bool QuorumHold::put(size_t index, uint16_t asks, uint32_t since_us, std::string_view bytes) {
   if (index < queue_.size() && queue_.place_of(index) < queue_.taken()) return false;
   Entry question = own_entry(Topic::kQuorum, since_us);

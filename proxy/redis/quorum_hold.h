@@ -30,7 +30,7 @@ class QuorumHold {
   enum class Line : uint8_t {
     kShared,     // no restriction
     kOwn,        // a client's own connection: transactions, blocking commands, SUBSCRIBE
-    kStreaming,  // the same, and the last request is still arriving
+    kStreaming,  // like kOwn, but the last request is still arriving
   };
 
   explicit QuorumHold(RequestQueue& queue) : queue_(queue) {}
@@ -52,7 +52,7 @@ class QuorumHold {
   bool stalled() const { return stalled_since_ms_ != 0; }
   // Answers the requests that need a question with Canned::kNotCounted; an EXEC becomes DISCARD.
   void refuse_uncovered();
-  // Whether none of those requests has begun to leave. Only while due().
+  // Whether all requests that need a question are still wholly unsent. Call only while due().
   bool can_refuse() { return find_limit() >= queue_.taken(); }
 
   // --- the answer, once `question` has been popped from the queue
@@ -65,12 +65,12 @@ class QuorumHold {
   }
   // The awaited position is reached, or the time is up.
   void stop_awaiting();
-  // The answer named no position, and the next one will.
+  // Queues ROLE again. Call if this answer had no offset but the next one will have one.
   Verdict ask_offset_again(const Entry& question);
   // ROLE was refused, so WAIT is asked instead, if the primary has said for how many `replicas`.
   Verdict on_no_offset(const Entry& question, std::optional<unsigned> replicas);
-  // WAIT has answered. If it counted too few it is asked again for `again` replicas; pass nothing
-  // when the time is up.
+  // Takes the reply to WAIT. If too few replicas have acknowledged, queues another WAIT for `again`
+  // replicas. Pass no `again` once the time is up.
   Verdict on_wait(const Entry& question, std::string_view answer, std::optional<unsigned> again);
   // A quorum takes `replicas` now. An open WAIT is judged by the largest number since it was asked,
   // because it may have counted a voter that joined meanwhile (base/quorum_count.h).
@@ -84,7 +84,7 @@ class QuorumHold {
   bool has_error() const { return has_error_; }
   size_t bytes() const { return bytes_; }
   size_t bytes_of(ClientRef client) const;
-  // A reply that is still arriving counts, too.
+  // Returns the withheld bytes of each client, including the reply that is still arriving.
   std::map<ClientRef, size_t> bytes_by_client(ClientRef arriving_for, size_t arriving_bytes) const;
   // Frees the texts of one client.
   void drop(ClientRef client);
@@ -96,7 +96,8 @@ class QuorumHold {
   void forget_question();
 
  private:
-  static constexpr uint16_t kAsksOffset = UINT16_MAX;  // in place of WAIT's number of replicas
+  // The value of Entry::command for a ROLE. For a WAIT, that field holds the number of replicas.
+  static constexpr uint16_t kAsksOffset = UINT16_MAX;
 
   std::optional<size_t> question_index(Line line);
   bool put_wait(size_t index, unsigned replicas, uint32_t since_us);

@@ -12,16 +12,16 @@
 namespace azimuth {
 
 // Sets Entry::must_pass if the commands behind the MULTI at this index must not run without it.
-// Returns whether they wait for its reply. They also do while their EXEC is missing, so that the
-// transaction can move to another primary. `stops_exec`: whether azimuth would stop an EXEC that
-// the client sent now.
+// Returns whether the commands must wait for MULTI's reply. They also wait while their EXEC is
+// missing, so that the transaction can move to another primary. `stops_exec`: whether azimuth would
+// stop an EXEC that the client sent now.
 bool judge_multi(RequestQueue& queue, size_t multi, const std::function<bool()>& stops_exec);
-// The place behind the first MULTI whose commands wait, up to which requests may be sent; or
-// kNoFence.
+// Returns the queue offset up to which requests may be sent: the end of the first MULTI whose
+// commands must wait for its reply. Returns kNoFence if there is no such MULTI.
 uint64_t guard_multi(RequestQueue& queue, const std::function<bool()>& stops_exec);
 
-// Redis has refused the MULTI at the front. Makes ordinary requests of the rest of its transaction,
-// and returns the index behind them.
+// Call when Redis has refused the MULTI at the front. Makes ordinary requests of the rest of its
+// transaction, and returns the index after them.
 size_t dissolve_transaction(RequestQueue& queue);
 
 }  // namespace azimuth

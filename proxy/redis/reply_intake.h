@@ -22,7 +22,7 @@ namespace azimuth {
 enum class Fate : uint8_t {
   kPass,  // goes to its client piece by piece, as it arrives
   kDrop,  // goes to nobody
-  // The others are kept until they are whole.
+  // With the following fates, the reply is buffered until it is complete.
   kCollect,   // azimuth reads it
   kInspect,   // goes to its client, unless it turns out to be a refusal that is worth a retry
   kJudge,     // a replica's error, which the primary might not have given
@@ -47,7 +47,7 @@ struct ReplyPlan {
   friend bool operator==(const ReplyPlan&, const ReplyPlan&) = default;
 };
 
-// `type` is the reply's first byte; of a whole transaction, '-' if it was aborted.
+// `type` is the reply's first byte. For a transaction sent as one request, pass '-' if it aborted.
 inline ReplyPlan plan_reply(const Entry& entry, char type, const Moment& now) {
   const bool collected = entry.kind == EntryKind::kCollect;
   if (entry.injected) return {collected ? Fate::kCollect : Fate::kDrop};
@@ -98,10 +98,10 @@ class ReplyIntake {
     frame_ = frame;
     current_.plan = {frame == Frame::kConfirmation ? Fate::kCollect : Fate::kPass};
   }
-  // For the current frame: see ReplyCursor.
+  // These apply to the current frame, and are described in ReplyCursor.
   void count_pushes() { cursor_.count_pushes(); }
   void join(uint32_t replies) { cursor_.join(replies); }
-  // Takes the bytes that belong to the current frame. Nothing: they are not RESP.
+  // Takes the bytes that belong to the current frame. Returns nothing if they are not RESP.
   std::optional<Piece> feed(const char* p, const char* end) {
     Piece piece{cursor_.at_start() ? ReplyCursor::quick(p, end) : 0, true};
     if (piece.size == 0) {
@@ -113,7 +113,8 @@ class ReplyIntake {
     if (is_kept(fate())) current_.text.append(p, piece.size);
     return piece;
   }
-  // Accounts for `bytes` (at most body_left()) that were spliced. True: they end the frame.
+  // Accounts for `bytes` (at most body_left()) that were spliced. Returns true if they end the
+  // frame.
   bool skip_body(size_t bytes) {
     current_.size += bytes;
     return cursor_.skip_body(bytes);

@@ -37,23 +37,24 @@ class RequestQueue {
   struct Outstanding {
     Entry entry;
     Left left = Left::kNothing;
-    bool complete = false;  // `bytes` hold all of it that was queued
+    bool complete = false;  // `bytes` hold everything that was queued of the request
     std::string bytes;
     uint64_t left_bytes = 0;
   };
-  // An entry's place, or the end.
+  // An entry's index and byte offset, or those of the queue's end.
   struct Spot {
     size_t index = 0;
     uint64_t place = 0;
   };
 
-  // `followed`: it is for a followed group, where INFO replication stands in for every ROLE.
+  // `followed` means that Sentinel or a managed service runs the servers. The replication offset is
+  // then asked with INFO replication instead of ROLE.
   explicit RequestQueue(bool followed = false) : followed_(followed) {}
   bool followed() const { return followed_; }
   std::string_view position_question() const {
     return has_stand_in() ? stand_in_ : followed_ ? kAskReplication : kAskRole;
   }
-  // A constant request that is sent in place of that question (position_stamps.h); empty: none.
+  // Replaces position_question() with a constant `request` (position_stamps.h). Empty undoes that.
   void set_stand_in(std::string_view request) { stand_in_ = request; }
   bool has_stand_in() const { return !stand_in_.empty(); }
 
@@ -75,7 +76,8 @@ class RequestQueue {
     return {index, place};
   }
   uint64_t place_of(size_t index);
-  // visit(entry, copy): `copy` is empty where none is kept. It must not change the size.
+  // Calls visit(entry, copy) for each request. `copy` is empty if the request is not retained.
+  // `visit` must not change the entry's size.
   template <typename Visit>
   void for_each(Visit visit) {
     size_t offset = 0;
@@ -90,7 +92,7 @@ class RequestQueue {
   bool has_room_for_copy(size_t bytes) const {
     return bytes <= copy_bytes_max_ && copies_.size() + run_size_ + bytes < copies_bytes_max_;
   }
-  // Of one request, and of all together.
+  // Limits the retained bytes of `one` request, and of `all` requests together.
   void set_copy_bytes_max(size_t one, size_t all) {
     copy_bytes_max_ = one;
     copies_bytes_max_ = all;
@@ -175,13 +177,13 @@ class RequestQueue {
 
   Ring<Entry> entries_;
   OutQueue unsent_{OutQueue::kLongTailBytes};
-  ByteRing copies_;  // of the entries that are `retained`
+  ByteRing copies_;  // the bytes of the entries that are `retained`
   size_t copy_bytes_max_ = kRetainedRequestBytesMax;
   size_t copies_bytes_max_ = kRetainedBytesMax;
   size_t run_size_ = 0;
-  uint64_t begin_ = 0;  // of the front entry
-  uint64_t sent_ = 0;   // Redis may have seen what is in front of it
-  uint64_t taken_ = 0;  // the socket, or the stream to a far node, has taken it
+  uint64_t begin_ = 0;  // where the front entry starts
+  uint64_t sent_ = 0;   // Redis may have seen the bytes before this offset
+  uint64_t taken_ = 0;  // the socket or peer stream has accepted the bytes before this offset
   uint64_t end_ = 0;
   uint64_t fence_ = kNoFence;
   bool followed_ = false;

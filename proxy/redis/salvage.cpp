@@ -36,7 +36,8 @@ uint64_t silent_ms_of(const std::vector<RequestQueue::Outstanding>& all,
   return 0;
 }
 
-// Whether this read may be why its primary was lost. A script may also have crashed it at once.
+// Whether this read may have caused the loss of the primary by stalling it. A script is suspect
+// even without a stall, because it may have crashed the server.
 bool is_suspect(const RequestQueue::Outstanding& request, uint64_t silent_ms,
                 const SalvageRules& rules) {
   const Entry& entry = request.entry;
@@ -48,8 +49,9 @@ bool is_suspect(const RequestQueue::Outstanding& request, uint64_t silent_ms,
   return entry.runs_script() || may_have_stalled(age_ms_of(entry, rules), silent_ms);
 }
 
-// A suspect is repeated once, unless the silence was nearly long enough to cause the failover.
-// Even then, a command that Redis calls fast has most likely waited behind another connection's.
+// A suspect read is repeated once, unless the silence was nearly long enough to cause the failover.
+// Even then, a command that Redis calls fast is repeated, because it most likely just waited for
+// another connection's command.
 bool gets_second_try(const Entry& suspect, uint64_t silent_ms, const SalvageRules& rules) {
   const bool caused_failover = rules.silence_ms_max && silent_ms >= *rules.silence_ms_max * 9 / 10;
   return !suspect.tried && (!caused_failover || has_flag(*suspect.row(), kFast));
@@ -60,8 +62,9 @@ bool left_whole(const std::vector<RequestQueue::Outstanding>& all, size_t index,
   return all[index].left == Left::kWhole && !(rules.last_streams && index + 1 == all.size());
 }
 
-// A write that has left behind an unanswered MULTI has run if Redis has refused that MULTI. Marks
-// each such write, and the rest of its transaction.
+// A write that was sent after a still unanswered MULTI is "unguarded": if Redis refused the MULTI,
+// the write has run. Returns a flag per request, set from such a write to the end of its
+// transaction.
 std::vector<bool> find_unguarded(const std::vector<RequestQueue::Outstanding>& all,
                                  const SalvageRules& rules) {
   constexpr std::string_view kMulti = "*1\r\n$5\r\nMULTI\r\n";
@@ -79,9 +82,9 @@ std::vector<bool> find_unguarded(const std::vector<RequestQueue::Outstanding>& a
   return unguarded;
 }
 
-// Goes from the back, because later requests decide about earlier ones. A transaction has not run
-// unless its EXEC left whole, or one of its writes is unguarded. A read is not repeated in front of
-// its client's uncertain write, since it might then show the effect of that later write.
+// Iterates backwards, because later requests decide about earlier ones. A transaction has not run
+// unless its EXEC was sent completely, or one of its writes is unguarded. A read is not repeated in
+// front of its client's uncertain write, since it might then show the effect of that later write.
 std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstanding>& all,
                                          uint64_t silent_ms, const SalvageRules& rules) {
   const std::vector<bool> unguarded = find_unguarded(all, rules);
@@ -112,8 +115,8 @@ std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstan
 
 bool has_request(const Reply& reply) { return !reply.entry.answered() && !reply.request.empty(); }
 
-// The index of the MULTI whose transaction reaches to replies[last], if all of that transaction is
-// here and Redis has aborted it or has it still open.
+// Returns the index of the MULTI whose transaction extends to replies[last]. Returns nothing unless
+// the whole transaction is in `replies`, and is aborted or still open.
 std::optional<size_t> unexecuted_transaction(std::span<const Reply> replies, size_t last) {
   const bool aborted =
       replies[last].entry.topic == Topic::kExec && replies[last].text.starts_with("-EXECABORT ");

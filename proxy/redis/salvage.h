@@ -22,16 +22,18 @@ namespace azimuth {
 struct Salvaged {
   Entry entry;
   std::string bytes;
-  bool lost = false;  // it is this loss that has answered the entry
+  bool lost = false;  // the entry got its error from this loss, and not earlier
 };
 
 struct SalvageRules {
-  bool transactions = false;  // one that was not executed may be sent again
+  bool transactions = false;  // a transaction that was not executed may be sent again
   bool last_streams = false;  // the last request has not arrived whole from its client
   uint32_t now_us = 0;
-  bool at_primary = true;  // a slow read that a replica has run is yet to be tried at the primary
-  uint64_t unheard_ms = UINT64_MAX;  // since Redis last sent something on this connection
-  // The silence for which the cluster replaces a primary. Unset where others decide that.
+  // False at a replica, because a read that was slow there should still be tried at the primary.
+  bool at_primary = true;
+  uint64_t unheard_ms = UINT64_MAX;  // time since Redis last sent something on this connection
+  // How long a primary may be silent before the cluster replaces it. Unset if azimuth does not
+  // decide on failovers.
   std::optional<uint64_t> silence_ms_max = {};
 };
 
@@ -44,8 +46,8 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules);
 size_t first_to_resend(std::span<const Reply> replies,
                        const std::function<bool(const Reply&)>& is_refusal);
 
-// The EVAL, EVALSHA or FCALL `request` with an empty script. A server refuses that for the same
-// reasons, and otherwise has nothing to run.
+// Returns the EVAL, EVALSHA or FCALL `request` with an empty script. A server refuses the result
+// whenever it would refuse the original, but runs nothing if it accepts it.
 std::string without_script(std::string_view request);
 
 // The part of an open transaction that the client has had replies to. If Redis refuses a later
@@ -58,8 +60,9 @@ class TransactionLog {
   // False: no transaction is open, or a part of it is missing.
   bool complete() const { return !entries_.empty(); }
   size_t bytes_held() const { return entries_.capacity() * sizeof(Entry) + bytes_.capacity(); }
-  // Empties the log. The entries are silent, because the client must not get their replies twice.
-  // The MULTI must pass, because the client takes its commands for queued.
+  // Empties the log and returns it for replay. The entries are silent, because the client must not
+  // get their replies twice. The MULTI gets `must_pass`, because the client believes that its
+  // commands are queued.
   std::vector<Reply> take();
 
  private:

@@ -20,22 +20,23 @@ struct TransactionHead {
     kLeftOpen,  // EXEC was refused, and Redis may go on queueing commands
   };
   Outcome outcome = Outcome::kUnfinished;
-  std::string_view error;  // the first one, with its line end; empty if there is none
+  std::string_view error;  // the first error, with its line end; empty if there is none
   uint32_t refused = 0;    // the index of that error's command; 0 is MULTI
 };
 // `bytes` begin with MULTI's reply. `commands` counts MULTI and EXEC, too.
 TransactionHead read_transaction_head(std::string_view bytes, uint32_t commands);
 
-// The error with which any request has failed as a whole, or empty. It points into `reply`.
+// Returns the error if the request, which may be a transaction, has failed as a whole; otherwise
+// empty. The result points into `reply`.
 std::string_view error_in(const Entry& entry, std::string_view reply);
 inline std::string_view error_in(const Reply& reply) { return error_in(reply.entry, reply.text); }
-// The reply with which azimuth fails any request. A transaction fails at its EXEC.
+// Returns the reply that fails the request with `error`. A transaction gets the error at its EXEC.
 std::string failing_with(const Entry& entry, std::string error);
 // The id of the transaction's command at `index`; that of EXEC if `request` is empty.
 uint16_t command_in_transaction(std::string_view request, uint32_t index);
 
-// EXEC may be renamed at one server and not at another. So on each socket, no client's request
-// follows a transaction until that server has ended one.
+// EXEC may be renamed at one server and not at another. So on each socket, clients' requests after
+// the first transaction wait until the server has shown that EXEC works.
 class ExecCheck {
  public:
   void on_queued() { pending_ = !passed_; }
@@ -45,8 +46,8 @@ class ExecCheck {
   }
   // A transaction may be holding later requests back.
   bool pending() const { return pending_; }
-  // The place in the queue up to which requests may be sent. Only while pending(), which
-  // ends here if no transaction is queued.
+  // The place in the queue up to which requests may be sent. Call only while pending(). Clears
+  // pending() if no transaction is queued.
   uint64_t send_limit(RequestQueue& queue);
 
  private:
