@@ -16,7 +16,8 @@ namespace {
 constexpr uint64_t kMistakeRepeatsMs = 10'000;
 constexpr size_t kMistakesKeptMax = 1024;
 
-// Errors by which Redis or azimuth turn down a command that is right in itself.
+// Errors by which Redis or azimuth turn down a command that is valid, because of the server's
+// state.
 constexpr std::string_view kUnableErrors[] = {
     "-OOM ",     "-MISCONF ", "-READONLY ",    "-NOREPLICAS ", "-MASTERDOWN ",
     "-LOADING ", "-BUSY ",    "-CLUSTERDOWN ", "-UNCERTAIN ",  "-ERR max number of clients"};
@@ -42,7 +43,7 @@ bool changes_cluster(std::span<const std::string_view> args) {
                              same_word(args[1], "member") || same_word(args[1], "region"));
 }
 
-// The row of a command that Redis knows under another name; null if it is none.
+// Returns the table row of a renamed command, or null if `args` names no renamed command.
 const CommandRow* renamed_row(const Identity& identity, std::span<const std::string_view> args) {
   if (identity.names.empty()) return nullptr;
   const auto found = identity.names.find(lower_case(args[0]));
@@ -63,14 +64,15 @@ std::string admin_subject(const CommandRow& row, std::span<const std::string_vie
   if (row.handling == Handling::kAzimuth) {
     for (const std::string_view word : args.subspan(1)) add(word);
   } else if (is(row, CommandId::kAclSetuser) && args.size() > 2) {
-    // Where the name was forgotten, a password may stand in its place.
+    // If the operator forgot the user name, this argument may be a password, which must not be
+    // logged.
     if (args[2].find_first_of("><#!") == std::string_view::npos) add(args[2]);
   } else if (is(row, CommandId::kAclDeluser)) {
     for (size_t i = 2; i < args.size(); ++i) add(args[i]);
   } else if (is(row, CommandId::kConfigSet)) {
     for (size_t i = 2; i < args.size(); i += 2) {
       add(args[i]);
-      // The words of a password that lacks its quotes would pass for further names.
+      // Stop at a password. If it was not quoted, its words would be logged as names of settings.
       const std::string name = lower_case(args[i].substr(0, kLogValueBytesMax));
       if (name.find("pass") != name.npos || name.find("auth") != name.npos) break;
     }
@@ -84,7 +86,8 @@ Audit::Audit(Worker& worker) : worker_(worker) {
   for (const CommandRow& row : all_commands()) {
     concerns_[row.id] = is_operators(row) || row.handling == Handling::kAzimuth;
   }
-  concerns_[kExtraCommandId] = true;  // it may be one of these, renamed
+  // A command that is not in the table may be a renamed operator's command.
+  concerns_[kExtraCommandId] = true;
 }
 
 void Audit::on_command(const Client& client, const RequestFrame& frame, const char* begin) {
@@ -97,7 +100,8 @@ void Audit::on_command(const Client& client, const RequestFrame& frame, const ch
   if (!(row->handling == Handling::kAzimuth ? changes_cluster(first) : is_operators(*row))) return;
   std::vector<std::string_view> args;
   collect_args(frame, begin, args);
-  // Two names, so that a script that makes thousands of users cannot crowd out a FLUSHALL.
+  // Flushes have their own event name, so that a script that creates thousands of users cannot
+  // crowd a FLUSHALL out of the rate-limited log.
   log_info(is_flush(*row) ? "flush_command" : "admin_command",
            {{"addr", client.wire.peer_text()},
             {"user", client.identity->user},
@@ -113,8 +117,8 @@ void Audit::on_error(const Client& client, uint16_t command, std::string_view re
   }
   if (client.identity == nullptr) return;
   if (begins("-WRONGPASS ")) {
-    // A login reports itself, with the name that was tried. Otherwise Redis has refused a client
-    // that had logged in before.
+    // A failed AUTH or HELLO is reported elsewhere, with the name that was tried. Otherwise Redis
+    // has refused a client that had logged in before.
     const bool logs_in = client.last_was(CommandId::kAuth) || client.last_was(CommandId::kHello);
     if (!logs_in) on_failed_login(client, client.identity->user);
     return;
@@ -122,7 +126,7 @@ void Audit::on_error(const Client& client, uint16_t command, std::string_view re
   if (!begins("-NOPERM ") && !begins("-NOAUTH ")) return;
   worker_.metrics().count_refusal(RefusalCause::kPermission);
   if (!is_news(client, command)) return;
-  // Redis's text may name the key.
+  // Only the error's first word is logged, because the rest may name the key.
   log_info("command_denied",
            {{"addr", client.wire.peer_text()},
             {"user", client.identity->user},

@@ -19,11 +19,13 @@ class Audit {
  public:
   explicit Audit(Worker& worker);
 
-  // Whether a command with this id, at most kExtraCommandId, may be an operator's.
+  // Whether a command with this id (at most kExtraCommandId) may be an operator's command to log.
   bool concerns(uint16_t command) const { return concerns_[command]; }
-  // Such a command has been handed on. `frame` describes the request at `begin`.
+  // Call when a command for which concerns() is true has been forwarded. `frame` describes the
+  // request at `begin`.
   void on_command(const Client& client, const RequestFrame& frame, const char* begin);
-  // The client is sent the error that `reply` begins with, for the command with this id.
+  // Call when the client gets an error for the command with this id. `reply` begins with that
+  // error.
   void on_error(const Client& client, uint16_t command, std::string_view reply);
   // `user` is the name that was tried; empty if it cannot be told from the password.
   void on_failed_login(const Client& client, std::string_view user);

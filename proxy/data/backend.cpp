@@ -83,7 +83,8 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   }
   const bool was_heard = !topology_->region_cut_off;
   topology_ = std::move(topology);
-  if (was_heard) judge_.on_primary_heard();  // by the region's members, until now
+  // Until this topology, the region's members could still hear the primary.
+  if (was_heard) judge_.on_primary_heard();
   redis_address_ = dials_source() ? target_of(*topology_).address : redis_address;
   hand_over_ = hand_over;
   if (ShardPath* const shards = worker_.shards()) shards->set_topology(*topology_);
@@ -97,8 +98,9 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   if (!target_.same_place(before)) {
     if (target_.kind == TargetKind::kNone) judge_.on_vacant();
     login_.doubt();
-    scripts_.doubt_all();  // a sidecar may have no connection to lose
-    away_since_ms_ = 0;    // the new primary gets the full hold timeout
+    // A lost connection would trigger this too, but a sidecar may have no connection open.
+    scripts_.doubt_all();
+    away_since_ms_ = 0;  // the new primary gets the full hold timeout
     logged_losses_.clear();
     pool_.retarget();
     if (before.lapsed()) pool_.for_each([](Upstream& each) { each.on_lease_back(); });
@@ -112,7 +114,8 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   voters_.count();
 }
 
-// A leader gives up one lease after it has lost its own. A far one then ends its streams.
+// Connections now wait for the primary's lapsed lease to return. A leader gives up after one more
+// lease period. A remote leader then ends its streams, so only a local one needs a time limit here.
 void Backend::begin_lapse() {
   const bool own = target_.kind == TargetKind::kNear;
   lapsed_ms_ = worker_.now_ms();
@@ -120,7 +123,8 @@ void Backend::begin_lapse() {
   pool_.for_each([](Upstream& each) { each.on_lapse(); });
 }
 
-// The connections that have waited now do what the others did when the primary was first missed.
+// Stops waiting for the lease. The connections that have waited now treat the primary as lost, as
+// the others did when the lease lapsed.
 void Backend::end_lapse() {
   std::vector<Upstream*> waited;
   pool_.for_each([&](Upstream& each) {
@@ -151,7 +155,7 @@ void Backend::set_holding(bool holding) {
 }
 
 bool Backend::awaits_work() {
-  // A source has no fence that would turn a late write away, so there every stream is waited for.
+  // The source of a takeover cannot reject a late write, so the hand-over waits for every stream.
   const bool awaits_all = topology_->source || worker_.now_ms() - hold_.since_ms < kStragglersMsMax;
   if (!awaits_all && !topology_->awaits_work) return false;
   const Relays* const relays = worker_.peers().relays();
@@ -177,7 +181,7 @@ void Backend::check_quiet() {
   const bool fences = clustered() && !topology_->followed;
   pool_.for_each([fences](Upstream& each) { each.break_off(fences); });
   if (Relays* const relays = worker_.peers().relays()) relays->break_off();
-  retry_in(0);  // this turn has written already, so there must be another
+  retry_in(0);  // This turn of the loop has already flushed, so schedule another turn.
   hold_.for_name ? end_move() : worker_.process().worker_quiet(worker_.index(), hand_over_);
 }
 
@@ -218,7 +222,8 @@ void Backend::on_upstream_ready(Upstream& upstream) {
   if (upstream.traits().at_replica) return;
   Identity* const identity = upstream.identity();
   if (upstream.role() == Role::kAuth && identity == &pool_.default_identity()) login_.on_answered();
-  if (target_.kind == TargetKind::kNone) return;  // the Redis that it has reached is no primary
+  // Without a target, the Redis that this connection has reached is not the primary.
+  if (target_.kind == TargetKind::kNone) return;
   end_pause();
   note_redis_back();
   if (upstream.role() == Role::kReads && identity->clients != 0) pool_.keep_spare(*identity);
@@ -232,8 +237,8 @@ void Backend::note_redis_back() {
   pool_.for_each([](Upstream& each) { each.on_redis_back(); });
 }
 
-// Redis may have restarted with other rules. A user's connection is no sign of that, because it
-// also ends when the user is deleted.
+// A lost connection may mean that Redis has restarted with other login rules or command names. A
+// logged-in user's connection is ignored, because it also ends when the user is deleted.
 void Backend::on_upstream_lost(const Upstream& upstream) {
   if (upstream.identity() == nullptr || upstream.identity()->logged_in) return;
   login_.doubt();
@@ -268,7 +273,8 @@ void Backend::measure_outage(uint64_t now_ms) {
   worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms));
 }
 
-// Since when the primary has served no writes: they are held, it is away, or it owes a reply.
+// Returns the time since which the primary has served no writes, because writes are held, the
+// primary is unreachable, or a reply is outstanding.
 uint64_t Backend::stalled_since_ms() {
   const uint64_t now_ms = worker_.now_ms();
   uint64_t since_ms = holding_ ? hold_.since_ms : now_ms;

@@ -4,7 +4,8 @@
 // Invariant: target() follows from the topology, and when it changes every connection follows,
 // unless it waits for a lapsed lease (cluster.md). Owned by one worker.
 //
-// Large because it is the one door to a worker's parts for Redis, and keeps their common outage.
+// Large because it is the single access point to a worker's Redis components, and tracks outages
+// for all of them.
 #pragma once
 
 #include <array>
@@ -38,12 +39,12 @@ namespace azimuth {
 // How long a change of primary kept the worker's writes waiting, by the worker's clock.
 class WritePause {
  public:
-  // The worker gives up its primary, which has served nothing since `stalled_since_ms`.
+  // Call when the worker gives up its primary, which has served nothing since `stalled_since_ms`.
   void begin(uint64_t stalled_since_ms) {
     if (!since_ms_) since_ms_ = stalled_since_ms;
   }
-  // The primary of `epoch` can be used. Returns the pause, unless that primary is the first or the
-  // same as before.
+  // Call when the primary of `epoch` becomes usable. Returns the length of the pause in
+  // milliseconds, or nothing if no pause began or this primary is the first or unchanged.
   std::optional<uint64_t> end(uint64_t now_ms, uint64_t epoch) {
     const std::optional<uint64_t> since_ms = std::exchange(since_ms_, std::nullopt);
     const uint64_t before = std::exchange(epoch_, epoch);
@@ -89,37 +90,39 @@ class Backend {
                     uint64_t hand_over);
   const Topology& topology() const { return *topology_; }
   const Target& target() const { return target_; }
-  // Of this node's own Redis, of a followed primary, or of the source.
+  // The address of this node's own Redis, of a followed primary, or of the source (the existing
+  // Redis that the cluster is taking over).
   const SocketAddress& redis_address() const { return redis_address_; }
   const Endpoint& redis_endpoint() const;
   bool dials_source() const { return topology_->source && topology_->local >= 0; }
-  // There are epochs and positions, as opposed to a single Redis.
+  // Whether the data set is replicated, with epochs and positions. False for a single Redis.
   bool clustered() const { return topology_->epoch != 0; }
-  // There may be: a node that has just started knows of no epoch yet.
+  // Like clustered(), but also true on a node that has just started and knows no epoch yet.
   bool may_be_clustered() const { return clustered() || topology_->vacant(); }
   // This node's Redis is the primary, and the lease holds at this moment (I2).
   bool leads() const { return target_.kind == TargetKind::kNear && lease_.holds(target_.epoch); }
   // The primary is reached by a link to another region.
   bool distant() const { return distant_; }
-  // This node is a sidecar. It may be one of thousands, so it keeps no connections in store.
+  // This node is a sidecar. It may be one of thousands, so it keeps no spare connections.
   bool sparing() const;
   // A hand-over is under way, and nothing new is sent.
   bool holding() const { return holding_; }
-  // The name of a single Redis has moved to redis_address(). Connections to other addresses are
-  // held until they are quiet, and then follow as at a failover.
+  // Call when the host name of a single Redis resolves to a new redis_address(). Connections to the
+  // old address stop sending, wait for their replies, and then reconnect as in a failover.
   void follow_name();
   bool moving() const { return hold_.for_name; }
-  // Tells the control thread once everything that was sent before the hand-over is answered.
-  // Until then, it tells it which client is waited for.
+  // Tells the control thread once everything that was sent before the hand-over is answered. Until
+  // then, reports which client the hand-over is waiting for.
   void check_quiet();
 
   // --- clients
   // A new client begins as the default user, or as its listener's.
   void enter(Client& client);
   void leave(Client& client);
-  // role_for() in a session without special state.
+  // Returns the cached result of role_for() for a session without special state.
   Role plain_role(const CommandRow& row) const { return plain_roles_[row.id]; }
-  // A `strong` session sees only what every later primary has. A single Redis has no later one.
+  // A `strong` session sees only data that survives every failover. A single Redis has no failover,
+  // so the level has no effect there.
   bool is_strong(const Client& client) const {
     return client.session.consistency == Consistency::kStrong && may_be_clustered();
   }
@@ -138,7 +141,7 @@ class Backend {
   // When Redis stopped accepting connections; now, if it has not. Requests that wait for a
   // connection time out counting from here.
   uint64_t away_since_ms() const;
-  // Every connection follows a primary that moves, but each reason is logged once.
+  // Logs each reason only once, although all connections end when the primary moves.
   void log_planned_loss(std::string_view why);
 
  private:
@@ -170,10 +173,10 @@ class Backend {
   uint64_t hand_over_ = 0;
 
   uint64_t away_since_ms_ = 0;  // 0: Redis is not known to be away
-  uint64_t lapsed_ms_ = 0;      // since when target() is lapsed(); 0: it is not
+  uint64_t lapsed_ms_ = 0;      // when the primary's lease lapsed; 0 if it has not
   uint64_t lapse_ms_max_ = 0;
   uint64_t reached_ms_ = 0;              // when a connection to the primary was last ready
-  std::set<std::string> logged_losses_;  // since the primary last changed
+  std::set<std::string> logged_losses_;  // the reasons logged since the primary last changed
   Timer retry_;
   WritePause pause_;
 

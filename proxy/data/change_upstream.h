@@ -1,6 +1,6 @@
 // A user's connection to one followed server, on which changes of users and settings are repeated,
-// and rights are read. It stays open between them, because a change may end the password that it
-// has logged in with. It never connects again. Owned by one worker.
+// and rights are read. The connection stays open between requests, because a change may end the
+// password that it has logged in with. It never connects again. Owned by one worker.
 #pragma once
 
 #include <cstdint>

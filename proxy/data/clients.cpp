@@ -11,7 +11,8 @@
 namespace azimuth {
 namespace {
 
-// Includes the wait for a turn, which in a storm of thousands of handshakes exceeds ten seconds.
+// This limit includes the time in the queue, which exceeds ten seconds when thousands of clients
+// connect at once.
 constexpr uint64_t kTlsHandshakeSecondsMax = 30;
 constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
@@ -176,7 +177,8 @@ void Clients::set_reading(Client& client, bool reading) {
 void Clients::update_watch(Client& client) {
   if (client.closing) return;
   int events = (client.reading ? Wire::kReadable : 0) | (client.want_write ? Wire::kWritable : 0);
-  // A hang-up is noticed even while nothing is read: once, and again if the client blocks after it.
+  // Watch for a hang-up even while the client is not read. Once a hang-up has been seen, watch
+  // again only if the client has entered a blocking command.
   if (!client.reading && (!client.hung_up || client.wait == Wait::kBlocked)) {
     events |= Wire::kHungUp;
   }
@@ -206,7 +208,7 @@ void Clients::go_on(Client& client) {
   if (!client.reading) set_reading(client, true);
 }
 
-// --- what each client holds; base/memory_budget.h decides what follows -------------------------
+// --- counting each client's memory; base/memory_budget.h enforces the limits -------------------
 
 void Clients::limit_memory() {
   if (defective(Defect::kOutputUnbounded)) return;
@@ -240,7 +242,8 @@ void Clients::count_memory() {
     if (!from.withholds()) return;
     for (const auto& [client, bytes] : from.withheld_bytes()) {
       withheld[client] += bytes;
-      // A few bytes stay, because azimuth reads the reply to a change of users in any case.
+      // Free the withheld replies of a client that is gone. Small replies are kept, because azimuth
+      // still needs the reply to a change of users.
       if (bytes > kKiB && worker_.client(client) == nullptr) from.free_memory_of(client);
     }
   });
@@ -254,7 +257,8 @@ void Clients::count_memory() {
     if (const auto found = withheld.find(each.self); found != withheld.end())
       use.bytes += found->second;
     if (memory_.measures(use)) use.socket_bytes = each.wire.kernel_bytes().out;
-    // What Redis has sent for a client that keeps up is about to be read.
+    // Bytes in the socket from Redis count only if the client lags. Otherwise they are about to be
+    // read.
     if (use.socket_bytes != 0 && each.dedicated != nullptr)
       use.socket_bytes += each.dedicated->unread_bytes();
     memory_.add(use);
@@ -266,13 +270,15 @@ void Clients::release_memory() {
   flush();
 }
 
-// What cut() leaves until the end of the turn is freed at once, since a turn may be long.
+// Cuts a client and frees its memory at once. cut() alone would keep some until the end of the
+// loop's turn, which may be long.
 void Clients::disconnect_holder(uint32_t index, uint64_t bytes) {
   Client& client = at(index);
   if (client.closing) return;
   const ClientRef self = client.self;
   Upstream* const upstream = client.owed.any() ? client.owed.upstream() : client.dedicated;
-  // After an orderly close the kernel keeps the replies for minutes. REST may have a last word.
+  // Reset the connection, because after an orderly close the kernel keeps unsent replies for
+  // minutes. A REST client with little unsent is spared, since it may still get a final response.
   const size_t kept_max = client.translated ? kSmallReceiveBytes : 0;
   if (client.wire.kernel_bytes().out > kept_max) client.wire.give_up();
   cut(client, CutReason::kBufferedLimit, bytes);
@@ -353,7 +359,7 @@ void Clients::drain() {
   for_each([this](Client& each) {
     if (each.resuming) go_on(each);
     if (!each.pinned() && !each.stream && each.wait == Wait::kNone) on_readable(each);
-    // A request that streams may come to its end, as long as its client keeps sending.
+    // A large request that is still arriving may finish, as long as its client keeps sending.
     if (each.stream) each.stream->heard_ms = worker_.now_ms();
     if (each.closing || each.stream) return;
     if (!each.is_owed()) return worker_.drain().dismiss(each);
@@ -366,7 +372,8 @@ void Clients::drain() {
 void Clients::on_tick(uint64_t now_ms) {
   crowded_ = false;
   for_each([&](Client& each) {
-    // Whether more is kept for it depends on the others' memory, so a flush decides that anew.
+    // How much is buffered for this client depends on the other clients' memory, so have a flush
+    // check again.
     if (each.unread > kSmallReceiveBytes && each.unread <= kClientOutputHighBytes) mark_dirty(each);
     cut_if_late(each, now_ms);
   });

@@ -46,19 +46,20 @@ class OutputBufferLimit {
   bool keeps_more(const Client& client) const {
     return has_little(client) || keeps_more_for(client);
   }
-  // The same for a shared connection, where other clients' replies come behind this one's.
+  // Like keeps_more(), but for a shared connection, where other clients' replies come behind this
+  // one's.
   bool keeps_for_others(const Client& client) const {
     return has_little(client) || absorbs(client);
   }
   // A client with more than kClientOutputHighBytes of output has sent another request. Returns
   // false if it has to wait.
   bool admits(Client& client);
-  // The client has got its withheld replies all at once. It had no chance to read them, so it has
-  // the higher limit of a pipeline.
+  // Call when the client gets its withheld replies all at once. It had no chance to read them, so
+  // it gets the higher limit of a pipeline.
   void on_released(const Client& client);
 
-  // Other clients' requests cannot leave the shared connection on which this client's replies come
-  // first. True: there is room to buffer those, up to the limit of a pipeline.
+  // Call when this client's unread replies block other clients' requests on a shared connection.
+  // Returns true if there is room to buffer the replies, up to the limit for a pipeline.
   bool clears_way(const Client& client);
 
   // This worker's part of limits.buffered_bytes_max.
@@ -70,8 +71,8 @@ class OutputBufferLimit {
   // A client that went above kClientOutputHighBytes, and not below kClientOutputLowBytes since.
   struct Slow {
     ClientRef client;
-    uint64_t taken_ms = 0;  // when it last read anything
-    bool sends = false;     // it has sent more requests while slow; see also on_released()
+    uint64_t taken_ms = 0;    // when it last read anything
+    bool sends = false;       // it has sent more requests while slow; see also on_released()
     bool in_the_way = false;  // see clears_way()
   };
 
@@ -89,7 +90,7 @@ class OutputBufferLimit {
   void on_timer();
 
   Worker& worker_;
-  size_t bytes_ = 0;                         // unread by all clients together
+  size_t bytes_ = 0;  // bytes of replies that this worker's clients have not read
   std::unordered_map<uint32_t, Slow> slow_;  // by ClientRef::index
   Timer timer_;                              // runs while slow_ is not empty
 };
@@ -110,7 +111,7 @@ class Clients final : private MemoryBudget::Holders {
   }
   Client* find_by_id(uint64_t id);
   void for_each(const std::function<void(Client&)>& visit);
-  // The client has gone or has closed its side, which cannot be told apart.
+  // Whether the client has disconnected or only closed its sending side. The two look the same.
   bool has_left(ClientRef ref) {
     const Client* const found = find(ref);
     return found == nullptr || found->hung_up;
@@ -148,7 +149,8 @@ class Clients final : private MemoryBudget::Holders {
   void reply(Client& client, std::string_view text);
   // Adds a copy of bytes in the client's own protocol.
   void write(Client& client, std::string_view bytes);
-  // Moves up to `most` bytes of a reply from the socket `from`. Returns how many; 0: read them.
+  // Moves up to `most` bytes of a reply from the socket `from`. Returns the bytes moved. After 0,
+  // the caller must read them in the usual way.
   size_t splice(Client& client, int from, size_t most);
   // Writes to every client that has got something new.
   void flush();
@@ -157,7 +159,8 @@ class Clients final : private MemoryBudget::Holders {
 
   // --- memory (I8)
   MemoryBudget& memory() { return memory_; }
-  // Follows each read of a socket. It may flush and cut any client, so no call for one may be open.
+  // Call after each read from a socket. This may flush and cut any client, so the caller must not
+  // be in the middle of handling one.
   void check_memory() {
     if (memory_.due()) [[unlikely]]
       limit_memory();
@@ -166,7 +169,7 @@ class Clients final : private MemoryBudget::Holders {
   // --- ending
   // No more requests are read, and the client is cut once it has taken all of its replies.
   void close_when_flushed(Client& client);
-  // Does that if the client has finished sending and is owed nothing more.
+  // Calls close_when_flushed() if the client has finished sending and is owed nothing more.
   void close_if_done(Client& client);
   // Closes the connection at once. Outstanding replies are dropped. If the reason is a limit, this
   // is logged with the `bytes` that exceed it, which by default are all that the client holds.
@@ -203,20 +206,22 @@ class Clients final : private MemoryBudget::Holders {
   // clients_output.cpp
   void mark_dirty(Client& client);
   void note_sent(Client& client, size_t bytes);
-  // The socket has taken the first `bytes` of the span, or of the queue if there is no span.
+  // The socket has taken the first `bytes` of Client::span, or of the output queue if the span is
+  // empty.
   void on_taken(Client& client, size_t bytes);
   OutQueue& output_of(Client& client);
   void send_together(IoRing& ring);
   void flush(Client& client);
   void after_flush(Client& client);
-  // Rare, and apart so that after_flush() needs no stack protector.
+  // This rare path is not inlined, so that after_flush() needs no stack protector.
   [[gnu::noinline]] void on_output_left(Client& client, size_t left);
 
   Worker& worker_;
   MemoryBudget memory_;
   std::vector<std::unique_ptr<Chunk>> chunks_;
   std::vector<uint32_t> free_;
-  std::unordered_map<uint64_t, Totals> high_totals_;  // by id, of the few clients that have any
+  // The upper 32 bits of Client::totals, by client id, for the few clients whose totals overflowed.
+  std::unordered_map<uint64_t, Totals> high_totals_;
   uint32_t capacity_ = 0;
   uint32_t connected_ = 0;
   bool crowded_ = false;

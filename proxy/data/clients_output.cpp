@@ -11,18 +11,21 @@
 namespace azimuth {
 namespace {
 
-// What a wide window may still bring for a client after its stream was paused.
+// Returns how many bytes may still arrive for a client after its peer stream was paused, because
+// the flow-control window has grown.
 uint64_t under_way(Worker& worker) {
   const auto grown = static_cast<uint64_t>(worker.peers().metrics().window_bytes.get());
   return std::min<uint64_t>(grown, kStreamWindowBytesMax);
 }
 
-// The bytes that the client's socket is offered next, if they may go without its wire's help.
+// Returns the client's pending output if it is in one piece and can be sent directly on the socket.
+// Otherwise returns empty.
 std::string_view first_piece(const Client& client) {
   if (client.corked || client.want_write || client.wire.splice_fd() < 0) return {};
   iovec piece{};
   if (!client.output || client.output->fill(&piece, 1) == 0) return {client.span, client.span_size};
-  if (piece.iov_len != client.output_size()) return {};  // one sendmsg is cheaper
+  // Output in several pieces is cheaper to send with one sendmsg.
+  if (piece.iov_len != client.output_size()) return {};
   return {static_cast<const char*>(piece.iov_base), piece.iov_len};
 }
 
@@ -108,7 +111,7 @@ size_t Clients::splice(Client& client, int from, size_t most) {
 void Clients::flush() {
   if (dirty_.empty()) return;
   if (IoRing::current() != nullptr && dirty_.size() > 1) send_together(*IoRing::current());
-  // By index, because flushing one client may give others something to send.
+  // The loop uses an index, because flushing one client may give others something to send.
   for (size_t i = 0; i < dirty_.size(); ++i) {
     Client& client = *dirty_[i];
     client.dirty = false;
@@ -118,8 +121,8 @@ void Clients::flush() {
   span_block_ = BlockRef();  // lets the receive block be used again from its start
 }
 
-// Sends to all waiting clients with one system call. What is left, and each error, is met again by
-// flush(Client&).
+// Sends to all waiting clients with one system call. flush(Client&) later handles unsent bytes and
+// errors.
 void Clients::send_together(IoRing& ring) {
   sends_.clear();
   for (const Client* const client : dirty_) {
@@ -207,7 +210,8 @@ uint64_t OutputBufferLimit::share() const {
   return worker_.settings().limits.buffered_bytes_max / worker_.process().workers.size();
 }
 
-// What the unread replies of all workers may fill before each worker is held to its share.
+// Returns how many bytes of unread replies all workers together may buffer before each is limited
+// to its share().
 uint64_t OutputBufferLimit::spare() const {
   return std::min(worker_.settings().limits.buffered_bytes_max / 4 * 3,
                   worker_.process().memory_bytes / 4);
@@ -223,7 +227,7 @@ uint64_t OutputBufferLimit::most_for(const Client& client) const {
   const auto found = slow_.find(client.self.index);
   const bool as_pipeline =
       found != slow_.end() && (found->second.sends || found->second.in_the_way);
-  // A subscriber's PING is no pipeline.
+  // A subscriber does not get the higher limit of a pipeline just because it sends PING.
   if (!as_pipeline || client.session.subscribed) return limits.client_output_bytes_max;
   return std::min(limits.pipeline_bytes_max, std::max(limits.client_output_bytes_max, spare()));
 }
@@ -242,7 +246,8 @@ void OutputBufferLimit::note(Client& client, size_t left) {
   }
 }
 
-// A client that waits may be unable to read. A subscriber's messages would only pile up in Redis.
+// Tight memory starts back-pressure early, except for two kinds of clients. A waiting client may be
+// unable to read, and a subscriber's messages would only pile up in Redis.
 bool OutputBufferLimit::below_high_mark(const Client& client) const {
   const bool can_be_slowed = client.wait == Wait::kNone && !client.session.subscribed;
   if (can_be_slowed && worker_.clients().memory().tight()) return false;
@@ -259,10 +264,11 @@ bool OutputBufferLimit::keeps_more_for(const Client& client) const {
   const auto found = slow_.find(client.self.index);
   if (found == slow_.end() || (!found->second.sends && client.wait == Wait::kNone)) return false;
   if (near_its_limit(client)) return false;
-  // Clients that read nothing get most of the room. The others progress without it, only slower.
+  // Clients that read nothing get most of the buffer space. Clients that do read make progress
+  // without it, only more slowly.
   if (now_ms() - found->second.taken_ms < kStandsStillMs) return bytes_ < share() / 4;
   if (has_spare()) return true;
-  // A client within its ordinary limit does not pay for what those of other workers have taken.
+  // A client within its ordinary limit is not penalized for memory that other workers' clients use.
   return bytes_ < share() / 4 * 3 &&
          client.unread < worker_.settings().limits.client_output_bytes_max;
 }
@@ -282,7 +288,8 @@ bool OutputBufferLimit::clears_way(const Client& client) {
 
 bool OutputBufferLimit::admits(Client& client) {
   park(client, Wait::kOutput);
-  if (client.unread <= kClientOutputHighBytes) return false;  // this turn's flush may clear it
+  // Most of the output is new, so the flush in this turn of the loop may clear it.
+  if (client.unread <= kClientOutputHighBytes) return false;
   slow_[client.self.index].sends = true;
   if (!keeps_more(client)) return false;
   resume_reading(client);

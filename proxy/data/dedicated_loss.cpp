@@ -14,7 +14,8 @@ namespace {
 constexpr std::string_view kCachingRequest = "*3\r\n$6\r\nclienT\r\n$7\r\nCACHING\r\n$3\r\nYES\r\n";
 
 Handling handling_of(const Salvaged& request) {
-  const bool counts = request.entry.bound && !request.entry.answered();  // not EXEC without MULTI
+  // An EXEC without MULTI is not `bound`, and so does not count as the end of a transaction.
+  const bool counts = request.entry.bound && !request.entry.answered();
   const CommandRow* const row = counts ? request.entry.row() : nullptr;
   return row != nullptr ? row->handling : Handling::kForward;
 }
@@ -47,15 +48,16 @@ bool is_celery_worker(const Subscriptions& subscriptions) {
   return std::ranges::any_of(subscriptions.names(PubsubFamily::kPattern), is_celery_pattern);
 }
 
-// Libraries start a transaction again if they are disconnected after WATCH, but not during it: RQ
-// then records a finished job as failed. So this state is carried over without a cluster, too.
+// Whether the client's only outstanding request is a WATCH. Libraries retry a transaction after a
+// disconnect, but not if WATCH itself fails: RQ then records a finished job as failed. So this
+// state is restored even without a cluster.
 bool awaits_only_watch(const Client& client, RequestQueue& queue) {
   return client.owed.count() == 1 && !queue.empty() && queue.back().is(CommandId::kWatch) &&
          !client.session.in_multi && !client.session.subscribed;
 }
 
 // A planned hand-over waits for acknowledgements, and a Celery worker that reconnects without need
-// may drop a job. So it stays connected if the primary has `handed_over`.
+// may drop a job. So the Celery worker stays connected if the primary has `handed_over`.
 bool can_carry_over(const Client& client, bool handed_over) {
   const Session& session = client.session;
   if (!client.pinned() || client.stream || client.keep_dedicated) return false;
@@ -64,7 +66,7 @@ bool can_carry_over(const Client& client, bool handed_over) {
   return subscriptions.complete() && (handed_over || !is_celery_worker(subscriptions));
 }
 
-// Consumes what it looks at.
+// Whether Redis's next bytes are kUnblockedReply. The bytes are consumed either way.
 bool is_unblocked(Wire& wire) {
   std::string head(kUnblockedReply.size(), ' ');
   return wire.read(head.data(), head.size()) > 0 && head == kUnblockedReply;
@@ -74,7 +76,8 @@ constexpr std::string_view kDropAllPush = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 constexpr std::string_view kDropAllMessage =
     "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n$-1\r\n";
 
-// The connection of the target of a REDIRECT, if that client is this worker's.
+// Returns the dedicated connection of client `id`, the target of a tracking REDIRECT. Returns null
+// if this worker has no such client.
 DedicatedUpstream* redirect_target(Worker& worker, uint64_t id) {
   const Client* const target = worker.clients().find_by_id(id);
   return target != nullptr && target->redirected_to ? target->dedicated : nullptr;
@@ -85,15 +88,17 @@ DedicatedUpstream* redirect_target(Worker& worker, uint64_t id) {
 void DedicatedUpstream::retarget() {
   Client* const client = owner();
   if (client == nullptr) return close();
-  // A followed primary or a source may go on serving, and what is popped there is lost.
+  // A connection never stays at a followed primary or a takeover's source. Such a server may keep
+  // serving after it is replaced, and a pop that runs there is lost.
   const Stream* const stream = io_.stream();
   const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
   if (ready() && !queue_.followed() && !at_source) {
     const Target& target = backend_.target();
-    if (target.kind != TargetKind::kNone && target.epoch == epoch_) return unpark();  // it is back
+    // The same primary has become usable again.
+    if (target.kind != TargetKind::kNone && target.epoch == epoch_) return unpark();
     if (may_stay()) return park();
   }
-  // A poll may bring the news before the worker has read Redis's own word.
+  // Polling may report the new primary before this worker has read the old one's -UNBLOCKED reply.
   if (blocks() && io_.wire() != nullptr && !amid_frame() && is_unblocked(*io_.wire()))
     on_unblocked();
   connector_.retry_at(0);
@@ -114,21 +119,23 @@ void DedicatedUpstream::unpark() {
   mark_dirty();
 }
 
-// Redis has become a replica, and closes the connection behind this reply. So the command has taken
-// nothing, and no message follows.
+// Redis has become a replica, and closes the connection behind this reply. So the blocked command
+// has popped nothing, and no message follows.
 void DedicatedUpstream::on_unblocked() {
   const bool goes_on =
       backend_.clustered() && BlockedCommand::can_go_on(queue_.front()) && blocked_.knows_start();
   if (goes_on) queue_.sent_only_to(queue_.begin());
   move_.heard_all = true;
   lost("it has become a replica", true);
-  // Thousands that came back to it at once would only lengthen the pause.
+  // Delay the reconnect until there is a new primary. Thousands of clients that reconnect to the
+  // old one would only lengthen the pause.
   const Target& target = backend_.target();
   if (target.kind == TargetKind::kNone || target.epoch == epoch_)
     connector_.retry_at(worker_.now_ms() + kReconnectDelayMostMs);
 }
 
-// A client that blocks or subscribes stays with the far node for as long as it may hear something.
+// A blocked or subscribed client keeps its stream to the former primary's node, because a reply or
+// message may still arrive.
 void DedicatedUpstream::leave_far_node() {
   if (owner() == nullptr) return Upstream::leave_far_node();
   if (!std::exchange(reported_quiet_, true)) io_.stream()->hold();
@@ -152,7 +159,8 @@ void DedicatedUpstream::end_replies() {
 void DedicatedUpstream::recover(bool was_ready) {
   // Nothing has been sent.
   if (!was_ready && (!queue_.empty() || restoring_)) return Upstream::recover(false);
-  if (!was_ready && !awaiting_id_.empty()) return on_given_up();  // only a REDIRECT wanted it
+  // The connection was opened only to get an id for another client's tracking REDIRECT.
+  if (!was_ready && !awaiting_id_.empty()) return on_given_up();
   Client* const client = owner();
   if (client == nullptr) return close();
   if (client->opaque || client->session.monitoring)
@@ -172,7 +180,8 @@ void DedicatedUpstream::recover(bool was_ready) {
   const bool accepts_gap = !moves() && backend_.losses().hears_errors(*client);
   if (needs_every_message() && !moved && !accepts_gap) return end_with_owner();
   identity_ = client->identity;  // the client may have logged in anew on this connection
-  // A service that takes tokens also ends connections that are well, such as a subscriber's.
+  // A service with short-lived tokens also closes healthy connections, so a subscriber that uses a
+  // listener's login is restored too.
   const bool restores = worker_.process().link || queue_.followed() || backend_.moving() ||
                         awaits_only_watch(*client, queue_) ||
                         (listener_login() != nullptr && client->session.subscribed);
@@ -270,12 +279,13 @@ void DedicatedUpstream::carry_over(Client& client) {
   if (move_.standby) name_ = session.name();
   wear_name();
   if (session.subscribed && !move_.standby) repeat_subscriptions(true);
-  // The client's own may have gone with the connection, and one more key is tracked at no harm.
+  // The client's own CLIENT CACHING may have been lost with the connection. Sending it needlessly
+  // only tracks one more key.
   if (session.tracking && client.session.extra().tracking.optin)
     send(own_entry(), {}, kCachingRequest);
   requeue_transactions(client, std::move(rest), open, watches);
   if (closed()) return;  // the client has lost a write, and was disconnected
-  // It connects when there is something to send.
+  // With nothing to send or restore, reconnecting waits for the next request.
   if (queue_.empty() && !restoring_) return resume_waiting();
   schedule_connect();
   connector_.retry_at(worker_.now_ms());
@@ -310,13 +320,14 @@ void DedicatedUpstream::repeat_subscriptions(bool subscribes) {
   }
 }
 
-// A transaction that had no reply yet is sent as it is. One that is still `open` cannot be begun
-// again, and watched keys may have changed unseen: in both cases DISCARD is sent instead of EXEC.
+// A transaction that had no reply yet is resent unchanged. EXEC is replaced by DISCARD if the
+// transaction is still `open` and cannot be replayed, or if its watched keys may have changed
+// unseen.
 void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvaged> requests,
                                              bool open, uint64_t watches) {
   LostState lost = client.extra().lost;
   if (defective(Defect::kWatchForgotten)) watches = 0;
-  // If every WATCH is among the requests, none concerns a transaction in front of the first.
+  // If every WATCH is still to be resent, transactions before the first WATCH are not affected.
   bool watch_to_come =
       watches != 0 && std::cmp_equal(watches, std::ranges::count_if(requests, is_watch));
   if (watches != 0 && !watch_to_come) lost = std::max(lost, LostState::kWatched);
@@ -350,7 +361,7 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvage
 // --- CLIENT TRACKING on a connection that is made anew -----------------------------------------
 
 // The new primary knows nothing of what the client has cached, so the client is told to drop all of
-// it, as after FLUSHALL: when the connection is lost, and again when Redis tracks for it.
+// it, as after FLUSHALL: when the connection is lost, and again when tracking is back on.
 
 // Nothing is sent before CLIENT TRACKING, which needs Redis's new id for the target of a REDIRECT.
 void DedicatedUpstream::track_again() {
@@ -397,7 +408,8 @@ void DedicatedUpstream::on_tracking(std::string_view reply) {
   });
 }
 
-// Redis drops what it has for a RESP2 target that is not subscribed yet.
+// The invalidation waits until restored subscriptions are confirmed, because Redis drops
+// invalidations for a RESP2 REDIRECT target that has not subscribed yet.
 void DedicatedUpstream::drop_cache() {
   drop_due_ = amid_frame() || own_confirmations_ != 0;
   Client* const client = owner();

@@ -43,11 +43,11 @@ bool DedicatedUpstream::take_back() {
   pause_reading(false);
   idle_since_ms_ = worker_.now_ms();
   const bool done = ready() && serves_nobody();
-  // An idle connection's memory counts for nobody.
+  // An idle connection's memory is charged to no client, so it must stay small.
   if (done && transaction_.bytes_held() > kIdleBytesMax) std::exchange(transaction_, {});
   const bool long_name = name_ && name_->capacity() > kIdleBytesMax;
   if (done && !tainted_ && !long_name && !is_old()) return true;
-  // The position of the client's last write may still be on its way.
+  // Stay open for azimuth's own pending requests, which may bring the offset of the last write.
   done && !queue_.empty() ? retire() : close();
   return false;
 }
@@ -76,7 +76,7 @@ void DedicatedUpstream::on_greeting(Greeting greeting, const std::string& reply)
   const bool same_primary =
       std::exchange(epoch_, backend_.target().epoch) == backend_.target().epoch;
   if (Client* const client = std::exchange(restoring_, false) ? owner() : nullptr) {
-    // Those who redirect to it may still be connected, and know only its former id.
+    // Clients that REDIRECT to this one may still be connected, and know only its former id.
     if (client->redirected_to && same_primary) return backend_.losses().end(*client);
     if (client->session.tracking) track_again();
   }
@@ -104,12 +104,13 @@ void DedicatedUpstream::disconnect() {
   parked_since_ms_ = 0;
   needs_lease_ = true;
   reported_quiet_ = awaits_target_ = false;
-  // HELLO may still be queued, so the next connection may get the name or not.
+  // A HELLO SETNAME may still be queued, so the next connection's name is unknown.
   if (name_ != "") name_.reset();
 }
 
 void DedicatedUpstream::close() {
-  if (blocks() && !parked()) unblock();  // at the new primary a parked one's id means somebody else
+  // A parked connection is at a former primary. At the new one, its id would mean another client.
+  if (blocks() && !parked()) unblock();
   end_loan();
   move_ = {};
   Upstream::close();
@@ -130,14 +131,15 @@ void DedicatedUpstream::unblock() {
 WaitFound DedicatedUpstream::end_wait(EndWait how) {
   constexpr uint64_t kLagMsMax = 100;
   if (!ready() || (waits_for_lease() && how == EndWait::kHangUp)) return WaitFound::kNowhere;
-  if (amid_frame() || parked()) return WaitFound::kSlow;  // a former primary ends it by itself
+  // A parked command needs no help, because the former primary unblocks it.
+  if (amid_frame() || parked()) return WaitFound::kSlow;
   if (!blocks()) return how == EndWait::kHangUp ? WaitFound::kSlow : WaitFound::kBlocked;
   Upstream& asker = backend_.pool().for_questions(*identity_);
   if (asker.connector().opening() || asker.is_stuck(kLagMsMax)) return WaitFound::kSlow;
   tainted_ = true;
   if (how == EndWait::kHangUp) hang_up();
   if (how == EndWait::kLook) return WaitFound::kBlocked;
-  // At another server the id would mean somebody else.
+  // At another server the client id would mean another client.
   const bool same_server = asker.ready() && !asker.leads_past(io_.server.address);
   same_server ? asker.send(own_entry(Topic::kNone, worker_.now_us()), {}, unblock_request())
               : asker.connect();
@@ -151,7 +153,7 @@ void DedicatedUpstream::on_tick(uint64_t now_ms) {
   if (ready() && owner() != nullptr) owner()->identity->watched = true;
   if (move_.standby) move_.standby->on_tick(now_ms);
   tell_ids();
-  // As long as other connections get through, waiting for one's turn is no outage.
+  // As long as other connections get through, time in the ConnectQueue does not count as an outage.
   if (turn_ == Turn::kWaits) connector_.count_outage_from(backend_.pool().connects().served_ms);
   if (queue_.empty() && queue_.unsent_bytes() == 0) queue_.free_buffers();
   Upstream::on_tick(now_ms);
@@ -213,15 +215,16 @@ void DedicatedUpstream::renew_login() {
                       client->stream || client->last_was(CommandId::kClientCaching);
   if (may_change_user || other_user || midway || opaque_ || distrusted() || parked()) return;
   if (!subscribed_ || protocol_ == 3) return Upstream::renew_login();
-  // A RESP2 subscriber may not send AUTH. Redis runs what comes in one packet in one go, so no
-  // message falls between these three.
+  // A RESP2 subscriber may not send AUTH, so unsubscribe, log in and subscribe again. Redis runs
+  // the commands of one packet without a break, so no message is missed.
   if (client->owed.any() || !client->extra().subscriptions.complete()) return;
   repeat_subscriptions(false);
   Upstream::renew_login();
   repeat_subscriptions(true);
 }
 
-// Lines come even inside EXEC's reply, and a script's reply may look like one.
+// Replies can no longer be trusted, because MONITOR lines come even inside EXEC's reply, and a
+// script's reply may look like such a line.
 void DedicatedUpstream::begin_monitor() {
   monitor_.emplace();
   distrust();
@@ -238,7 +241,8 @@ void DedicatedUpstream::send_preamble(const Entry& entry, std::string_view reque
 
 void DedicatedUpstream::begin_blocking() { blocked_.begin(worker_.now_ms()); }
 
-// No question may come between CLIENT CACHING and the next command.
+// With OPTIN or OPTOUT tracking no XREVRANGE is sent, because it could come between CLIENT CACHING
+// and the XREAD.
 void DedicatedUpstream::ask_last_entries(std::string_view xread) {
   const Session& session = owner()->session;
   const bool opts =
@@ -305,7 +309,8 @@ void DedicatedUpstream::flush() {
 
 const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
   if (intake_.frame() == ReplyIntake::Frame::kNone) {
-    // A line begins with the time. The filter puts a lone '+' back.
+    // A MONITOR line starts with '+' and a timestamp. After a lone '+', the filter waits for more
+    // input.
     const bool line = *p == '+' && (p + 1 == end || (p[1] >= '0' && p[1] <= '9'));
     if ((opaque_ && queue_.empty()) || (monitor_ && (line || amid_line()))) {
       return consume_opaque(block, p, end);
@@ -342,12 +347,13 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
 }
 
 void DedicatedUpstream::begin_reply(char type) {
-  // SUBSCRIBE has no reply but its confirmations. Any other frame ends it, unless it is its error.
+  // SUBSCRIBE is answered only by confirmations or an error. Any other reply belongs to a later
+  // request, so the SUBSCRIBE is complete.
   while (queue_.front_is(Topic::kSubscribe) && (type != '-' || queue_.front().confirmed)) {
     finish_subscribe();
   }
   const bool execs = queue_.front_is(Topic::kExec);
-  // A connection with other state may have another user by now.
+  // A tainted connection may have changed its user, so its EXEC proves nothing about `identity_`.
   if (execs && type == '*' && !tainted_)
     identity_->share_transactions(connector_.aborts_refused_exec());
   if (execs && std::exchange(confirmations_due_, false)) intake_.count_pushes();
@@ -357,12 +363,13 @@ void DedicatedUpstream::begin_reply(char type) {
 
 // The commands behind the MULTI at the front run one by one, so each needs the position (I4) and
 // the quorum (I3) that were meant for EXEC. The owner is disconnected if they must not run, or if
-// they have left without the question for that quorum.
+// they were sent without a quorum check after them.
 void DedicatedUpstream::on_multi_refused() {
   Client& client = *owner();
   judge_multi(queue_, 0, [this] { return stops_exec(); });
   if (queue_.front().must_pass) {
-    backend_.floors().take_notice(client);  // the disconnect tells of a lost write, too
+    // Clear any pending notice of a lost write, because the disconnect reports that too.
+    backend_.floors().take_notice(client);
     return backend_.losses().end(client);
   }
   const size_t end = dissolve_transaction(queue_);
@@ -413,7 +420,7 @@ void DedicatedUpstream::pass_on(const Reply& reply) {
   Client* const client = worker_.client(reply.entry.client);
   const bool blocking = reply.entry.topic == Topic::kBlocking;
   if (blocking && reply.entry.answered()) {
-    wait_.drop();  // or the next blocking command would be taken for this WAIT
+    wait_.drop();  // Otherwise the next blocking command would be mistaken for this WAIT.
   } else if (blocking && client != nullptr) {
     if (!wait_.trusted()) return pass_on_count(wait_.on_untrusted(reply));
   }
@@ -431,7 +438,7 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
       return worker_.clients().cut(owner_, CutReason::kUpstream);
     case Topic::kLastEntry:
       if (!defective(Defect::kDollarAnew)) blocked_.on_answer(text);
-      // The XREAD needs the same right to the key.
+      // Remember only a denial of the command. If the key is denied, the XREAD fails too.
       if (text.starts_with("-NOPERM") && text.find("xrevrange'") != text.npos)
         identity_->denies_xrevrange = true;
       return;
@@ -462,8 +469,9 @@ void DedicatedUpstream::announce_pubsub() {
   move_.reported = false;
 }
 
-// The owner may read on another connection what a push tells of. Tracking without BCAST reports
-// only keys that were read on this very connection.
+// Makes later reads at least as new as a push, because the owner may react to it by reading on
+// another connection. Tracking without BCAST is exempt, since it reports only keys read on this
+// one.
 void DedicatedUpstream::raise_floor(const Session& session) {
   const bool own_keys = session.tracking && session.extra_ && !session.extra_->tracking.bcast;
   if ((subscribed_ || !own_keys) && !std::exchange(floor_raised_, true)) positions_.on_messages();
@@ -472,7 +480,8 @@ void DedicatedUpstream::raise_floor(const Session& session) {
 void DedicatedUpstream::flush_replies() {
   floor_raised_ = false;
   if (drop_due_) drop_cache();
-  if (!move_.successor.empty() && !move_.standby) mark_dirty();  // a change may have ended
+  // The standby connection may have been waiting for a change that these replies have completed.
+  if (!move_.successor.empty() && !move_.standby) mark_dirty();
   Upstream::flush_replies();
 }
 

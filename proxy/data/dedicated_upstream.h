@@ -32,18 +32,20 @@ class DedicatedUpstream final : public Upstream {
   DedicatedUpstream(Backend& backend, Identity& identity);
 
   // --- the loan
-  // Null while the connection is in the pool.
+  // Returns the client that has borrowed the connection, or null while it is in the pool.
   Client* owner() override;
   // The connection takes the client's name.
   void lend_to(Client& client);
-  // Ends the loan. True: it can be lent again. Otherwise it closes.
+  // Ends the loan. Returns true if the connection can be lent again, and otherwise closes it.
   bool take_back();
   uint64_t idle_since_ms() const { return idle_since_ms_; }
   void taint() { tainted_ = true; }
-  // The same, and the owner keeps the connection: it has state that azimuth does not track.
+  // Like taint(), but the owner also keeps the connection, which has state that azimuth does not
+  // track.
   void bind_to_owner();
 
-  // Bytes of memory, without withheld_bytes(); bytes from Redis that wait in the kernel.
+  // bytes_held() is the memory in use, excluding withheld_bytes(). unread_bytes() counts the bytes
+  // from Redis that wait in the kernel.
   size_t bytes_held() const;
   size_t unread_bytes() const { return io_.wire() != nullptr ? io_.wire()->kernel_bytes().in : 0; }
   bool has_unsent() const { return queue_.unsent_bytes() != 0; }
@@ -55,20 +57,21 @@ class DedicatedUpstream final : public Upstream {
   }
   // Gives the connection its owner's new name, which Redis shows in SLOWLOG and the like.
   void wear_name();
-  // The owner's login is about to be queued. It leaves when all in front of it is answered, and
-  // nothing follows before its own reply, for the reason that role.h gives at Role::kAuth.
+  // Call before the owner's login is queued. The login is sent once all earlier requests are
+  // answered, and later requests wait for its reply. Role::kAuth in role.h gives the reason.
   void begin_login();
   // The owner has changed name or protocol on this very connection.
   void on_named(std::string_view name) { name_ = name; }
   void set_protocol(uint8_t protocol) { protocol_ = protocol; }
-  // From when WATCH is sent until the command that ends it is answered.
+  // True from when WATCH is sent until the command that ends it is answered.
   bool watched() const { return watches_ != 0; }
   // `endings`: the unanswered EXECs, DISCARDs and UNWATCHes in front of this WATCH.
   void begin_watch(uint32_t endings) {
     ++watches_;
     endings_before_watch_ = endings;
   }
-  // An EXEC, DISCARD or UNWATCH is answered. True if it was sent after the last WATCH, and ends it.
+  // Call when an EXEC, DISCARD or UNWATCH is answered. Returns true if that command was sent after
+  // the last WATCH, and so ends the watch.
   bool count_ending() {
     if (endings_before_watch_ == 0) return true;
     --endings_before_watch_;
@@ -89,9 +92,11 @@ class DedicatedUpstream final : public Upstream {
   // Redis has accepted MONITOR: its lines go to the owner, except for azimuth's own commands.
   void begin_monitor();
   bool monitors() const { return monitor_.has_value(); }
-  // The owner has got a part of such a line; or of that, a reply or a push.
+  // Whether the owner has received only part of a MONITOR line. amid_frame() also covers a partial
+  // reply or push.
   bool amid_line() const { return monitor_ && !monitor_->between_replies(); }
-  // While the owner has a part of a push, azimuth's own replies wait here. True: `reply` does.
+  // While the owner has a part of a push, azimuth's own replies wait here. Returns true if `reply`
+  // was held back.
   bool holds_back(std::string_view reply) {
     if (amid_push_) held_reply_ += reply;
     return amid_push_;
@@ -101,34 +106,39 @@ class DedicatedUpstream final : public Upstream {
   bool amid_frame() const { return amid_line() || intake_.frame() != ReplyIntake::Frame::kNone; }
   // A blocking command is about to be queued.
   void begin_blocking();
-  // The node stops, and the owner is in Wait::kBlocked.
+  // Tries to end the owner's blocking command during shutdown. The owner must be in Wait::kBlocked.
   WaitFound end_wait(EndWait how);
-  // When the owner's blocking command began, and where. It must follow that command elsewhere.
+  // The start time and stream ids of the owner's blocking command. They must move with the command
+  // to another connection.
   BlockedCommand& blocked() { return blocked_; }
-  // It hears a former primary out: that will end a blocked command, or answer a subscriber's QUIT.
+  // Whether the connection stays at a former primary to await its last reply, which ends a blocked
+  // command or answers a subscriber's QUIT.
   bool parked() const { return parked_since_ms_ != 0; }
   // Calls `tell` with Redis's id for the connection once it is ready in `epoch` or later, or
   // with "" if it closes first.
   using TellId = std::function<void(std::string_view id)>;
   void when_ready(uint64_t epoch, TellId tell);
-  // The change of session that is queued next names such an id, which is somebody else's at another
-  // primary. The owner is disconnected rather than have it sent there.
+  // Call before queueing a session change that contains a client id from when_ready(). At another
+  // primary the id would mean another client, so the owner is disconnected if the epoch changes
+  // first.
   void bind_to_epoch(uint64_t epoch) { bound_epoch_ = epoch; }
   // Tells a tracking client to drop all that it has cached, as soon as nothing is in the way.
   void drop_cache();
-  // It stays through a lapsed lease, in which another primary may already take writes.
+  // Call when the connection stays open through a lapsed lease. Another primary may already take
+  // writes, so the owner's cache is invalidated.
   void await_lease() {
     taint();
     drop_cache();
   }
 
   // --- a subscriber in a switchover (switchover.md)
-  // This node is about to hand over to `node`; empty: it has given that up.
+  // Call when this node is about to hand over to `node`, or with "" when it abandons the hand-over.
   void on_own_successor(std::string_view node);
-  // The pause should not begin yet.
+  // Whether the switchover's pause should wait for this subscriber's connection to the successor.
   bool awaits_standby();
   void tend_standby();
-  // This node has stepped down. `in_time` says whether its Redis still has nothing newer.
+  // Sends QUIT for a subscriber after this node has stepped down. `in_time` returns whether the
+  // local Redis still has no data from the successor.
   void quit(const std::function<bool()>& in_time);
 
   // --- forged replies
@@ -138,13 +148,14 @@ class DedicatedUpstream final : public Upstream {
     positions_.distrust();
   }
   bool distrusted() const { return positions_.distrusted(); }
-  // Goes in front of a question about rights: an owner who has forged a reply is disconnected.
-  // Only one proof may be outstanding.
+  // Queues a check that replies still match their requests, and disconnects an owner who has forged
+  // one. Call before a permission check. Only one such proof may be outstanding.
   void prove_in_step();
 
   // --- a request that streams
   void send_more(const BlockRef& block, std::string_view bytes);
-  // Moves up to `most` bytes from `from` without a copy. Returns how many; 0: read them as usual.
+  // Moves up to `most` bytes from `from` without a copy. Returns the bytes moved. After 0, the
+  // caller must read them in the usual way.
   size_t splice_request(const Wire& from, size_t most);
   void end_stream();
 
@@ -198,9 +209,10 @@ class DedicatedUpstream final : public Upstream {
   bool abandon_whole() override;
   void end_with_owner();
   void carry_over(Client& client);
-  // SUBSCRIBE, or UNSUBSCRIBE, and their kin for all that the owner has, and their counts of names.
+  // Returns requests that subscribe to, or unsubscribe from, all of the owner's channels and
+  // patterns. Each comes with its number of names.
   std::vector<std::pair<std::string, uint32_t>> subscription_requests(bool subscribes);
-  // Sends those. The owner sees no confirmation.
+  // Sends subscription_requests(). The owner sees no confirmation.
   void repeat_subscriptions(bool subscribes);
   void requeue_transactions(Client& client, std::vector<Salvaged> requests, bool open,
                             uint64_t watches);
@@ -224,24 +236,24 @@ class DedicatedUpstream final : public Upstream {
   bool opaque_ = false;
   bool confirmations_due_ = false;
   bool amid_push_ = false;
-  bool floor_raised_ = false;       // for the pushes that were received last
-  bool wrote_untagged_ = false;     // the owner has sent a write that no ROLE follows
-  bool reported_quiet_ = false;     // to the far node that is handing over
-  bool restoring_ = false;          // its state was lost, and its owner waits for pushes
-  bool carries_later_ = false;      // see on_owner_drained()
-  bool awaits_target_ = false;      // of its REDIRECT, and sends nothing until then
-  bool drop_due_ = false;           // see drop_cache()
-  uint32_t greetings_ = 0;          // tells one socket from the next
-  uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored
+  bool floor_raised_ = false;    // raise_floor() has covered the pushes of the current read
+  bool wrote_untagged_ = false;  // the owner has sent a write that no ROLE follows
+  bool reported_quiet_ = false;  // the remote node that hands over knows that nothing more is sent
+  bool restoring_ = false;       // state in Redis was lost, and the owner waits for pushes
+  bool carries_later_ = false;   // see on_owner_drained()
+  bool awaits_target_ = false;   // nothing is sent until the REDIRECT target's id is known
+  bool drop_due_ = false;        // see drop_cache()
+  uint32_t greetings_ = 0;       // counts handshakes, to tell one socket from the next
+  uint32_t own_confirmations_ = 0;  // confirmations still due for restored subscriptions
   uint64_t watches_ = 0;            // WATCH commands since watched() began
-  uint64_t epoch_ = 0;              // in which it was last connected
+  uint64_t epoch_ = 0;              // the epoch of the last handshake
   uint64_t bound_epoch_ = 0;        // see bind_to_epoch(); 0: none
   uint32_t endings_before_watch_ = 0;
   uint64_t idle_since_ms_ = 0;
   uint64_t parked_since_ms_ = 0;
-  std::optional<std::string> name_ = "";  // that Redis has for it; nothing: that is not known
+  std::optional<std::string> name_ = "";  // the connection's name in Redis; unset if unknown
   std::string held_reply_;
-  std::string secret_word_;  // of prove_in_step()
+  std::string secret_word_;  // the word that prove_in_step() expects Redis to echo
   std::optional<MonitorFilter> monitor_;
   FrameCount opaque_frames_;  // finds the messages among bytes that pass unread
   TransactionLog transaction_;
@@ -249,9 +261,9 @@ class DedicatedUpstream final : public Upstream {
   BlockedCommand blocked_;
   std::vector<std::pair<uint64_t, TellId>> awaiting_id_;
   struct Move {
-    std::string successor;   // empty: no switchover is known of
-    uint64_t epoch = 0;      // that it ends
-    bool reported = false;   // to the far node, as standing by
+    std::string successor;   // empty unless a switchover has been announced
+    uint64_t epoch = 0;      // the epoch that the switchover ends
+    bool reported = false;   // the primary's node has been told that the standby is ready
     bool heard_all = false;  // the former primary has sent its last message
     std::unique_ptr<Standby> standby;
   } move_;

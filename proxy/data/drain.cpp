@@ -15,9 +15,10 @@ constexpr uint64_t kHangUpMsMax = 1000;
 // The time for a client to record a popped job, and for a WAIT to end by itself.
 constexpr uint64_t kRecordsJobMs = 2000;
 constexpr uint64_t kConfirmsWritesMs = 1000;
-// CLIENT UNBLOCK takes another connection than the command, and may overtake it.
+// CLIENT UNBLOCK is repeated, because it uses another connection and may arrive before the blocking
+// command.
 constexpr uint32_t kUnblockEveryTicks = 4;
-// A frozen node never closes its streams.
+// The wait for other nodes' streams is limited, because a frozen node never closes them.
 constexpr uint64_t kRelaysDrainMsMax = 3000;
 
 const CommandRow* last_row_of(const Client& client) {
@@ -55,7 +56,8 @@ void Drain::on_tick() {
   worker_.clients().for_each([&](Client& each) {
     if (each.wait == Wait::kBlocked) end_wait(each);
     if (each.closing) return;
-    worker_.clients().close_if_done(each);  // no event tells that the kernel has sent everything
+    // This is polled, because no event reports that the kernel has sent everything.
+    worker_.clients().close_if_done(each);
     busy = busy || needs_service(each);
   });
   if (worker_.now_ms() - since_ms_ >= timeout_ms_ / 2) close();
@@ -66,7 +68,8 @@ void Drain::on_tick() {
     process.post_to_workers([](Worker& each) { each.drain().close(); });
 }
 
-// A client that asks for its next job has recorded the last one, and is disconnected.
+// Whether the client may still pop a job, or needs time to record one. A client that asks for its
+// next job has recorded the last one, and is disconnected.
 bool Drain::needs_service(const Client& client) const {
   if (client.wait == Wait::kBlocked && may_take_element(last_row_of(client))) return true;
   return client.popped && worker_.now_ms() < records_until_ms_;
@@ -124,7 +127,8 @@ bool Drain::would_drop_replies(const Client& client) {
   const size_t bytes = begun() ? client.wire.kernel_bytes().out : 0;
   if (bytes == 0) return false;
   if (client.wire.has_input()) return true;
-  if (client.hung_up || client.translated) return false;  // neither sends before it has read
+  // A client that has hung up sends nothing more, and a REST client reads before it sends again.
+  if (client.hung_up || client.translated) return false;
   Unsent& unsent = unsent_[client.id];
   if (bytes < unsent.bytes) unsent = {bytes, worker_.now_ms()};
   return worker_.now_ms() - unsent.since_ms < timeout_ms_ / 10;
@@ -138,12 +142,14 @@ void Drain::close() {
   worker_.clients().drain();
 }
 
-// Other nodes still send commands here if this one dials a source, or has found no successor.
+// Other nodes still send commands here if this one relays to the source of a takeover, or has found
+// no successor.
 bool Drain::check_done() {
   Relays* const relays = worker_.peers().relays();
   const uint64_t now_ms = worker_.now_ms();
   if (relays != nullptr && now_ms < relays_deadline_ms_ && !overdue()) {
-    // A link that closes drops what it has not sent.
+    // Wait two more ticks after the relays have drained, because closing a link drops its unsent
+    // data.
     if (!relays->drain()) links_busy_until_ms_ = now_ms + 2 * kDrainTickMs;
     if (now_ms < links_busy_until_ms_) return false;
   }

@@ -22,11 +22,11 @@
 
 namespace azimuth {
 
-// What to do about a blocking command, and what was found. kHangUp also sends CLIENT UNBLOCK, whose
-// answer shows whether Redis lags.
+// EndWait says what to do about a blocking command, and WaitFound reports its state. kHangUp also
+// sends CLIENT UNBLOCK, whose answer shows whether Redis lags.
 enum class EndWait : uint8_t { kLook, kUnblock, kHangUp };
 enum class WaitFound : uint8_t {
-  kNowhere,  // no Redis has the command whose reply could be passed on
+  kNowhere,  // no Redis that could still deliver a reply has the command
   kBlocked,
   kSlow,  // Redis lags, or the reply is on its way; nothing was done
 };
@@ -53,20 +53,22 @@ class Drain {
   bool refuses(const CommandRow& row) const;
   // Call for each reply to a blocking command, also before begin().
   void on_wait_answered(Client& client, bool error, size_t bytes);
-  // Takes the reply to a blocking command. True: it only says that the command was ended for the
-  // stop, and the client is disconnected in its place, as by a Redis that stops.
+  // Takes the reply to a blocking command. Returns true if the reply only says that the shutdown
+  // unblocked the command. The client is then disconnected instead, as by a Redis that stops.
   bool takes_reply(Client& client, std::string_view reply);
-  // Gives up the client's outstanding requests, and disconnects it behind the replies that it has.
+  // Gives up the client's outstanding requests, and disconnects it once its buffered replies are
+  // sent.
   void dismiss(Client& client);
-  // A request that is unread at the close, or comes after it, resets the socket, and the kernel
-  // drops the replies in it. A client that has sent none is waited for only while it reads.
+  // Whether closing now could lose replies. An unread or late request makes the kernel reset the
+  // socket and drop its unsent bytes. A client without such a request is waited for only while it
+  // keeps reading.
   bool would_drop_replies(const Client& client);
 
  private:
   enum class Step : uint8_t { kServing, kEndingWaits, kAwaitingOthers, kClosing };
 
   struct Unsent {
-    size_t bytes = SIZE_MAX;  // the least that the kernel has held for a client
+    size_t bytes = SIZE_MAX;  // the fewest unsent bytes seen in the client's socket
     uint64_t since_ms = 0;
   };
 
@@ -81,8 +83,10 @@ class Drain {
   uint64_t relays_deadline_ms_ = 0;
   uint64_t links_busy_until_ms_ = 0;
   uint64_t records_until_ms_ = 0;  // the end of the time for recording the last popped job
-  std::unordered_map<uint64_t, Unsent> unsent_;           // by client id
-  std::unordered_map<uint64_t, uint32_t> blocked_ticks_;  // by client id; without the slow ones
+  std::unordered_map<uint64_t, Unsent> unsent_;  // by client id
+  // How many ticks each client has stayed blocked, by client id. Ticks with WaitFound::kSlow do not
+  // count.
+  std::unordered_map<uint64_t, uint32_t> blocked_ticks_;
 };
 
 }  // namespace azimuth

@@ -11,12 +11,13 @@
 namespace azimuth {
 namespace {
 
-// The client's next read may come at any node, so what it reads needs a position, too.
+// Whether the client's reads need a position too, because its next read may go to any other node.
 bool exports_reads(const Client& client) {
   return client.stateless && minds_floor(client.session.consistency);
 }
 
-// The client's joint session, if the client may be told of that session's losses. Else null.
+// Returns the session that the client shares with other connections, if the client may be told of
+// that session's lost writes. Otherwise returns null.
 Scope* told_session(const Client& client) {
   return client.joint && !client.stateless ? client.scope.get() : nullptr;
 }
@@ -34,7 +35,8 @@ Floors::Floors(Backend& backend) : worker_(backend.worker()), backend_(backend) 
 // --- requests and their positions --------------------------------------------------------------
 
 void Floors::on_sent(PositionTags& tags, const Entry& entry) {
-  // Reads need a position only at a far primary, which can be lost while this node lives on.
+  // Reads need a position only at a remote primary, which can fail while this node and its clients
+  // survive.
   const bool needs_tag =
       entry.changes_data() ||
       (backend_.target().kind != TargetKind::kNear && !defective(Defect::kFarReadUntagged)) ||
@@ -58,8 +60,8 @@ void Floors::join_batch(BatchTag& tag, Client& client) {
 }
 
 // A read needs no position if the next one comes to the same replica: a session of one connection
-// keeps its seat, and a node that reads its own replica reads no other. In a followed group it gets
-// one all the same, because a replica that is further behind may be promoted.
+// stays with its replica, and a node that reads its own replica reads no other. In a followed group
+// the read still gets a position, because a replica that is further behind may be promoted.
 void Floors::on_sent_to_replica(PositionTags& tags, const Entry& entry) {
   const bool own = backend_.replica().next_door();
   if (own && joint_clients_ == 0 && !any_stateless_) return;
@@ -91,7 +93,8 @@ void Floors::on_tag(const BatchTag& tag, uint64_t offset) {
     if (client == nullptr) continue;
     Position& floor = client->session.floor;
     if (floor.epoch < position.epoch) carry(*client);
-    if (floor.epoch > position.epoch) continue;  // from a token of an epoch that is new here
+    // The floor came from a token of an epoch that this node does not know yet.
+    if (floor.epoch > position.epoch) continue;
     const bool covers_all = client->batch == tag.batch;
     if (floor < position || (floor.offset == kUnplaced && (covers_all || tag.again)))
       floor = position;
@@ -118,14 +121,16 @@ void Floors::on_untaggable(Client& client) {
 void Floors::on_tag_lost(const BatchTag& tag) {
   for (const ClientRef ref : tag.clients) {
     Client* const client = worker_.client(ref);
-    if (client == nullptr || client->tagged) continue;  // a later tag has covered it
+    // If the client is `tagged`, the offset of a later batch has covered this one.
+    if (client == nullptr || client->tagged) continue;
     client->session.floor = std::max(client->session.floor, Position{tag.epoch, kUnplaced});
   }
 }
 
 void Floors::tag_again(const BatchTag& tag, PositionTags& tags) {
   for (const ScopePart& part : tag.parts) tags.add_scope(part.scope, true);
-  // A client's later batch would cover this one, too, but it may be a command that blocks.
+  // Clients with a later batch are included too. That batch's offset would cover this one, but may
+  // be delayed by a blocking command.
   BatchTag& again = tags.open();
   again.again = true;
   for (const ClientRef ref : tag.clients) {
@@ -139,7 +144,8 @@ void Floors::tag_later(Client& client) {
   if (backend_.topology().vacant() && !backend_.target().lapsed()) return;
   Upstream& shared = backend_.pool().shared(*client.identity, Role::kReads);
   PositionTags& tags = shared.positions().tags();
-  if (tags.due()) shared.ask_offset();  // the clients of that batch have seen nothing yet
+  // End the open batch first. Its clients have seen no replies, so it must not count as `shown`.
+  if (tags.due()) shared.ask_offset();
   BatchTag& tag = tags.open();
   tag.shown = tag.wrote = true;
   join_batch(tag, client);
@@ -157,7 +163,7 @@ void Floors::on_tag_denied(const BatchTag& tag) {
 // --- reads -------------------------------------------------------------------------------------
 
 Scope::Sight Floors::shared_sight(const Client& client) {
-  // A read that has waited keeps the floor of the moment when it came.
+  // A read that has waited keeps the floor that applied when it arrived.
   const bool alone =
       client.scope == nullptr || client.waited || !minds_floor(client.session.consistency);
   return alone ? Scope::Sight() : client.scope->sight();
@@ -177,14 +183,15 @@ SessionView Floors::view_of(const Client& client, const Scope::Sight& shared) co
   return view;
 }
 
-// A floor of an earlier epoch is dropped: a replica that is current has what survived of it.
+// A floor of an earlier epoch is ignored, because a replica of the current epoch has all data that
+// survived the failover.
 void Floors::reach_node_floor(SessionView& view) const {
   const NodeFloor& node = worker_.process().floor;
   const uint64_t epoch = backend_.topology().epoch;
   const Position floor = node.get();
   if (floor.epoch >= epoch && !defective(Defect::kNodeFloorIgnored)) reach(view, floor);
   const uint64_t time_ms = node.time_ms();
-  // A replica that is current has all that is older than the bound of its lag.
+  // A replica that serves reads has all writes that are older than reads.lag_ms_max.
   if (time_ms == 0 || time_ms + worker_.settings().reads.lag_ms_max < worker_.now_ms()) return;
   const std::optional<uint64_t> offset = backend_.replica().freshness().needed(epoch, time_ms, 0);
   if (offset) return reach(view, {epoch, *offset});
@@ -202,8 +209,8 @@ void Floors::carry(Client& client) {
   const Position before = floor;
   if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return;
   if (recover(client, before) || defective(Defect::kLossNotTold)) return;
-  // A joint session's user is told once. In a followed group each connection is told, as the
-  // failover itself would have cut each.
+  // Connections that share a session get only one notice for each user. In a followed group each
+  // connection is told, as the failover itself would have disconnected them all.
   if (client.joint && !topology.followed && !client.scope->loses(client.identity->user, before))
     return;
   worker_.metrics().floors_lost.add();
@@ -243,8 +250,9 @@ void Floors::on_topology() {
       client.session.floor = std::max(client.session.floor, topology.starts.front());
     });
   }
-  // An idle client's floor must outlast what shows that it was kept. A loss is judged only at the
-  // client's next request, since a merge may have mended it by then.
+  // Update the floors of idle clients now, while the topology still has the entries that prove
+  // their data survived. A loss is decided only at the client's next request, since a merge may
+  // repair it by then.
   if (!topology.starts.empty() &&
       (topology.starts != starts_ || topology.lossless_from != lossless_from_)) {
     worker_.clients().for_each([&](Client& client) {
@@ -360,7 +368,8 @@ Position Floors::end_request(const Client& client, bool more_to_run) const {
   const Position unplaced{topology.epoch, kUnplaced};
   if (!backend_.clustered() || !client.tagged || more_to_run) return unplaced;
   if (!topology.followed || floor == Position{}) return floor;
-  // Each follower numbers its epochs by itself, so the token names the history instead.
+  // Each node numbers the epochs of followed servers by itself, so the token names the replication
+  // id instead.
   const bool named = floor.epoch == topology.epoch && !topology.lineage.replid().empty();
   return named ? topology.lineage.to_token(floor.offset) : unplaced;
 }

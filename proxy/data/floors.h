@@ -1,5 +1,6 @@
 // Keeps the sessions' floors. A floor is the position in the primary's history that a session's
-// next read must reach; it rises with the tag of each batch (redis/position_tags.h).
+// next read must reach; it rises with the tag of each batch, the replication offset that a ROLE
+// after the batch returns (redis/position_tags.h).
 //
 // Invariant (I4): while a floor may not cover all that its session has written or seen, view_of()
 // says `untagged`, and the session reads at the primary. Owned by one worker.
@@ -36,16 +37,19 @@ class Floors {
   void on_untaggable(Client& client);
   // Replies to the batch were shown, and its position is lost with the connection.
   void on_tag_lost(const BatchTag& tag);
-  // Enters the clients of such a batch into the open one of `tags`, which leads to the same
-  // primary.
+  // Adds the clients of a batch that got no position to the open batch of `tags`, whose connection
+  // must lead to the same primary.
   void tag_again(const BatchTag& tag, PositionTags& tags);
-  // The client's writes were answered where no ROLE could be asked: asks on a shared connection.
+  // Asks for the offset on a shared connection. Call if the client's writes were answered on a
+  // connection that could not ask ROLE.
   void tag_later(Client& client);
-  // The batch's user gets no positions, so no failover can be measured against its floors.
+  // Call when the offset cannot be asked for the batch's user. Azimuth then cannot tell whether a
+  // failover has lost these clients' writes.
   void on_tag_denied(const BatchTag& tag);
 
   // --- reads
-  // What the client's read must reach for the sake of its session's other connections.
+  // Returns the floor that the client's reads must reach because of its session's other
+  // connections.
   static Scope::Sight shared_sight(const Client& client);
   // The view's floor is the highest of the client's own, `shared` and the node's
   // (base/node_floor.h).
@@ -54,16 +58,18 @@ class Floors {
   // --- failovers
   // Brings the client's floor into the present epoch.
   void carry(Client& client);
-  // Does that, and says whether the session is owed a notice: a failover has lost what it has seen.
+  // Calls carry(), and returns whether the session must be told that a failover lost data it has
+  // seen.
   bool owes_notice(Client& client);
-  // The same, and claims the notice. The caller must give it, since it is owed only once.
+  // Like owes_notice(), but also claims the notice. The caller must give it, since it is owed only
+  // once.
   bool take_notice(Client& client);
   // Call with each new topology.
   void on_topology();
 
   // --- merges (session/floor.h)
-  // After owes_notice(): the session is owed a notice if it names a key that a merge has
-  // superseded.
+  // Whether the client's keys must be checked, because a merge may have overwritten its writes. If
+  // it names such a key, it is owed a notice. Call after owes_notice().
   bool watches_keys(const Client& client) const { return any_superseded_ && was_merged(client); }
   bool names_superseded(std::span<const std::string_view> args) const;
   static void stop_watching(Client& client);
@@ -78,8 +84,8 @@ class Floors {
   // a lost write, because it would only send the same floor again. With `continues`, it also reads
   // what the connection's last request has seen.
   void begin_request(Client& client, std::optional<Position> floor, bool continues);
-  // The floor for its next request. The offset is kUnplaced if it is unknown, or if the request has
-  // `more_to_run`.
+  // Returns the floor for the client's next request. The offset is kUnplaced if it is unknown, or
+  // if the request has `more_to_run`.
   Position end_request(const Client& client, bool more_to_run) const;
 
  private:
@@ -90,11 +96,12 @@ class Floors {
 
   Worker& worker_;
   Backend& backend_;
-  std::vector<EpochStart> starts_;  // of the last topology that had any
-  uint64_t lossless_from_ = 0;      // likewise
+  std::vector<EpochStart> starts_;  // the last Topology::starts that was not empty
+  uint64_t lossless_from_ = 0;      // Topology::lossless_from of that same topology
   uint32_t batches_ = 0;
   uint32_t joint_clients_ = 0;  // see Client::joint
-  bool used_source_ = false;    // clients may have seen a source's data, and have no floor for it
+  // Clients may have read from the source of a takeover, which gives them no floor.
+  bool used_source_ = false;
   bool any_stateless_ = false;
   bool any_superseded_ = false;
 };

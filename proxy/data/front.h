@@ -24,18 +24,18 @@ class Front {
   virtual void on_resume(Client& client) = 0;
   // Called every 100 ms.
   virtual void on_tick() {}
-  // What a client above limits.clients_max is sent.
+  // Returns the reply for a client that is turned away because of limits.clients_max.
   virtual std::string full_reply() const { return "-ERR max number of clients reached\r\n"; }
 
-  // False: replies go to the socket as Redis wrote them, without a copy.
+  // If this returns false, replies go to the socket as Redis wrote them, without a copy.
   virtual bool translates() const { return false; }
-  // Otherwise they come here as RESP, in order and in pieces of any size, and the front sends its
-  // own form with Clients::write().
+  // If translates() is true, replies come here as RESP, in order and in pieces of any size, and the
+  // front sends its own form with Clients::write().
   virtual void on_reply(Client&, std::string_view) {}
 
   // --- called only for a front that translates
-  // Asked about commands that are more than forwarded; `row` is the real one of a renamed command,
-  // and null for an unknown one. False: the client gets an error.
+  // Whether this protocol supports a command that azimuth does not simply forward. If not, the
+  // client gets an error. `row` is the real row of a renamed command, and null for an unknown one.
   virtual bool offers(const Client&, const CommandRow* /*row*/,
                       std::span<const std::string_view> /*args*/) const {
     return true;

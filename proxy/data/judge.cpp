@@ -15,15 +15,16 @@
 namespace azimuth {
 namespace {
 
-// A node that has started or stood still may have missed changes. It looks for the primary this
-// long before it counts as cut off.
+// A node that has started or been frozen may have missed changes of users. It looks for the primary
+// this long before it counts as cut off.
 constexpr uint64_t kSeekPrimaryMs = 2000;
 // A sidecar whose region is cut off asks the primary every second. An answer counts this long.
 constexpr uint64_t kPrimaryHeardMs = 3000;
 constexpr uint64_t kComparisonLoggedEveryMs = 600'000;
 
-// The primary of this region is near, and has the last word. A cluster of one region waits for the
-// next primary, unless it has a listener that reads without one.
+// Whether to ask a replica instead of the primary. A reachable primary in this region is always
+// preferred. Without a primary, a cluster of one region waits for the next, unless a listener
+// allows reads without one.
 bool is_worth_asking(const Backend& backend, const Settings& settings) {
   const Topology& topology = backend.topology();
   if (!topology.cut_off()) return backend.distant();
@@ -35,8 +36,8 @@ bool is_worth_asking(const Backend& backend, const Settings& settings) {
          std::ranges::any_of(settings.listen, reads_alone);
 }
 
-// Whether more is missing than a primary: every other region, or half of the members. In a mere
-// failover another node's replica may lack a change of users that has been answered (I12).
+// Whether this node has lost contact with every other region, or with half of the members. In a
+// mere failover another node's replica may lack a change of users that has been answered (I12).
 bool is_left_alone(const Topology& topology, const std::string& region) {
   size_t alive = 0, far = 0, far_alive = 0;
   for (const Member& each : topology.members) {
@@ -52,11 +53,11 @@ bool may_read(Worker& worker) { return worker.now_ms() < worker.process().lease.
 
 // How long a replica may owe an answer while the primary could give it.
 constexpr uint64_t kLoginSilenceMsMax = 200;
-// How long the primary is asked after a connection has failed. A Redis that has restarted with
-// older users is noticed meanwhile.
+// How long logins go to the primary after a connection to the replica has failed. That leaves time
+// to notice a replica that has restarted with older users.
 constexpr uint64_t kLoginPauseMs = 1000;
 
-// PING fails where the session's reads would.
+// Whether a replica may answer PING. PING should fail whenever the session's reads would fail.
 bool ping_stays_near(Backend& backend, const Client& client) {
   const Session& session = client.session;
   if (!backend.topology().cut_off()) return session.consistency != Consistency::kStrong;
@@ -66,8 +67,8 @@ bool ping_stays_near(Backend& backend, const Client& client) {
                                               session.staleness_bound);
 }
 
-// INFO describes the primary. After a mere failover the next one answers it, unless the session
-// reads without a primary.
+// Whether a replica may answer INFO, which normally describes the primary. During a short failover
+// INFO waits for the next primary, unless the session reads without one.
 bool info_stays_near(Backend& backend, const Client& client) {
   Worker& worker = backend.worker();
   return backend.topology().cut_off() &&
@@ -100,7 +101,8 @@ bool stays_near(Backend& backend, const Client& client, const CommandRow& row) {
   }
 }
 
-// An error that follows from the request and the release, which is the primary's.
+// Whether the primary would give the same error, because it depends only on the request and on the
+// Redis version.
 bool is_said_everywhere(std::string_view error) {
   return error.starts_with("-ERR ") && !error.starts_with("-ERR unknown command") &&
          !error.starts_with("-ERR DB index");
@@ -110,7 +112,7 @@ bool is_said_everywhere(std::string_view error) {
 
 const Replica::Place* Judge::replica() const {
   const Topology& topology = backend_.topology();
-  if (topology.followed) return nullptr;  // nobody spreads its users
+  if (topology.followed) return nullptr;  // Nothing keeps the users of followed servers in sync.
   Worker& worker = backend_.worker();
   if (!is_worth_asking(backend_, worker.settings())) return nullptr;
   for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
@@ -121,8 +123,8 @@ const Replica::Place* Judge::replica() const {
       if (place.near ? own_redis() : cut_off() && is_left_alone(topology, region)) return &place;
       continue;
     }
-    // Another node's relay checks its own permission. A member does not ask there, since a change
-    // of the default user waits only for what sidecars remember of it.
+    // For a remote replica, its own node checks the permission to read. Only sidecars ask there,
+    // because a change of the default user waits only for the sidecars' cached verdicts.
     const bool permitted = place.near ? may_read(worker) : topology.local < 0;
     const auto member = static_cast<size_t>(place.member);
     const bool alike = member < topology.members.size() && topology.members[member].users_alike;
@@ -144,7 +146,7 @@ bool Judge::cut_off() const {
   return backend_.topology().vacant() || (backend_.topology().region_cut_off && !heard);
 }
 
-// The leader waits for a member only while that has permission to read.
+// The leader waits for a member to confirm a change only while that member may serve reads.
 bool Judge::hears_of_changes() const {
   return !backend_.sparing() && (may_read(backend_.worker()) || backend_.leads());
 }
@@ -180,7 +182,8 @@ std::shared_ptr<void> Judge::compare_rights(const std::string& user, const Ask& 
   return first;
 }
 
-// Where azimuth may not ask, the operator has to keep the users alike, as in a cluster.
+// If azimuth may not run ACL GETUSER, the rights count as equal. The operator then has to keep the
+// users in sync.
 bool Judge::are_alike(const std::string& user, std::string_view one, std::string_view other) {
   if (lacks_command(one) && lacks_command(other)) return true;
   const bool denied = one.starts_with("-NOPERM") && other.starts_with("-NOPERM");

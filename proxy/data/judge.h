@@ -31,8 +31,8 @@ class Judge {
   bool own_redis() const;
   // The primary cannot be asked, so the users of replica() may be outdated.
   bool cut_off() const;
-  // Every change of users through the cluster, or through this node, raises LoginRule::changes()
-  // before it is answered. Otherwise an earlier verdict says nothing about a later login.
+  // Whether every change of users through the cluster or this node raises LoginRule::changes()
+  // before it is answered. If not, the result of an earlier login cannot be reused.
   bool hears_of_changes() const;
 
   // The node has lost its primary, or has started without one.
@@ -47,8 +47,9 @@ class Judge {
   // Asks one server with azimuth's own login. The reply comes in a later turn, empty after a loss.
   using OnReply = std::function<void(std::string_view reply)>;
   using Ask = std::function<void(std::string_view request, OnReply on_reply)>;
-  // Tells `then` whether the replica gives `user` the primary's rights, unless the result has been
-  // dropped. That holds for the user's connections to the replica that were ready before this call.
+  // Calls `then` with whether `user` has the same rights at the replica as at the primary. Dropping
+  // the returned handle cancels the call. The verdict holds for the user's connections to the
+  // replica that were ready before the comparison began.
   [[nodiscard]] std::shared_ptr<void> compare_rights(const std::string& user, const Ask& primary,
                                                      const Ask& replica,
                                                      std::function<void(bool alike)> then);
@@ -57,10 +58,13 @@ class Judge {
   bool are_alike(const std::string& user, std::string_view one, std::string_view other);
 
   Backend& backend_;
-  uint64_t current_ms_ = 0;        // when this node's Redis last led, was permitted, or judged
-  uint64_t own_from_ms_ = 0;       // in this vacancy it judges nothing before
-  uint64_t primary_heard_ms_ = 0;  // while the region is cut off; 0: it has not been
-  uint64_t logged_ms_ = 0;         // the last warning of a comparison
+  // When this node's Redis was last the primary, allowed to serve reads, or allowed to judge
+  // logins.
+  uint64_t current_ms_ = 0;
+  uint64_t own_from_ms_ = 0;  // without a primary, the local Redis may judge from this time on
+  // When the primary last answered while the region was cut off; 0 if it has not.
+  uint64_t primary_heard_ms_ = 0;
+  uint64_t logged_ms_ = 0;  // when compare_rights() last logged a warning
 };
 
 // Logins, and what libraries send when they connect, answered by the replica that this node reads.
@@ -73,14 +77,15 @@ class Judge {
 // its handshake shows whether the default user is open (login_rule.h).
 class ReplicaLoginUpstream final : public Upstream {
  public:
-  // It keeps a copy of every request, for the primary. So give it no large ones but logins.
+  // The connection keeps a copy of every request, to retry it at the primary. So send no large
+  // requests here, except logins.
   ReplicaLoginUpstream(Backend& backend, Identity& identity, Role role)
       : Upstream(backend, &identity, role) {}
 
   // The identity's connection of that role; null if the primary has to be asked.
   static ReplicaLoginUpstream* find(Backend& backend, Identity& identity,
                                     Role role = Role::kReplicaSession);
-  // The same for a client's command; null as well if that is not one for a replica to answer.
+  // Returns the connection for a client's command, or null if the primary has to answer it.
   static ReplicaLoginUpstream* find(Backend& backend, const Client& client, const CommandRow& row);
   // Where a login is judged, and where an identity's HELLO and SELECT go: a replica, or the
   // primary.
@@ -100,9 +105,9 @@ class ReplicaLoginUpstream final : public Upstream {
 
   bool judges_logins() const { return role() == Role::kReplicaAuth; }
 
-  Replica::Place place_;   // that was dialed
-  uint64_t changes_ = 0;   // LoginRule::changes() then
-  bool outdated_ = false;  // what it owes may have been asked while the node was cut off
+  Replica::Place place_;   // the replica that was dialed
+  uint64_t changes_ = 0;   // LoginRule::changes() at the time of dialing
+  bool outdated_ = false;  // pending requests may date from when the node was cut off
 };
 
 }  // namespace azimuth

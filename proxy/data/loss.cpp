@@ -36,12 +36,14 @@ std::string why_unreachable(Canned canned, const Topology& topology, const Conne
          (connector.refusal().empty() ? "" : aside(error_text(connector.refusal())));
 }
 
-// A tick is 100 ms. Ten thousand clients that reconnect at once then wait five seconds each time
-// and cost less than a quarter of a core, while a few hardly wait.
+// A tick is 100 ms. Ten thousand clients that reconnect at once wait five seconds for each
+// disconnect at this rate, and cost less than a quarter of a core. A small number of clients hardly
+// waits.
 constexpr size_t kDisconnectedPerTickMax = 200;
 
 constexpr uint64_t kAwayMsMin = 50;
-// For a client whose input never runs dry. So many reads take more than two sockets' buffers hold.
+// After an uncertain write, a client whose input never runs dry has its writes failed for this many
+// socket reads. These reads consume more than both sockets' buffers hold.
 constexpr uint16_t kReadsBehindLossMax = 512;
 constexpr uint16_t kNotTold = UINT16_MAX;
 
@@ -51,7 +53,8 @@ bool means_loss(Canned canned) {
          canned == Canned::kAbandoned;
 }
 
-// Inside a transaction only EXEC does, or the transaction would go on without one of its commands.
+// Whether this request can be failed to report a lost write. Inside a transaction only EXEC can, or
+// the transaction would run without one of its commands.
 bool bears_notice(const Entry& entry) {
   if (entry.silent || entry.injected || entry.answered()) return false;
   if (entry.bound) return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost;
@@ -109,7 +112,8 @@ void disown_requests(Worker& worker, Client& client) {
   client.resuming = false;
   client.refused.reset();
   client.stream.reset();
-  if (client.corked) {  // its replies would promise too much
+  // Replies that are still held back are dropped, because they would promise too much.
+  if (client.corked) {
     client.corked = false;
     client.output.reset();
     client.span_size = 0;
@@ -222,7 +226,8 @@ void Losses::end_later(Client& client) {
 }
 
 void Losses::drop_gone(uint64_t away_ms) {
-  // Spare them in a brief outage: a client that has only shut down its sending side looks the same.
+  // Spare clients that have hung up in a brief outage: a client that has only shut down its sending
+  // side looks the same.
   if (away_ms < kAwayMsMin) return;
   worker_.clients().for_each([this](Client& each) {
     if (each.hung_up) worker_.clients().cut(each, CutReason::kClosed);

@@ -54,10 +54,10 @@ inline constexpr std::string_view kSupersededReply =
 // Only a client that is `logged_in` is told the names of nodes (I9).
 std::string canned_text(Canned canned, const Topology& topology, const Connector& connector,
                         bool logged_in);
-// Its label in azimuth_errors_total.
+// Returns the error's label in azimuth_errors_total.
 ErrorKind error_kind(Canned canned);
 
-// --- who gets them, and who is disconnected ----------------------------------------------------
+// --- which clients get these errors, and which are disconnected --------------------------------
 
 // Gives up all that is outstanding for the client, wherever it is. Its own connection is closed, so
 // that Redis forgets a partial request, an open transaction or a blocked command.
@@ -71,29 +71,31 @@ class Losses {
 
   // True if the client has asked for errors instead of being disconnected.
   bool hears_errors(const Client& client) const;
-  // Disconnects the entry's client if that is how it learns of the loss `canned`. False: the client
-  // is to be answered `canned`, or has left.
+  // Disconnects the entry's client, and returns true, if the client should not get `canned` as an
+  // error. Returns false if the caller is to send the error, or if the client has left.
   bool ends(const Upstream& upstream, const Entry& entry, Canned canned);
-  // The same for a client that cannot be admitted, because no Redis says whether it needs AUTH.
+  // Like ends(), for a client that cannot be admitted, because no Redis says whether it needs AUTH.
   bool ends_unknown(Client& client, uint16_t command, bool blocks);
-  // The same for a client whose session has lost a write in a failover.
+  // Like ends(), for a client whose session has lost a write in a failover.
   bool ends_for_lost_write(Client& client, uint16_t command);
-  // Whether this request must not run, because it is to tell its session of a lost write (I4).
+  // Whether this request must fail instead of running, to tell its session of a lost write (I4).
   bool is_notice_due(const Entry& entry);
-  // If so, disconnects the client, or else turns the request and its `bytes` into that notice. An
-  // EXEC becomes DISCARD, and any other request is answered(). Does the same to a write behind an
-  // uncertain one. False: the request may run.
+  // If is_notice_due(), disconnects the client, or else turns the request and its `bytes` into that
+  // notice. An EXEC becomes DISCARD, and any other request is answered(). Does the same to a write
+  // behind an uncertain one. Returns false if the request may run.
   bool intercept(Entry& entry, std::string& bytes);
   // Disconnects the client once its earlier replies are flushed.
   void end(Client& client);
 
   // --- writes behind an uncertain one (Client::behind_loss), in the order of events
   static void stop_writes(Client& client);
-  // Fails `entry` as intercept() does, if it is such a write.
+  // Fails `entry` as intercept() does, if it is a write that follows an uncertain write.
   static bool stops(const Client& client, Entry& entry);
-  // The client gets its error. What it has sent until now is still behind that write.
+  // Call when the client gets the error for its uncertain write. Writes that it has already sent
+  // must still fail.
   static void on_told(Client& client);
-  // A front has dispatched all that it has read; it has read more.
+  // A front end calls the first when it has dispatched all its input, and the second when it reads
+  // more.
   static void on_dispatched(Client& client);
   static void on_new_input(Client& client);
 
@@ -101,11 +103,11 @@ class Losses {
   // requests do not run when it returns.
   void drop_gone(uint64_t away_ms);
 
-  // A followed server or one of a Redis Cluster has become a primary. Unless it is known to have
-  // what a client has set, that client is disconnected, as by Sentinel, and sets it again when it
-  // connects. `has_changes_of` may be null.
+  // Call when a followed server, or a server of a Redis Cluster, has become a primary. Disconnects
+  // each client whose configuration changes that server may lack, as Sentinel would, so that the
+  // client repeats them when it reconnects. `has_changes_of` exempts clients, and may be null.
   void on_new_primary(const std::function<bool(Client&)>& has_changes_of);
-  // Does that if a followed group has another primary than when it last had one.
+  // Calls on_new_primary() if a followed group's primary differs from its last known one.
   void follow(const Target& before, const Target& now);
   void on_tick();
 

@@ -31,7 +31,8 @@ Monitors::Shown show_on_own_connection(Worker& worker, Client& client, std::stri
     return client.wait != Wait::kNone || client.resuming ? Shown::kLater : Shown::kEnded;
   }
   if (client.close_after_flush) return Shown::kEnded;
-  // A connection that is not read does not show that Redis has closed it for a deleted user.
+  // Drop the lines while reading is paused. Redis may have closed the connection because its user
+  // was deleted, and that would go unnoticed.
   if (client.dedicated->paused()) {
     if (!lines.empty()) log_incomplete(worker.settings().node.id, "a monitor reads too slowly");
     return Shown::kYes;
@@ -59,7 +60,7 @@ bool Monitors::add_or_wait(Client& client) {
 void Monitors::add(const Client& client, Show show) {
   remove(client);
   if (monitors_.empty()) cursor_ = 0;
-  // What was read before goes to the earlier monitors alone.
+  // Hand out the pending lines first, so that the new monitor sees no reads from before it started.
   take(worker_.settings().node.id, worker_.process().read_log.read(cursor_, worker_.now_ms()));
   monitors_.push_back({client.self, show});
 }
@@ -128,7 +129,7 @@ void Monitors::list_nodes() {
   });
 }
 
-// Hundreds of sidecars are asked in turns.
+// There may be hundreds of sidecars, so each tick asks only the nodes that have waited longest.
 void Monitors::ask_nodes() {
   std::vector<Source*> due;
   for (auto& [id, source] : sources_) {
@@ -153,7 +154,8 @@ void Monitors::on_answer(const PeerNode& node, uint64_t cursor, const NodeAnswer
   const auto found = sources_.find(node.id);
   if (found == sources_.end()) return;
   Source& source = found->second;
-  if (source.node.boot != node.boot || source.cursor != cursor) return;  // an earlier monitor's
+  // Ignore a stale answer, such as one that was requested for an earlier monitor.
+  if (source.node.boot != node.boot || source.cursor != cursor) return;
   WireReader in(answers.given.empty() ? std::string_view() : answers.given.front().text);
   ReadLog::Excerpt excerpt;
   excerpt.cursor = in.number();

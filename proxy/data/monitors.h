@@ -31,10 +31,10 @@ class Monitors {
   explicit Monitors(Worker& worker) : worker_(worker) {}
 
   // --- monitors
-  // Precedes a MONITOR on the client's own connection. False: the client waits, for at most a
-  // second, until the other nodes write their lines.
+  // Call before MONITOR is sent on the client's own connection. Returns false if the client must
+  // first wait, for at most a second, until the other nodes record their reads.
   bool add_or_wait(Client& client);
-  // For a monitor whose lines take another way.
+  // Adds a monitor whose lines are delivered through `show`.
   void add(const Client& client, Show show);
   void remove(const Client& client);
   // Passes on the lines that are at hand.
@@ -44,21 +44,22 @@ class Monitors {
 
   // --- reads
   bool recording() const;
-  // While recording(): a replica answers this request.
+  // Records a request that a replica answers. Call only while recording().
   void record(ClientRef reader, std::string_view request);
-  // Another node asks for lines; see Answerer::Handler. False: the question is of another kind.
+  // Another node asks for lines; see Answerer::Handler. Returns false if the question is of another
+  // kind.
   bool answer(std::string_view question, const Answerer::Respond& respond);
 
  private:
   struct Monitor {
     ClientRef client;
     Show show = nullptr;
-    std::string lines = {};       // not shown yet
+    std::string lines = {};  // not shown yet
   };
   struct Source {
     PeerNode node;
     uint64_t cursor = 0;
-    uint64_t due_ms = 0;  // UINT64_MAX while it is being asked
+    uint64_t due_ms = 0;  // when to ask the node next; UINT64_MAX while a request is pending
     bool tried = false, failing = false;
   };
 
@@ -70,8 +71,8 @@ class Monitors {
 
   Worker& worker_;
   std::vector<Monitor> monitors_;
-  WaitList waiting_;                       // for the other nodes
-  uint64_t cursor_ = 0;                    // in this node's log
+  WaitList waiting_;     // clients that wait until the other nodes record their reads
+  uint64_t cursor_ = 0;  // the read position in this node's log
   std::map<std::string, Source> sources_;  // the other nodes, by id
   bool listed_ = false;
   uint64_t list_at_ms_ = 0;

@@ -30,7 +30,7 @@ void Parking::resume(Client& client) {
 }
 
 void Parking::run_woken() {
-  // By index, because a client that goes on may wake others.
+  // The loop uses an index, because a resumed client may wake others and so extend `woken_`.
   for (size_t i = 0; i < woken_.size(); ++i) {
     Client* const client = worker_.client(woken_[i]);
     if (client == nullptr) continue;

@@ -22,7 +22,8 @@ Peers::Peers(Worker& worker) : worker_(worker) {
       return asker(redis, worker_.settings().redis->address);
     });
     relays_->set_proofs([&](std::string_view note) {
-      // The turn may have begun before the question was asked, and an age is rounded up.
+      // Read the clock afresh and round up, so that no age is understated. The worker's cached time
+      // may be earlier than the question.
       const uint64_t now_ms = monotonic_next_ms();
       return answer_proof_question(note, backend.replica().freshness(), process.applied.get(),
                                    now_ms);
@@ -123,11 +124,12 @@ void Peers::allow_batches(bool allowed) {
 }
 
 void Peers::on_tick() {
-  allow_batches(batches_allowed_);  // the tunnel may be new
+  // Apply the setting again, because the tunnel may have been replaced.
+  allow_batches(batches_allowed_);
   if (relays_) relays_->on_tick();
   if (tunnel_) tunnel_->accept_again();
   std::erase_if(askers_, [](const auto& each) { return each.use_count() == 1; });
-  // By index, because a listener may connect to another server.
+  // The loop uses an index, because a callback may connect to another server and extend `askers_`.
   for (size_t i = 0; i < askers_.size(); ++i) askers_[i]->on_tick();
 }
 

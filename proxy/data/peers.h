@@ -31,10 +31,10 @@ class Peers {
   std::unique_ptr<TunnelListener>& tunnel() { return tunnel_; }
   CommandPipes& command_pipes() { return command_pipes_; }
   const Tokens& tokens() const { return tokens_; }
-  // Azimuth's own connection to that server, for stamps. It closes when nobody holds it any more.
-  // `endpoint`: what `address` was resolved from.
+  // Returns the connection on which azimuth's own login asks the server for its replication offset.
+  // It closes when nobody holds it any more. `address` was resolved from `endpoint`.
   std::shared_ptr<PositionAsker> asker(const SocketAddress& address, const Endpoint& endpoint);
-  // Any thread.
+  // May be called on any thread.
   const LinkMetrics& metrics() const { return metrics_; }
 
   void apply_settings();
@@ -43,10 +43,11 @@ class Peers {
   // Tells the relays what they may let through. `before` and `now` say where the primary was and
   // is.
   void set_topology(const Topology& topology, const Target& before, const Target& now);
-  // The primary hands over: begins the links to voters in other regions, which take several long
-  // round trips to make.
+  // Call when a hand-over starts. Opens the links to voters in other regions early, because that
+  // takes several long round trips.
   void prepare_for_successor();
-  // The local replica lacks an offset that the primary's node has announced.
+  // Call when the local replica lacks an offset that the primary's node has announced. Passes that
+  // offset on to the relays.
   void pass_on_floor(Position floor);
   // See Relays::has_readers().
   bool has_readers() const { return relays_ && relays_->has_readers(); }

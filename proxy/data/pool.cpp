@@ -12,23 +12,23 @@
 namespace azimuth {
 namespace {
 
-// Among so few users, of a worker or of all workers together, no identity is lone. Their spare
-// connections cost little, and let their clients go on after a password has changed.
+// Above this many users, an identity with a single client is "lone" and keeps no spare connections.
+// With fewer users the spares cost little, and let clients go on after a password has changed.
 constexpr size_t kFewUsersOfWorker = 5, kFewUsersOfNode = 16;
 // The most connections that one worker opens to Redis to check clients' passwords side by side.
 constexpr size_t kLoginConnectionsMax = 32;
 // For those checks, all workers together use at most an eighth of the connections that Redis's
 // maxclients still allows.
 constexpr size_t kLoginShareOfFree = 8;
-// How long a user who may not TOUCH is not tried again.
+// How long azimuth sends no TOUCH for a user after Redis has denied it.
 constexpr uint64_t kTouchDeniedMs = 60'000;
 
 // A connection that carries nothing but logins and questions about rights. It needs no lease.
 // Without a primary it leads to this node's own Redis, once that may judge (judge.h).
 //
-// Those without an identity judge the clients' AUTH. One with an identity asks on behalf of
-// that user, and sleeps between questions. The handshake of the default user's shows whether
-// clients may come in without AUTH (login_rule.h).
+// Connections without an identity judge the clients' AUTH. One with an identity asks on behalf of
+// that user, and disconnects between questions. The handshake of the default user's connection
+// shows whether clients may come in without AUTH (login_rule.h).
 class LoginUpstream : public Upstream {
  public:
   LoginUpstream(Backend& backend, Identity* identity) : Upstream(backend, identity, Role::kAuth) {}
@@ -63,7 +63,8 @@ class LoginUpstream : public Upstream {
     if (accepted || (needs_login && identity_ == nullptr)) return become_ready();
     const bool at_primary = backend_.target().kind != TargetKind::kNone;
     if (shows_rule) {
-      disconnect();  // the expected answer where Redis has a password, and no failure
+      // -NOAUTH is expected if Redis has a password, so it does not count as a failure.
+      disconnect();
       connector_.set_refusal(std::string(kNoAuthReply));
     } else {
       fail_greeting(greeting, reply);
@@ -87,8 +88,8 @@ class LoginUpstream : public Upstream {
   uint64_t dialed_ms_ = 0;
 };
 
-// Judges logins while the first such connection is busy. It closes when it is not needed, and when
-// Redis runs out of connections: its logins then go to the first.
+// An additional connection that checks logins while the first LoginUpstream is busy. It closes when
+// it is not needed, and when Redis runs out of connections: its logins then go to the first.
 class ExtraLoginUpstream final : public LoginUpstream {
  public:
   explicit ExtraLoginUpstream(Backend& backend) : LoginUpstream(backend, nullptr) {
@@ -112,7 +113,7 @@ Pool::Pool(Backend& backend) : worker_(backend.worker()), backend_(backend) {
   identities_.push_back(std::make_shared<Identity>());
 }
 
-// An account and its identity own each other.
+// An account and its identity own each other, so the cycle has to be broken here.
 Pool::~Pool() {
   for (const auto& each : identities_) each->account.reset();
 }
@@ -158,7 +159,7 @@ void Pool::adopt(Client& client, Identity& identity) {
   ++identity.clients;
   set_lone(identity);
   backend_.floors().enter_scope(client);
-  // Every user keeps a connection, whose end shows when Redis throws that user out.
+  // Every user keeps a connection open, so that azimuth notices when Redis disconnects that user.
   if (identity.logged_in && client.dedicated == nullptr) shared(identity, Role::kReads).connect();
 }
 
@@ -198,7 +199,8 @@ void note_touch_denied(Identity& reader, uint64_t now_ms) {
 
 // --- logins that have expired ------------------------------------------------------------------
 
-// If Redis has closed all of the user's connections (ACL DELUSER), azimuth closes the clients'.
+// If Redis has closed all of the user's connections (ACL DELUSER), azimuth disconnects that user's
+// clients.
 void Pool::on_identity_refused(Identity& identity, bool needs_login) {
   const auto serves = [&](Upstream& each) {
     return each.identity() == &identity && each.traits().leased && each.ready();
@@ -206,7 +208,7 @@ void Pool::on_identity_refused(Identity& identity, bool needs_login) {
   if (any_of(serves)) return;
   worker_.clients().for_each([&](Client& each) {
     if (each.identity != &identity) return;
-    // A client that waits may be logging in again. If not, the next refusal ends it.
+    // A client that waits may be logging in again. If not, the next refusal disconnects it.
     const bool spared = each.wait == Wait::kAnswer || each.wait == Wait::kLoginRule ||
                         each.wait == Wait::kBatch || (each.translated && each.is_owed());
     if (needs_login) {
@@ -225,17 +227,20 @@ void Pool::on_request_refused(Client& client) {
 }
 
 void Pool::log_in_anew() {
-  if (backend_.target().kind == TargetKind::kNone) return;  // all connections to it have ended
+  // Without a primary, all connections to it have already ended.
+  if (backend_.target().kind == TargetKind::kNone) return;
   for_each([](Upstream& each) {
     const bool has_login = each.ready() || each.connector().state() == Connector::State::kHandshake;
     if (!has_login || each.traits().at_replica || each.identity() == nullptr) return;
     if (each.traits().shared) return each.retire();
     if (const Client* const owner = each.owner()) return owner->dedicated->taint();
     if (each.role() == Role::kDedicated) return each.close();
-    // The default user's handshake must be able to end: it shows that the primary can judge.
+    // The default user's handshake is not interrupted, since its result shows that the primary can
+    // check logins.
     if (each.ready() || each.identity()->logged_in) each.reconnect();
   });
-  // The refusal of this connection ends the clients that read only at the replica.
+  // Give each identity in use a connection to the primary. If its login is refused, even clients
+  // that read only at the replica are disconnected.
   for (const auto& each : identities_) {
     if (each->clients != 0) shared(*each, Role::kReads);
   }
@@ -265,8 +270,9 @@ Upstream& Pool::fill(Identity& identity, Role role, uint8_t seat) {
   if (role == Role::kReplica)
     return *backend_.replica().connections().emplace_back(&make<ReplicaUpstream>(identity, seat));
   if (traits_of(role).at_replica) return make<ReplicaLoginUpstream>(identity, role);
-  // A lone identity's connection changes its role when it is free. So a connection still carries
-  // one role at a time, and a second client never waits behind the first one's write or script.
+  // An identity with a single client reuses an idle connection in the new role. So a connection
+  // still carries one role at a time, and a second client never waits behind the first one's write
+  // or script.
   for (Upstream*& other : identity.primary_slots()) {
     if (!identity.lone || other == nullptr || other->retired() || !other->serves_nobody()) continue;
     other->set_role(role);
@@ -289,7 +295,8 @@ Upstream& Pool::bulk(const Upstream& shared) {
   return *slot;
 }
 
-// Each judges one login in a round trip. The first free one is taken, so that the last ones expire.
+// Each connection checks one login per round trip. The first free one is chosen, so that the later
+// ones fall idle and expire.
 Upstream& Pool::login_judge() {
   if (login_judges_.empty()) login_judges_.push_back(&make<LoginUpstream>(nullptr));
   Upstream* shortest = login_judges_.front();
@@ -326,10 +333,10 @@ ChangeUpstream& Pool::for_changes(Identity& identity, const Member& server) {
 DedicatedUpstream& Pool::lend(Client& client) {
   take_back(client);
   Identity& identity = *client.identity;
-  // A busy connection may be in a transaction at every tick.
+  // Renew the login now, because a busy connection may be inside a transaction at every tick.
   if (!identity.idle.empty()) identity.idle.back()->tend_login(worker_.now_ms());
   if (identity.idle.empty()) identity.idle.push_back(&make<DedicatedUpstream>(identity));
-  // The most recently used one: its buffers are warm, and the others may expire.
+  // Take the most recently used connection. Its buffers are warm, and the others may expire.
   DedicatedUpstream& own = *identity.idle.back();
   identity.idle.pop_back();
   own.lend_to(client);
@@ -341,8 +348,8 @@ void Pool::take_back(Client& client) {
   DedicatedUpstream* const own = client.dedicated;
   if (own == nullptr) return;
   auto& idle = own->identity()->idle;
-  // Replies come in waves, so that many connections are idle for a moment. expire() closes those
-  // that stay so.
+  // Replies come in waves, so that many connections are idle for a moment. expire() closes the
+  // connections that stay idle.
   if (own->take_back()) idle.push_back(own);
 }
 
@@ -353,7 +360,8 @@ size_t Pool::idle_max() const {
 void Pool::keep_spare(Identity& identity) {
   if (!identity.idle.empty() || identity.lone || worker_.draining() || backend_.sparing()) return;
   identity.idle.push_back(&make<DedicatedUpstream>(identity));
-  identity.idle.back()->connect();  // may fail at once, and leave the pool
+  // Connecting may fail at once, which removes the connection from the pool.
+  identity.idle.back()->connect();
 }
 
 void Pool::for_each(const std::function<void(Upstream&)>& visit) {
@@ -417,7 +425,7 @@ void Pool::on_tick(uint64_t now_ms) {
 }
 
 // A connection that makes no progress (a script, CLIENT PAUSE) is left to the clients that wait on
-// it. Later ones get a fresh connection, and there Redis's own answer.
+// it. Later clients get a fresh connection, on which Redis can answer them.
 void Pool::retire_stuck() {
   size_t retired = 0;
   for (const auto& each : open_) retired += each->retired() && !each->paused();
@@ -445,7 +453,8 @@ void Pool::publish_counts() {
   metrics.dedicated_idle.set(idle);
 }
 
-// A lone identity keeps one connection to the primary, whose end shows when Redis throws it out.
+// A lone identity keeps one connection to the primary, so that azimuth notices when Redis
+// disconnects the user.
 void Pool::keep_one(Identity& identity) {
   const bool watched = std::exchange(identity.watched, false);
   if (!identity.lone || identity.clients == 0) return;
@@ -458,7 +467,8 @@ void Pool::keep_one(Identity& identity) {
     shared(identity, Role::kReads).connect();
 }
 
-// Closes the identity's connections that have been unused for long. True: the identity may go, too.
+// Closes the identity's connections that have been unused for long. Returns true if the identity
+// can be deleted too.
 bool Pool::expire(Identity& identity, uint64_t now_ms) {
   set_lone(identity);
   keep_one(identity);
@@ -479,12 +489,13 @@ bool Pool::expire(Identity& identity, uint64_t now_ms) {
   const bool room = identities_.size() <= kIdentitiesUnusedMax;
   if (now_ms - identity.unused_since_ms <= (room ? grace_ms : 0)) return false;
   const auto its = [&](Upstream& each) { return each.identity() == &identity; };
-  // A client of another identity may wait for a SELECT there, or keep a connection that it was lent
-  // before it logged in again.
+  // Connections in use stay open. A client of another identity may be waiting for a SELECT on one,
+  // or may have borrowed one before it logged in again.
   for_each([&](Upstream& each) {
     if (its(each) && each.outstanding() == 0 && !each.owner() && !each.retired()) each.close();
   });
-  if (any_of(its)) return false;  // a retired one closes by itself
+  // A retired connection closes by itself, and the identity must outlive it.
+  if (any_of(its)) return false;
   identity.account.reset();
   return true;
 }

@@ -29,7 +29,7 @@ class Pool {
   Pool& operator=(const Pool&) = delete;
 
   // --- identities
-  // Finds or makes one. Without clients it lives for at least one more tick.
+  // Finds or creates an identity. Even without clients, it lives for at least one more tick.
   Identity& identity(bool logged_in, std::string_view user, std::string_view secret,
                      uint8_t protocol, int32_t db, ListenerLogin* listener_login = nullptr);
   // The same login with another protocol or database.
@@ -37,7 +37,8 @@ class Pool {
     return identity(other.logged_in, other.user, other.secret, protocol, db, other.listener_login);
   }
   Identity& default_identity() { return *identities_.front(); }
-  // That of redis.username and redis.password; without a password, the default user.
+  // Returns the identity of redis.username and redis.password; without a password, the default
+  // user.
   Identity& own_identity();
   // Returns `identity` if it still exists, else null.
   Identity* known(const Identity* identity);
@@ -49,18 +50,19 @@ class Pool {
   // --- logins that have expired. As in Redis, their clients go on over the connections that exist.
   // Redis refuses new connections of this identity. `needs_login`: it is the default user.
   void on_identity_refused(Identity& identity, bool needs_login);
-  // One of them was for this client's request. The client gets the replies that it is owed, and is
-  // then disconnected, so that its library logs in again.
+  // Call when Redis has refused the login of the connection for this client's request. The client
+  // gets the replies that it is owed, and is then disconnected, so that its library logs in again.
   void on_request_refused(Client& client);
-  // A client was let in by users that may be outdated. No later request uses a login that the
-  // primary has accepted earlier, so the primary judges that client, too.
+  // Call when a replica with possibly outdated users has accepted a client. Later requests then use
+  // new connections, so that the primary checks that client's login too.
   void log_in_anew();
   // Whether the primary has accepted the login at or after `since_ms` of the worker's clock.
-  // Nothing: it is being asked, so call again later.
+  // Returns nothing while the primary is being asked, so call again later.
   std::optional<bool> still_accepts(Identity& identity, uint64_t since_ms);
 
   // --- connections
-  // The identity's connection of that role, which must not be kDedicated. `seat` is for kReplica.
+  // Returns the identity's connection of that role, which must not be kDedicated. For kReplica,
+  // `seat` selects one of the replicas that this node reads.
   Upstream& shared(Identity& identity, Role role, uint8_t seat = 0) {
     Upstream*& slot = identity.slot(role, seat);
     if (slot == nullptr || slot->retired()) slot = &fill(identity, role, seat);
@@ -71,11 +73,11 @@ class Pool {
   }
   // A connection to the primary for azimuth's own questions as this user.
   Upstream& for_questions(Identity& identity);
-  // The one beside `shared`, a shared connection to the primary, for clients with much in flight.
+  // Returns the bulk counterpart of the connection `shared`, for clients with much data in flight.
   Upstream& bulk(const Upstream& shared);
   // A connection that judges a client's AUTH.
   Upstream& login_judge();
-  // Redis has lately had no connection left, so the pool keeps none that it can do without.
+  // Whether Redis has recently run out of connections. The pool then keeps no spare ones.
   bool redis_full() const;
   // The identity's connection to that followed server, for changes of users and settings.
   ChangeUpstream& for_changes(Identity& identity, const Member& server);
@@ -119,11 +121,11 @@ class Pool {
 
   Worker& worker_;
   Backend& backend_;
-  std::vector<std::shared_ptr<Identity>> identities_;  // the default user's first
+  std::vector<std::shared_ptr<Identity>> identities_;  // the first is the default user
   OwnedList<Upstream> open_;
   std::vector<std::unique_ptr<Upstream>> closed_;
   std::vector<Upstream*> dirty_, flushing_;
-  std::vector<Upstream*> login_judges_;  // the first one stays
+  std::vector<Upstream*> login_judges_;  // connections that check AUTH; the first is never closed
   uint64_t full_until_ms_ = 0;
   ConnectQueue connects_;
   bool many_users_ = false;

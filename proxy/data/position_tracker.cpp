@@ -14,7 +14,7 @@ namespace azimuth {
 void PositionTracker::end_batch() {
   const Topology& topology = backend_.topology();
   Worker& worker = backend_.worker();
-  // Some services' INFO names no history.
+  // The INFO of some managed services has no replication id.
   const bool nameless =
       topology.followed && !topology.vacant() && topology.lineage.replid().empty();
   const bool denied = upstream_.identity()->denies_role(worker.now_ms());
@@ -30,11 +30,12 @@ void PositionTracker::take_tag(std::string_view role, bool handing_over) {
   std::optional<BatchTag> tag = tags_.take();
   if (!tag) return;
   if (!left_behind_) tag->epoch = backend_.target().epoch;
-  if (tag->epoch == 0) return tag->lose();  // the first primary is a source, which has no positions
+  // Epoch 0 means that the primary is the source of a takeover, which has no positions.
+  if (tag->epoch == 0) return tag->lose();
   if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
   tag->lose();
-  // Redis was demoted, or became busy, just behind a write. Reads alone do not count: a primary
-  // that has handed over goes on answering them, and nothing was lost.
+  // Redis was demoted, or became busy, between a write and its ROLE. Reads alone do not count: a
+  // primary that has handed over goes on answering them, and nothing was lost.
   if (tag->wrote && !loses_nothing(handing_over)) backend_.floors().on_tag_lost(*tag);
 }
 
@@ -46,7 +47,7 @@ void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
   Floors& floors = backend_.floors();
   tag->lose();
   if (verdict == Verdict::kDenied) return floors.on_tag_denied(*tag);
-  // If Redis dies in a hand-over, the stamp is missing.
+  // A missing Stamp counts as a loss even in a hand-over, because Redis may have died.
   if (verdict == Verdict::kMissing || !loses_nothing(handing_over)) floors.on_tag_lost(*tag);
   if (verdict != Verdict::kAskAgain) return;
   Upstream& shared = backend_.pool().shared(*upstream_.identity(), Role::kReads);
@@ -56,7 +57,8 @@ void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
 }
 
 void PositionTracker::on_primary_leaves(bool may_stay, bool held_back) {
-  if (!left_behind_) tags_.set_epoch(backend_.target().epoch);  // it may have led several
+  // The primary may have led several epochs since the tags were queued, so use its last epoch.
+  if (!left_behind_) tags_.set_epoch(backend_.target().epoch);
   left_behind_ = may_stay;
   if (!may_stay) report_unplaced(held_back);
 }
@@ -74,8 +76,8 @@ void PositionTracker::drop_tags(bool held_back) {
 
 // --- stamps ------------------------------------------------------------------------------------
 
-// A client may be changing the protocol of its own connection, so HELLO names none there. Redis 6.0
-// insists on one.
+// On a dedicated connection HELLO has no protocol argument, because the client may be changing the
+// protocol. Shared connections pass the argument, because Redis 6.0 requires it.
 void PositionTracker::choose_question() {
   constexpr std::string_view kHello = "*1\r\n$5\r\nhellO\r\n";
   constexpr std::string_view kHello2 = "*2\r\n$5\r\nhellO\r\n$1\r\n2\r\n";
@@ -167,10 +169,12 @@ PositionTracker::Verdict PositionTracker::stamp(std::string& reply) {
     return Verdict::kAskAgain;
   }
   if (!FrameCount::is_hello(reply)) return Verdict::kStamped;
-  // A service's address may lead two connections to different servers. HELLO tells this one's role.
+  // A service's address may lead two connections to different servers. HELLO tells the role of this
+  // connection's server.
   const bool at_replica = reply.find("$7\r\nreplica\r\n") != std::string::npos;
   if (at_replica != of_replica) {
-    reply = at_replica ? "\nrole:slave" : "\nrole:master";  // as much of INFO as is known
+    // Imitate INFO with the only field that is known.
+    reply = at_replica ? "\nrole:slave" : "\nrole:master";
     return Verdict::kMissing;
   }
   const PositionStamps::Answer answer = stamps_.answer(queue_.begin());
@@ -187,7 +191,8 @@ bool PositionTracker::names_history(std::string_view stamp) const {
          info_value(stamp, "master_replid") == backend_.topology().lineage.replid();
 }
 
-// The user's own right is tried again after a while, since it may have been granted.
+// Called when no Stamp can be had. The user tries ROLE again later, since the right may have been
+// granted by then.
 void PositionTracker::note_denied(std::string_view why) {
   Identity& identity = *upstream_.identity();
   identity.needs_stamps = false;

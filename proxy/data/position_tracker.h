@@ -1,7 +1,7 @@
-// Finds out where one connection's replies lie in the primary's history, and tells Floors (I4). A
-// tag behind each batch asks for that (redis/position_tags.h). If the user may not ask, azimuth's
-// own login does, here or at the far end of the stream (redis/position_stamps.h).
-// Owned by one Upstream.
+// Finds the replication offset of one connection's replies, and reports it to Floors (I4). A "tag",
+// which is a ROLE after each batch, asks for the offset (redis/position_tags.h). If the user may
+// not run ROLE, azimuth's own login asks on another connection, here or at the remote node. Its
+// answer is a Stamp (redis/position_stamps.h). Owned by one Upstream.
 #pragma once
 
 #include <memory>
@@ -34,7 +34,7 @@ class PositionTracker final : private StampListener {
   void take_tag(std::string_view role, bool handing_over);
   void take_unstamped_tag(Verdict verdict, bool handing_over);
   // Tells Floors who has seen replies without a position, unless the connection `may_stay` with the
-  // former primary and get them there. `held_back`: see PositionTags::unplaced().
+  // former primary and get the positions there. `held_back`: see PositionTags::unplaced().
   void on_primary_leaves(bool may_stay, bool held_back);
   void on_primary_stays() { left_behind_ = false; }
   // The connection is lost; call this before the queue is emptied.
@@ -42,34 +42,40 @@ class PositionTracker final : private StampListener {
 
   // --- stamps
   const PositionStamps& stamps() const { return stamps_; }
-  // What Stamp::series would be now. Only while a socket's user wants stamps.
+  // Returns the current Stamp::series. Call only on a direct socket for which Stamps were
+  // requested.
   uint64_t asker_series() const { return asker_->series(); }
-  // Chooses ROLE, or HELLO for a user who needs stamps.
+  // Chooses the request for the offset: ROLE, or HELLO as a placeholder if the user may not run
+  // ROLE.
   void choose_question();
-  // The same on an open socket or stream, which then gets stamps until end_stamps().
+  // Calls choose_question() on an open connection. If it chooses HELLO, requests Stamps until
+  // end_stamps().
   void want_stamps();
-  // The same for a subscriber's messages.
+  // Requests Stamps for a subscriber's messages.
   void want_message_stamps();
   void end_stamps();
-  // Messages that were received in one piece are about to leave: raises the node's floor to them.
+  // Call before the messages of one read are delivered. Raises the node's floor, so that later
+  // reads are at least as new as the messages.
   void on_messages();
-  // True: these bytes from Redis wait here for a stamp.
+  // Returns true if these bytes from Redis are held here until their Stamp arrives.
   bool keeps(std::string_view bytes) { return stamps_.begun() && count_and_keep(bytes); }
-  // True: this note of a far node was about stamps.
+  // Handles a remote node's note and returns true, if the note concerns Stamps.
   bool takes_note(std::string_view note);
-  // Passes on the bytes that have their stamp, or all `anyway`. False: the connection has ended.
+  // Passes on the held bytes whose Stamp has arrived, or all of them if `anyway`. Returns false if
+  // the connection has ended.
   bool release(bool anyway);
-  // Turns the reply to the question at the queue's front into what the server says of its position.
-  // kStamped also stands for a reply that needs no stamp.
+  // If `reply` answers a placeholder HELLO at the queue's front, replaces it with the Stamp's text.
+  // Also returns kStamped for a reply that needs no replacement.
   Verdict stamp(std::string& reply);
 
  private:
   // Only azimuth's own hand-over waits until the successor has everything. This guess is needed
-  // beside release 0.4.0, which does not say that a switchover was completed.
+  // next to nodes of release 0.4.0, which does not say that a switchover was completed.
   bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
   void report_unplaced(bool held_back);
   void begin_stamps();
-  // Followed servers may answer one address with different histories.
+  // Whether the text has the expected replication id. One address of a followed service may lead to
+  // servers with different histories.
   bool names_history(std::string_view stamp) const;
   bool count_and_keep(std::string_view bytes);
   void on_stamp(Stamp stamp) override;
@@ -83,7 +89,7 @@ class PositionTracker final : private StampListener {
   PositionStamps stamps_;
   std::shared_ptr<PositionAsker> asker_;
   bool distrusted_ = false;
-  bool left_behind_ = false;  // its offsets are those of a former primary
+  bool left_behind_ = false;  // the connection still leads to a former primary
 };
 
 }  // namespace azimuth

@@ -41,20 +41,24 @@ struct Process {
   std::vector<std::unique_ptr<IoRing>> rings;  // one for each worker, or none for epoll
   std::atomic<uint64_t> next_client_id{1};
   std::atomic<int64_t> clients{0};
-  std::atomic<size_t> workers_without_waits{0};  // while the node stops (drain.h)
+  // During shutdown, the number of workers that have ended their blocking commands (drain.h).
+  std::atomic<size_t> workers_without_waits{0};
   std::atomic<uint64_t> slowlog_ids{0};
-  std::atomic<uint64_t> unread_bytes{0};  // replies that the clients of all workers have not taken
-  // How many more the watched Redis would accept, as of its last INFO; the most if it does not say.
-  // Clients come back at once after a restart, so only a few count as free until then.
+  std::atomic<uint64_t> unread_bytes{0};  // bytes of replies that clients have not read yet
+  // How many more connections Redis would accept, as of its last INFO, or the maximum value if INFO
+  // does not say. It starts low, because clients reconnect at once after a restart.
   std::atomic<uint32_t> free_connections{32};
-  uint64_t memory_bytes = UINT64_MAX;     // of the machine, or of the control group if that is less
-  bool ends_with_redis = false;           // `azimuth wrap` outside a cluster
+  // The machine's memory, or the cgroup's limit if that is lower.
+  uint64_t memory_bytes = UINT64_MAX;
+  bool ends_with_redis = false;  // `azimuth wrap` outside a cluster
   MemoryBoard memory;
   Lease lease;
   Applied applied;
-  // The local Redis's connections to its tunnel. Only a new one can replace its data.
+  // Counts the local Redis's connections to its replication tunnel. Only a new connection can bring
+  // a full resync.
   std::atomic<uint64_t> syncs_begun{0};
-  std::atomic<uint64_t> synced_epoch{0};  // of the primary that has last begun to feed it
+  // The epoch of the primary from which the local Redis last began to replicate.
+  std::atomic<uint64_t> synced_epoch{0};
   DirectoryBoard directory;
   PingBoard pings;
   Scopes scopes;
@@ -62,7 +66,7 @@ struct Process {
   ShardCounts shard_counts;
   LoadSamples load_samples;
   ReadLog read_log;
-  std::shared_ptr<const KeysInForce> keys;  // that the workers start with; null without a cluster
+  std::shared_ptr<const KeysInForce> keys;  // the workers' initial keys; null without a cluster
   TlsContexts tls;
   TlsRefusalLog tls_refusals;
   std::optional<LinkSettings> link;  // none without a cluster
@@ -88,15 +92,15 @@ struct Process {
   // In front of a Redis Cluster: a redirect or a lost connection suggests that its map is old.
   std::function<void()> doubt_shards;
 
-  // --- the same; unset without a cluster
+  // --- calls into the control thread that are unset without a cluster
   // A worker is done with this step of a hand-over (control/quiet_workers.h).
   std::function<void(unsigned worker, uint64_t hand_over)> worker_quiet;
-  // It is not done yet, and `work` is the oldest that it waits for.
+  // A worker has not finished the step yet. `work` is the oldest request that it waits for.
   std::function<void(unsigned worker, uint64_t hand_over, const OpenWork& work)> worker_busy;
   // `quorum` writes are waiting: the voters should report their progress without delay.
   std::function<void()> await_copies;
   // A worker's clients, or other nodes through it, have begun or ceased to read at the replica.
-  // Meanwhile the replica and `applied` must follow each write without delay.
+  // While they read, the replica and `applied` must follow each write without delay.
   std::function<void(bool begun)> on_reading;
   // News of a replication tunnel that ends at the local Redis.
   std::function<void(unsigned worker, CopyNews news)> on_copy;
@@ -105,8 +109,9 @@ struct Process {
   std::function<void(Wish::Kind kind, std::string node,
                      std::function<void(const std::string&)> answer)>
       ask_group;
-  // A step of a change of users or settings, and another node's question about them
-  // (health/config). `take` runs on the control thread. With redis.command `ask` is always set.
+  // `ask` runs a step of a change of users or settings, and `answer` handles another node's
+  // question about them (health/config). `take` runs on the control thread. With redis.command,
+  // `ask` is always set.
   struct {
     std::function<void(config::Request request, Duration within,
                        std::function<void(const config::Verdict&)> take)>

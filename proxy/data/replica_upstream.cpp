@@ -13,7 +13,8 @@
 namespace azimuth {
 namespace {
 
-// Less than a redis-server takes to connect to another primary and load a copy from it.
+// How long after a gate (a ROLE before a batch of reads) further reads may go without one. Redis
+// needs longer than this to connect to another primary and do a full resync.
 constexpr uint32_t kUngatedUsMax = 2000;
 // Redis's default busy-reply-threshold, after which a replica's node ends a script.
 constexpr uint64_t kReplicaScriptMsMax = 5000;
@@ -40,7 +41,7 @@ void ReplicaUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   denied_ = greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin;
 }
 
-// The handshake lasts until the result has come.
+// The connection does not become ready until the comparison has finished.
 void ReplicaUpstream::compare_rights() {
   const Topology& topology = backend_.topology();
   if (topology.vacant() || place_.member < 0) return lost("another one is read", true);
@@ -68,7 +69,8 @@ void ReplicaUpstream::begin_reads() {
   denied_ = failed_ = false;
   wanted_since_ms_ = 0;
   if (!backend_.distant() || backend_.topology().cut_off()) return backend_.replica().on_news();
-  // A gate goes ahead alone. If the user may not ask ROLE, a read behind it would cross the ocean.
+  // Send a ROLE alone first. If the user may not run it, a read in the same batch would have to
+  // fall back on the primary in another region.
   ask_state();
   state_owed_ = true;
 }
@@ -88,7 +90,7 @@ std::optional<uint64_t> ReplicaUpstream::prepare(bool insist) {
   return state_owed_ ? std::optional(state_asked_ms_) : std::nullopt;
 }
 
-// The member answers the note at once, so that has arrived when the gate behind it is answered.
+// The replica's node answers the note at once, so its proofs arrive before the reply to the ROLE.
 void ReplicaUpstream::ask_state() {
   if (!state_owed_) state_asked_ms_ = worker_.now_ms();
   if (io_.stream() != nullptr) io_.stream()->note(proof_question(worker_.now_ms()));
@@ -114,7 +116,7 @@ void ReplicaUpstream::require(uint64_t offset, bool any, bool detached) {
     gates_.require(offset, any, worker_.now_us(), detached);
   } else if (!any) {
     ungated_series_ = vouched_series_;
-    ungated_end_ = RequestQueue::kNoFence;  // until the batch ends
+    ungated_end_ = RequestQueue::kNoFence;  // flush() lowers this to the end of the batch
   }
   mark_dirty();
 }
@@ -132,7 +134,7 @@ void ReplicaUpstream::take_answer(const Entry& question, const std::string& text
     return;
   }
   if (question.topic != Topic::kGate) return place_reads(text);
-  // A new series may stand for a copy that has emptied the replica.
+  // A new series may mean that a full resync has emptied the replica.
   const uint64_t series = std::exchange(gated_series_, positions_.stamps().series());
   if (series != 0 && series != gated_series_) gates_.refuse_detached();
   if (stamped_offset_ && stamped_series_ != positions_.stamps().series()) doubt();
@@ -150,13 +152,14 @@ std::optional<uint64_t> ReplicaUpstream::check_gate(std::string_view role) {
     return verdict.applied;
   }
   worker_.metrics().gates_closed.add();
-  const bool denied = role.starts_with("-NOPERM");  // which is not the replica's fault
+  // A denied ROLE does not count as a failure of the replica.
+  const bool denied = role.starts_with("-NOPERM");
   lost("its gate is closed", denied);
   failed_ = !denied;
   return std::nullopt;
 }
 
-// The ROLE behind a batch says how much its readers can have seen at most.
+// Takes the reply to the ROLE after a batch. Its offset is the most that the readers can have seen.
 void ReplicaUpstream::place_reads(std::string_view role) {
   std::optional<BatchTag> tag = positions_.tags().take();
   if (!tag) return;
@@ -170,8 +173,8 @@ void ReplicaUpstream::place_reads(std::string_view role) {
   }
 }
 
-// Draws the reads that are to count at the primary from those that no gate holds back any more.
-// A monitor is shown all of them.
+// Samples the reads whose gate has opened, so that their keys are touched at the primary. All of
+// these reads are also recorded for MONITOR.
 void ReplicaUpstream::sample_reads() {
   ReadSample& sample = backend_.replica().sample();
   const bool monitored = worker_.monitors().recording();
@@ -198,7 +201,8 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
     denied_ = true;
     connector_.retry_at(worker_.now_ms() + kRoleDeniedMs);
   } else if (question.topic == Topic::kGate) {
-    // A connection's first stamp shows no offset, so the reads that wait for one wait on.
+    // A connection's first Stamp gives no usable offset. So ask again, and keep the waiting reads
+    // waiting.
     const bool again =
         verdict == PositionStamps::Verdict::kAskAgain && std::exchange(state_owed_, false);
     if (!check_gate(text) || !again) return;
@@ -207,7 +211,8 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
   } else if (std::optional<BatchTag> tag = positions_.tags().take()) {
     tag->lose();
     if (!queue_.followed()) return;
-    // What was shown may be ahead of the next primary, and no floor says so.
+    // The clients may have seen data that the next primary lacks, and their floors do not record
+    // that.
     for (const ClientRef ref : tag->clients) {
       if (Client* const client = worker_.client(ref)) backend_.floors().on_untaggable(*client);
     }
@@ -215,9 +220,9 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
   }
 }
 
-// Reads are sent on a report of how far the replica is, which may stem from an earlier process, or
-// from before a full copy. No such report exceeds what the primary had written when this series
-// had begun. So once the replica has applied that much, every report is true of it.
+// Reads are routed by the replica's reported offset, which may date from before a restart or a full
+// resync. No such report exceeds the primary's offset at the start of this Stamp::series. So once
+// the replica has reached that offset, all reports can be trusted.
 void ReplicaUpstream::vouch(uint64_t applied, uint32_t asked_us) {
   gate_asked_us_ = asked_us;
   stamped_offset_ = applied;
@@ -247,12 +252,13 @@ void ReplicaUpstream::seek_vouching(uint64_t now_ms) {
   if (primary.ready()) primary.ask_offset();
 }
 
-// A stamp costs a second round trip. Next door most batches can do without, because this node sees
-// every new sync begin at its tunnel. A gate every few milliseconds catches a Redis that somebody
-// has pointed elsewhere by hand.
+// A Stamp costs a second round trip. At the local replica most batches need no gate, because this
+// node sees every new sync begin at its tunnel. A gate every few milliseconds catches a Redis that
+// somebody has pointed elsewhere by hand.
 bool ReplicaUpstream::needs_gate() {
   if (vouched_series_ == 0 || !place_.near || gates_.batch_open()) return true;
-  const bool idle = worker_.now_ms() - heard_ms_ > kReplicaSilenceMsMax;  // now_us() wraps
+  // now_us() wraps, so a long idle time is detected in milliseconds.
+  const bool idle = worker_.now_ms() - heard_ms_ > kReplicaSilenceMsMax;
   return idle || worker_.now_us() - gate_asked_us_ > kUngatedUsMax ||
          positions_.asker_series() != vouched_series_;
 }
@@ -269,9 +275,10 @@ const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, 
 
 // --- falling back on the primary ---------------------------------------------------------------
 
-// The error may be the replica's own: a narrower ACL, an older release, data that is still loading.
-// Only a plain read's WRONGTYPE follows from the data alone. Where there is no primary to ask, a
-// verdict on the command stands, too.
+// An error is normally retried at the primary, because its cause may be local to the replica: a
+// narrower ACL, an older release, data that is still loading. Only a plain read's WRONGTYPE follows
+// from the data alone. Where there is no primary to ask, an error about the command itself goes to
+// the client, too.
 void ReplicaUpstream::judge_error(const std::string& error) {
   const Entry front = queue_.front();
   Client* const client = worker_.client(front.client);
@@ -284,7 +291,7 @@ void ReplicaUpstream::judge_error(const std::string& error) {
   if (!front.silent) worker_.clients().reply(*client, error);
 }
 
-// Redis replicates no scripts. True: the one that the front request names is on its way here.
+// Redis does not replicate scripts. Returns true if a SCRIPT LOAD was queued for the front request.
 bool ReplicaUpstream::load_missing_script() {
   const std::vector<std::string_view> args = args_of(queue_.copy_of_front());
   const ScriptCache::Body body = args.size() > 1 ? backend_.scripts().body(args[1]) : nullptr;
@@ -330,8 +337,8 @@ void ReplicaUpstream::tend() {
   const uint64_t now_ms = worker_.now_ms();
   if (timed_out(now_ms)) return lost("connect timed out", false);
   if (connector_.may_retry(now_ms) && backend_.replica().there(seat_) && wanted()) return connect();
-  // Leaving in the middle of a reply would cut its client, so that gets more time. So does a
-  // replica that no primary can stand in for. Either may have to wait for anybody's script.
+  // The timeout is longer in the middle of a reply, where giving up would disconnect the client,
+  // and when there is no primary to fall back on. It then also allows for another client's script.
   const bool patient = in_reply() || backend_.topology().cut_off();
   const uint64_t owed_ms = paused() ? 0 : front_age_us() / 1000;
   const uint64_t silent_ms = std::min(owed_ms, now_ms - heard_ms_);
@@ -346,10 +353,12 @@ void ReplicaUpstream::tend() {
 
 void ReplicaUpstream::on_tick(uint64_t) {
   if (retired() && forsaken()) return close();
-  // While reads come, Replica's own timer does this, and knows whether the worker itself was late.
+  // While reads come, Replica's own timer calls tend(), and knows whether the worker itself was
+  // late.
   if (!backend_.replica().awake()) tend();
   if (!long_unused()) return;
-  backend_.replica().on_lost(seat_, false, read_by_ms_);  // the next may reach another process
+  // Report the close, because the next connection may reach another Redis process.
+  backend_.replica().on_lost(seat_, false, read_by_ms_);
   close();
 }
 

@@ -1,9 +1,11 @@
-// A connection for reads at a replica (replica.h).
+// A connection for reads at a replica (replica.h). A "gate" is a ROLE before a batch of reads, and
+// opens if the replica is fresh enough. For a user who may not run ROLE, azimuth's own login asks,
+// and its answer is a Stamp.
 //
 // Invariants: no reply reaches a client before the gate in front of it has opened (I4). Whenever
-// the replica fails, the primary is asked for what is outstanding, and clients notice nothing.
-// With stamps, a gate is asked after its reads have run; replicas.md says what is known before.
-// Owned by one worker.
+// the replica fails, the primary is asked for what is outstanding, and clients notice nothing. A
+// Stamp is taken only after the reads have run, and replicas.md explains why that is safe. Owned by
+// one worker.
 #pragma once
 
 #include <cstdint>
@@ -25,22 +27,25 @@ class ReplicaUpstream final : public Upstream {
   const ReadGates& gates() const { return gates_; }
   // See ReadGates::require.
   void require(uint64_t offset, bool any, bool detached = false);
-  // Asks how far the replica is, and another node's member for its proofs (peer/proof_note.h).
+  // Asks for the replica's offset. A remote replica's node is also asked for its proofs of
+  // freshness (peer/proof_note.h).
   void ask_state();
-  // Connects, or asks for the state if that is not known. Returns since when one of these is under
-  // way; Replica::on_news() follows. Nothing: neither is, or the last attempt has failed and the
-  // caller does not `insist`.
+  // Connects, or asks for the replica's state if that is unknown. Returns when that step began, and
+  // Replica::on_news() is called when it ends. Returns nothing if no step is under way, or if the
+  // last attempt failed and the caller does not `insist`.
   std::optional<uint64_t> prepare(bool insist);
-  // False while stamps have not shown that what is known of the replica holds for this process.
+  // Whether the replica's reported offsets hold for the process behind this connection. Always true
+  // if the user may run ROLE; otherwise a Stamp has to confirm it.
   bool vouched() const { return !queue_.has_stand_in() || vouched_series_ != 0; }
-  // What the last stamp has shown this very process to have applied.
+  // The offset that the connected Redis process had applied according to the last Stamp.
   std::optional<uint64_t> stamped_offset() const { return stamped_offset_; }
   // The replica refuses the user's login or has other rights, or nobody may ask it for its
   // position.
   bool denied() const { return denied_; }
   // Gives up a replica that is silent, and connects again when that is due.
   void tend();
-  // The seat has gone to another replica. A reply that has begun is finished first.
+  // Call when another replica has been chosen in this one's place. A reply that has begun is
+  // finished first.
   void leave();
 
   void flush() override;
@@ -71,28 +76,31 @@ class ReplicaUpstream final : public Upstream {
   bool load_missing_script();
   bool in_reply() const { return intake_.frame() == ReplyIntake::Frame::kReply; }
 
-  // The replica that was dialed. Its answers are judged by this even if the seat has changed hands.
+  // The replica that was dialed. Its answers are judged by this even if another replica has been
+  // chosen since.
   Replica::Place place_;
   ReadGates gates_{queue_};
-  std::shared_ptr<void> comparison_;  // of a followed replica's rights (judge.h)
+  std::shared_ptr<void> comparison_;  // a pending Judge::compare_rights()
   bool denied_ = false;
-  bool failed_ = false;           // the last connection, or the attempt at one
-  uint64_t wanted_since_ms_ = 0;  // by a read, while there is no connection; else 0
-  uint64_t state_asked_ms_ = 0;   // on this connection; 0: never
+  bool failed_ = false;           // the last connection, or attempt to connect, has failed
+  uint64_t wanted_since_ms_ = 0;  // since when a read has wanted a connection; 0 if none has
+  uint64_t state_asked_ms_ = 0;   // when ask_state() last ran on this connection; 0 if never
   bool state_owed_ = false;
   bool load_denied_ = false;  // the user may not SCRIPT LOAD
   uint64_t sampled_end_ = 0;  // the place in the queue up to which reads have been sampled
 
-  // With stamps.
-  uint64_t following_since_ms_ = 0;  // when one first showed this epoch's port; 0: not yet
+  // The remaining fields are used only for a user who needs Stamps.
+  // When a Stamp first showed the replica following this epoch's primary; 0 if none has.
+  uint64_t following_since_ms_ = 0;
   uint64_t primary_asked_ms_ = 0;
   std::optional<uint64_t> stamped_offset_;
-  uint64_t stamped_series_ = 0;  // of that stamp
-  uint64_t gated_series_ = 0;    // at the last answer to a gate; 0: none yet
+  uint64_t stamped_series_ = 0;  // the Stamp::series of `stamped_offset_`
+  uint64_t gated_series_ = 0;    // the Stamp::series at the last gate's reply; 0 if none yet
   uint64_t vouched_series_ = 0;  // 0: not vouched()
-  uint32_t gate_asked_us_ = 0;   // of the last gate that opened
-  uint64_t ungated_series_ = 0;  // the series that must still last when ungated reads are answered
-  uint64_t ungated_end_ = 0;     // the place in the queue up to which there may be such reads
+  uint32_t gate_asked_us_ = 0;   // when the last gate that opened was queued
+  // Replies to reads without a gate are accepted only while Stamp::series still has this value.
+  uint64_t ungated_series_ = 0;
+  uint64_t ungated_end_ = 0;  // reads before this queue offset may lack a gate
 };
 
 }  // namespace azimuth

@@ -19,7 +19,8 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes);
 void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text);
 // The request is answered by an error of azimuth's.
 void on_canned(Worker& worker, const Connector& connector, const Entry& entry);
-// Nothing is outstanding for the client: it returns its own connection if it can, and goes on.
+// Call when the client has no outstanding replies. Returns its dedicated connection to the pool if
+// possible, and resumes the client.
 void on_drained(Worker& worker, Client& client);
 
 }  // namespace azimuth

@@ -10,7 +10,7 @@
 namespace azimuth {
 namespace {
 
-// Of Entry::moves. A replica that keeps turning a read away will not answer it.
+// The limit of Entry::moves. A replica that has rejected a read this often will not answer it.
 constexpr uint8_t kMovesMax = 3;
 
 // Null unless one replica may answer all of `reads`.
@@ -60,7 +60,7 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
   return from;
 }
 
-// What a request remembers, so that it does not go round for ever.
+// Records the move in the entry, so that a request is not rerouted for ever.
 void note_move(Entry& entry, Cause cause, uint32_t now_us) {
   if (cause == Cause::kRefused) {
     entry.refused = true;
@@ -82,7 +82,8 @@ void reroute_client(Backend& backend, Cause cause, Upstream& from, Client& clien
   for (Salvaged& each : requests) {
     Entry& entry = each.entry;
     if (!stays) note_move(entry, cause, backend.worker().now_us());
-    // A read may wait although Redis has been away for long, since it may go back to a replica.
+    // A read need not fail although the primary has long been away, since a replica may yet answer
+    // it.
     const bool waits = stays || !to.connector().failing_fast() ||
                        (cause == Cause::kReplicaFailed && may_return_to_replica(client, entry));
     if (!waits && !entry.answered()) entry.answer_with(Canned::kClusterDown);
@@ -99,7 +100,7 @@ bool may_return_to_replica(const Client& client, const Entry& entry) {
 }
 
 void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {
-  // After a loss nobody moves, so the order among clients is kept, too.
+  // Group the requests by client. After kLost all stay on their connection, so their order is kept.
   if (cause != Cause::kLost) {
     std::ranges::stable_sort(requests, {}, [](const Salvaged& each) { return each.entry.client; });
   }

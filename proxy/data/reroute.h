@@ -18,18 +18,18 @@ struct Client;
 
 // Why requests are interrupted, and where they go.
 enum class Cause : uint8_t {
-  kLost,           // their socket or stream has ended: to the connection's next one
-  kRefused,        // Redis has refused them for now: to a connection like the one that did
+  kLost,           // their socket or stream has ended; they wait for it to reconnect
+  kRefused,        // Redis has refused them for now; they go to a connection of the same kind
   kReplicaFailed,  // a replica cannot answer them: to the primary
   kSlowReader,     // they are behind a client that does not read: to another connection
   kReadStranded,   // the node is cut off: to a replica, if it may answer all of a client's reads
   kLoginStranded,  // the node is cut off: to a replica that may judge logins
-  kRedisFull,      // Redis has no connection to spare for logins: to the first one that judges them
+  kRedisFull,      // Redis is out of connections; logins go to the first login connection
 };
 
-// `requests` are all that their clients are owed by `from`. Those of clients that have gone are
-// dropped. A client may be answered or disconnected before this returns. Errors for requests that
-// stay with `from` wait there for deliver_canned().
+// `requests` must include everything that their clients have outstanding on `from`. Requests of
+// clients that have gone are dropped. A client may be answered or disconnected before this returns.
+// Errors for requests that stay with `from` wait there for deliver_canned().
 void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests);
 
 // Whether a replica may answer this read for want of a primary.

@@ -16,7 +16,7 @@ namespace azimuth {
 // The longest read that goes to a replica. A copy is kept of each, to ask the primary instead.
 inline constexpr std::size_t kReplicaReadBytesMax = 1 * kMiB;
 
-// kReplica stays last: an identity has one such connection for each seat.
+// kReplica stays last: an identity has one such connection for each replica that it reads.
 enum class Role : uint8_t {
   kReads,
   kWrites,
@@ -26,7 +26,7 @@ enum class Role : uint8_t {
   kAuth,
   kReplicaSession,  // HELLO, SELECT, PING and their like (judge.h)
   kReplicaAuth,
-  kChanges,  // of users and settings, at a followed replica (change_upstream.h)
+  kChanges,  // changes of users and settings at a followed replica (change_upstream.h)
   kReplica,
 };
 
@@ -39,15 +39,16 @@ struct RoleTraits {
   bool leased = true;          // leads to the primary, and is only used under its lease (I2)
   bool quorum = false;         // its writes and `strong` reads wait for the voters
   bool one_at_a_time = false;  // a request leaves only when the one before it is answered
-  bool at_replica = false;     // says nothing of the primary, and needs no hand-over
+  bool at_replica = false;     // leads to a replica, so it plays no part in outages or hand-overs
   bool tagged = true;          // its replies show data, so they may need a position (I4)
-  // Many clients depend on it. So it may use a far node's reserve of connections, and its loss
-  // means that Redis is away.
+  // Many clients depend on the connection. So it may use a far node's reserve of connections, and
+  // its loss means that Redis is away.
   bool essential = true;
-  // Unsent bytes above which clients wait, and below which they go on.
+  // Back-pressure starts above the high number of unsent bytes, and ends below the low one.
   size_t queue_high_bytes = kUpstreamQueueHighBytes;
   size_t queue_low_bytes = kUpstreamQueueLowBytes;
-  // Copies for sending again: of one request, and of all. A distant primary gets more.
+  // The most bytes kept for resending, for one request and for all. The limits are higher if the
+  // primary is in another region.
   size_t copy_bytes_max = kRetainedRequestBytesMax;
   size_t copies_bytes_max = kRetainedBytesMax;
 
@@ -72,8 +73,9 @@ constexpr RoleTraits traits_of(Role role) {
               .queue_high_bytes = kDedicatedQueueHighBytes,
               .queue_low_bytes = 1};
     case Role::kAuth:
-      // Redis 8.0.2 and Valkey 8.1.1 do not answer a failed AUTH behind a reply that has not left.
-      // A busy Redis makes LoginRule replace the connection, so even a long token needs its copy.
+      // Redis 8.0.2 and Valkey 8.1.1 do not answer a failed AUTH while an earlier reply is unsent,
+      // so logins go one at a time. A busy Redis makes LoginRule replace the connection, so even a
+      // long token must be kept for resending.
       return {.shared = false,
               .leased = false,
               .one_at_a_time = true,

@@ -37,7 +37,7 @@ void Sampler::take_request(const Client& client, const RequestFrame& frame, cons
   std::vector<std::string_view> args(frame.args.begin(), frame.args.begin() + frame.stored), keys;
   const CommandRow* const row = resolve(args, worker_.extra_commands());
   LoadSample& sample = add_sample(client, row, weight);
-  // What a stranger sends is no key, and must not be shown as one.
+  // The arguments of an unknown command or an unauthenticated client must not be shown as keys.
   if (row == nullptr || !client.session.authenticated) return;
   const bool whole = begin != nullptr && (frame.argc == frame.stored || frame.size <= 64 * kKiB);
   if (whole) {
@@ -73,13 +73,13 @@ LoadSample& Sampler::add_sample(const Client& client, const CommandRow* row, uin
   // An unknown name may be a password that was typed in the wrong place, or a secret alias.
   sample.command = row != nullptr ? sampled_text(row->name) : "(unknown)";
   sample.db = client.session.db;
-  // A client that came before Redis had a password counts, too.
+  // A client that connected before Redis had a password also counts as logged in.
   sample.logged_in =
       client.identity->logged_in || client.nameless || !worker_.backend().login().seemed_open();
   return sample;
 }
 
-// Of many keys, a run that begins at random stands for all.
+// Records at most kKeysSampledMax consecutive keys, from a random start if there are more.
 void Sampler::add_keys(LoadSample& sample, std::span<const std::string_view> keys) {
   sample.key_count = static_cast<uint32_t>(keys.size());
   const size_t first = keys.size() > kKeysSampledMax ? worker_.random() % keys.size() : 0;

@@ -17,7 +17,7 @@ class Sampler {
  public:
   explicit Sampler(Worker& worker) : worker_(worker) {}
 
-  // `frame` describes the request at `begin`; null if only its beginning has come.
+  // `frame` describes the request at `begin`. `begin` is null if the request has not fully arrived.
   void on_request(const Client& client, const RequestFrame& frame, const char* begin) {
     if (requests_.draws(1)) [[unlikely]]
       take_request(client, frame, begin);
@@ -36,7 +36,7 @@ class Sampler {
   SamplePace reply_bytes_{8};
   Worker& worker_;
   uint64_t second_ = 0;
-  std::vector<LoadSample> fresh_;  // since the last tick
+  std::vector<LoadSample> fresh_;  // the samples taken since the last tick
 };
 
 }  // namespace azimuth

@@ -18,7 +18,8 @@ class SentChanges {
  public:
   using OnReply = std::function<void(const std::string& reply)>;
 
-  // Expects the reply to this client's next change. That of a lost connection never comes.
+  // Registers a callback for the reply to this client's next change. It is never called if the
+  // connection is lost.
   void expect(ClientRef client, uint64_t now_ms, OnReply on_reply) {
     std::erase_if(sent_, [&](const Sent& each) {
       return each.client == client || now_ms - each.at_ms > kReplyMsMax;

@@ -181,7 +181,8 @@ std::pair<std::string, std::string> ServerConnection::login_renewal() {
           own_request({"HELLO", protocol_ == 3 ? "3" : "2"})};
 }
 
-// Without ERROR, it crashes many releases of Redis if CLIENT PAUSE holds the command.
+// Without ERROR, CLIENT UNBLOCK crashes many releases of Redis if CLIENT PAUSE holds the blocked
+// command.
 std::string ServerConnection::unblock_request() const {
   const std::string id = std::to_string(connector_.client_id());
   return own_request({"CLIENT", "UNBLOCK", id, "ERROR"});
@@ -223,7 +224,8 @@ const char* ServerConnection::consume_handshake(const char* p, const char* end) 
   if (progress == Handshake::Progress::kProofEnded) check_proof(handshake.proof());
   if (progress != Handshake::Progress::kAnswered) return p;
   end_turn();
-  const std::string reply = handshake.reply();  // outlives it
+  // The reply is copied, because the calls below may destroy the handshake.
+  const std::string reply = handshake.reply();
   ListenerLogin* const login = listener_login();
   const std::string refusal = login ? login->on_reply(login_, reply, worker_.now_ms()) : "";
   refusal.empty() ? on_greeting(greeting_of(reply), reply) : await_secret(refusal);

@@ -38,10 +38,11 @@ class ServerIo {
 
   Wire* wire() const { return socket_.wire(); }
   Stream* stream() const { return stream_; }
-  // How long to wait for one answer where `floor_ms` would do next door. Of a socket this asks the
-  // kernel, so call it only once `floor_ms` have passed.
+  // Returns the timeout for one reply: at least `floor_ms`, and more if the round trip is long. On
+  // a socket this costs a system call, so call it only after `floor_ms` have passed.
   uint64_t answer_ms(uint64_t floor_ms) const;
-  // The same where nothing is gained by giving up: a stream waits through the line's losses.
+  // Like answer_ms(), for callers that gain nothing by giving up early. On a stream it also allows
+  // for packet loss.
   uint64_t deadline_ms(uint64_t floor_ms) const;
   // -1 unless payload may be spliced.
   int splice_fd() const { return wire() ? wire()->splice_fd() : -1; }
@@ -58,20 +59,20 @@ class ServerIo {
   bool backlogged() const { return wire() != nullptr && wire()->backlog() != 0; }
   int flush();
   bool full() const { return full_; }
-  // The caller writes what it has and then calls update_watch(), which saves two system calls if
-  // it fills up again.
+  // Clears full(). The caller must write and then call update_watch(), which saves two system calls
+  // if the socket fills up again.
   void on_writable() { full_ = false; }
   void update_watch();
 
   // Nothing is read while a client is too slow for its replies, while the lease is missing, or
-  // while too much waits for a stamp.
+  // while too many replies wait for their replication offset.
   void pause(bool paused);
   bool paused() const { return paused_; }
   void await_lease(bool awaits);
   bool awaits_lease() const { return awaits_lease_; }
   void await_stamp(bool awaits);
 
-  // The handshake took `bytes`; requests follow from `place` of the queue on.
+  // Records that the handshake took `bytes`, and that requests follow from queue offset `place`.
   void begin_requests(uint64_t bytes, uint64_t place) {
     handshake_bytes_ = bytes;
     first_place_ = place;
@@ -117,14 +118,15 @@ class ServerConnection {
 
   bool ready() const { return connector_.state() == Connector::State::kReady; }
   bool closed() const { return connector_.state() == Connector::State::kClosed; }
-  // It has a listener's login, and has reached listen.connection_age_ms_max.
+  // Whether the connection uses a listener's login, and has reached listen.connection_age_ms_max.
   bool is_old() const;
   // Null for the connections that judge logins.
   Identity* identity() const { return identity_; }
   const Connector& connector() const { return connector_; }
   // CLIENT UNBLOCK for this connection, which must be ready.
   std::string unblock_request() const;
-  // Closes the sending side of a ready connection. Redis then ends it, behind what it has sent.
+  // Closes the sending side of a ready connection. Redis then closes the connection after its last
+  // reply.
   void hang_up();
   // Writes what is queued and may be sent.
   virtual void flush() = 0;
@@ -137,20 +139,22 @@ class ServerConnection {
   ServerConnection(Worker& worker, Identity* identity)
       : worker_(worker), identity_(identity), protocol_(identity ? identity->protocol : 2) {}
 
-  // True if it may dial now. Otherwise it waits, and mark_dirty() is called when its turn comes.
+  // True if the connection may dial now. Otherwise it waits, and mark_dirty() is called when its
+  // turn comes.
   bool take_turn(ConnectQueue& queue);
-  // Passes the turn on, if it has one: it is answered, has failed, or is no longer needed.
+  // Leaves the ConnectQueue, so that the next connection may dial. Call when the handshake is
+  // answered, has failed, or is no longer needed.
   void end_turn();
   // `endpoint`: what `address` was resolved from. An address of size 0 fails.
   void dial_server(const SocketAddress& address, const Endpoint& endpoint);
-  // Goes on with the connection of `from`, whose handshake has been answered.
+  // Takes over the connection of `from`, whose handshake has been answered.
   void take_connection(ServerConnection& from);
   void start_deadline();
-  // Whether the attempt under way is late. Its deadline follows the round trip.
+  // Whether the attempt under way is late. The deadline grows with the round-trip time.
   bool timed_out(uint64_t now_ms);
   // Fails an attempt that is late. If `patient`, a TLS handshake may take hold_timeout_ms longer.
   void check_deadline(uint64_t now_ms, bool patient);
-  // Nothing: a listener's login has no secret yet, and await_secret() was called.
+  // Returns nothing, after calling await_secret(), if the listener's login has no secret yet.
   std::optional<Handshake::Terms> handshake_terms();
   void shake_hands(Handshake handshake);
   void send_handshake(std::string request);
@@ -160,13 +164,13 @@ class ServerConnection {
 
   // Null unless azimuth logs in for the connection's clients.
   ListenerLogin* listener_login() const { return identity_ ? identity_->listener_login : nullptr; }
-  // That login has a secret which this connection has not presented.
+  // Whether the listener's login has a secret which this connection has not presented.
   bool login_is_due() const;
-  // The AUTH that presents it, and the HELLO that must follow (ListenerLogin::renew).
+  // Returns the AUTH with the new secret, and the HELLO that must follow (ListenerLogin::renew).
   std::pair<std::string, std::string> login_renewal();
 
   virtual void mark_dirty() = 0;
-  // The socket or stream is open: calls shake_hands().
+  // Called when the socket or stream is open. The implementation calls shake_hands().
   virtual void start_handshake() = 0;
   virtual void check_proof(const RedisProof&) {}
   // Redis has answered the handshake.
@@ -191,7 +195,7 @@ class ServerConnection {
 
   uint32_t connect_timeout_ms() const;
 
-  ConnectQueue* turns_ = nullptr;  // unless Turn::kNone
+  ConnectQueue* turns_ = nullptr;  // the queue of take_turn(); valid unless `turn_` is kNone
 };
 
 }  // namespace azimuth

@@ -25,19 +25,20 @@ class ShardPath {
  public:
   virtual ~ShardPath() = default;
 
-  // Offered each request of a client that has logged in; `row` is null for an unknown name.
-  // Nothing: the request is for the home server, and no shard owes the client a reply.
+  // Called for each request of a client that has logged in; `row` is null for an unknown name.
+  // Returns nothing if the request is for the home server, and no shard owes the client a reply.
   virtual std::optional<Step> take(Client& client, const Request& request,
                                    const CommandRow* row) = 0;
   // Drops all that is outstanding for the client.
   virtual void forget(Client& client) = 0;
-  // Requests and replies that are kept for the client.
+  // Returns the bytes of requests and replies that are kept for the client.
   virtual size_t bytes_held(const Client& client) const = 0;
-  // What Client::holds_state() says of the home server: a transaction, subscriptions, tracking.
+  // Like Client::holds_state(), but for a transaction, subscriptions or tracking at the shards.
   virtual bool holds_state(const Client& client) const = 0;
   // Adds that state to the client's line in CLIENT LIST.
   virtual void describe(const Client& client, ClientDescription& line) const = 0;
-  // CLIENT UNBLOCK. The blocked client's worker gives lines, with which the asker's worker answers.
+  // The two halves of CLIENT UNBLOCK. begin_unblock() runs on the blocked client's worker. Its
+  // result is passed as `lines` to finish_unblock(), on the worker of the client that asked.
   virtual std::string begin_unblock(Client& blocked, bool with_error) = 0;
   virtual void finish_unblock(Client& asker, std::span<const std::string_view> command,
                               std::string_view lines) = 0;
@@ -45,15 +46,15 @@ class ShardPath {
   virtual WaitFound end_wait(Client& blocked, EndWait how) = 0;
   // AZIMUTH ROUTE, for one key of the slot.
   struct ReadRoute {
-    std::string replica;           // that would answer; empty for the primary
-    std::optional<Reason> reason;  // nothing: a replica is no choice for this read
+    std::string replica;           // the replica that would answer; empty for the primary
+    std::optional<Reason> reason;  // unset if this read can never go to a replica
   };
   virtual ReadRoute read_route(Client& client, const CommandRow& row, uint16_t slot) = 0;
 
   virtual void set_topology(const Topology& topology) = 0;
   // Passes replies on, and frees what clients that were cut have left.
   virtual void pass_replies() = 0;
-  // Before the loop sleeps: the same, and writes requests.
+  // Call before the loop sleeps. Does the work of pass_replies(), and writes the queued requests.
   virtual void end_turn() = 0;
   // Called every 100 ms.
   virtual void on_tick() = 0;

@@ -12,7 +12,8 @@
 namespace azimuth {
 namespace {
 
-// A node in another region needs about six round trips if it has no link to the successor yet.
+// How long a switchover waits for subscribers to connect to the successor. A node in another region
+// needs about six round trips if it has no link there yet.
 constexpr uint64_t kReadyMsMax = 1000;
 
 template <class Visit>
@@ -22,7 +23,8 @@ void for_each_dedicated(Pool& pool, Visit visit) {
   });
 }
 
-// It is told to drop its cache in any case.
+// A client that subscribes only to invalidations may miss some, because it is told to drop its
+// whole cache anyway.
 bool only_hears_invalidations(Client& client) {
   const Subscriptions& has = client.extra().subscriptions;
   return client.redirected_to && has.count(PubsubFamily::kChannel) == 1 &&
@@ -63,7 +65,8 @@ void Succession::on_topology(uint64_t step) {
   if (successor_.empty() || topology.holding) announced_step_ = 0;
 }
 
-// A QUIT that comes after the successor's data may have let a message through twice.
+// Sends QUIT for the subscribers. If this Redis already replicates from the successor, the QUIT is
+// too late, because a message may have arrived through both servers.
 void Succession::step_down() {
   Worker& worker = backend_.worker();
   const auto in_time = [&] { return worker.process().synced_epoch <= epoch_; };
@@ -87,8 +90,8 @@ void Succession::check_ready() {
 
 // --- a subscriber's connection before the pause ------------------------------------------------
 
-// The subscriber stands by at the successor, hears the former primary to its last message, and goes
-// on with the standby's connection.
+// A subscriber opens a standby connection to the successor, reads the former primary's messages to
+// the end, and then continues on the standby connection.
 
 void DedicatedUpstream::on_stream_note(std::string_view payload) {
   if (!payload.starts_with(kSuccessorNote)) return Upstream::on_stream_note(payload);
@@ -109,7 +112,8 @@ void DedicatedUpstream::on_successor(std::string_view node) {
 
 // The switchover is abandoned.
 void DedicatedUpstream::stay() {
-  if (parked() && backend_.target().epoch > move_.epoch) return;  // and a failover has followed
+  // If a failover has followed, the connection cannot stay with its former primary.
+  if (parked() && backend_.target().epoch > move_.epoch) return;
   move_ = {};
   unpark();
   if (std::exchange(reported_quiet_, false)) io_.stream()->note(kGoesOnNote);
@@ -121,11 +125,12 @@ bool DedicatedUpstream::needs_every_message() {
          !only_hears_invalidations(*owner());
 }
 
-// It has confirmed subscriptions, and must take them to the successor.
+// Whether the owner has confirmed subscriptions that must move to the successor.
 bool DedicatedUpstream::moves() { return !move_.successor.empty() && needs_every_message(); }
 
-// A standby has the subscriptions, user, database, protocol and name of the moment when it is made.
-// So it waits for a change that is under way, and a later change waits for the successor.
+// A standby copies the subscriptions, user, database, protocol and name when it is created. So it
+// is created only after a pending change has finished, and later changes are held for the
+// successor.
 void DedicatedUpstream::hold_change() {
   if (!move_.successor.empty() && subscribed_ && ready()) hold();
 }

@@ -20,11 +20,12 @@ class Succession {
  public:
   explicit Succession(Backend& backend) : backend_(backend) {}
 
-  // `step` numbers what the control thread waits for (Process::worker_quiet).
+  // `step` identifies the hand-over step that is later reported to Process::worker_quiet.
   void on_topology(uint64_t step);
   // The successor is named, and the pause has not begun.
   bool announces() const { return announced_step_ != 0; }
-  // Tells the control thread once all subscribers stand by, or have had their time.
+  // Tells the control thread once all subscribers are connected to the successor, or the wait has
+  // timed out.
   void check_ready();
 
   // The node to which this one is handing over; empty: none.
@@ -37,7 +38,7 @@ class Succession {
 
   Backend& backend_;
   std::string successor_;
-  uint64_t epoch_ = 0;           // in which it was named
+  uint64_t epoch_ = 0;           // the epoch in which the successor was named
   uint64_t announced_step_ = 0;  // 0: nothing is to be reported
   uint64_t ready_by_ms_ = 0;
   bool elected_ = false;
@@ -53,7 +54,7 @@ class Standby final : public ServerConnection, private StreamUser {
  public:
   enum class Stage : uint8_t {
     kOpening,
-    kWaiting,  // for the successor's election
+    kWaiting,  // logged in, and waiting for the successor's election
     kSubscribed,
     kFailed,
   };
@@ -69,10 +70,10 @@ class Standby final : public ServerConnection, private StreamUser {
   void flush() override;
   void on_tick(uint64_t now_ms);
 
-  // What has come since it subscribed.
+  // The input that has arrived since the standby subscribed.
   struct Heard {
     std::string messages;
-    std::string successor;  // of the next switchover, if that has begun
+    std::string successor;  // the successor in the next switchover, if that has already begun
   };
   Heard take_heard() { return std::move(heard_); }
 
@@ -99,7 +100,7 @@ class Standby final : public ServerConnection, private StreamUser {
   const std::string node_;
   std::string unsent_;
   Stage stage_ = Stage::kOpening;
-  Standbys::Place place_;  // if the successor is this very node
+  Standbys::Place place_;  // held only if the successor is this node
   ReplyCursor cursor_;
   std::string frame_;
   Heard heard_;

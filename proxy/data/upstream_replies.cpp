@@ -33,8 +33,8 @@ void audit_error(Worker& worker, const Entry& entry, std::string_view beginning)
   if (client != nullptr) worker.audit().on_error(*client, entry.command, beginning);
 }
 
-// A cluster's topology names the process that answers. Elsewhere Redis may restart unnoticed, so
-// each connection asks.
+// Whether the topology identifies the Redis process, as it does in a cluster. Elsewhere Redis may
+// restart unnoticed, so each connection asks for the run_id.
 bool is_named(Backend& backend) {
   return backend.worker().process().link && !backend.topology().source;
 }
@@ -63,7 +63,7 @@ void Upstream::on_readable() {
     return lost(n == 0 ? "closed by redis" : io_.wire()->describe(n), false);
   }
   worker_.receive_buffer().received(static_cast<size_t>(n));
-  // The count must be looked up after WAIT's answer was read (base/quorum_count.h).
+  // The size of the quorum must be looked up after WAIT's answer was read (base/quorum_count.h).
   if (quorum_.asking()) backend_.voters().count();
   Upstream::on_stream_data(space.block, {space.data, static_cast<size_t>(n)});
   if (head_only && intake_.partly_delivered()) splice_reply();
@@ -77,12 +77,14 @@ void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
 }
 
 void Upstream::receive(const BlockRef& block, std::string_view bytes) {
-  // The floors belong to the new epoch by now, so a reply of the former one must not pass (I4).
+  // The sessions' floors (minimum read positions) have moved to the new epoch, so a reply from the
+  // former epoch must not be delivered (I4).
   if (awaits_end_) [[unlikely]]
     return lost("the primary has moved", true);
   worker_.metrics().upstream_bytes_in.add(bytes.size());
   if (role() == Role::kReplica) {
-    heard_ms_ = worker_.now_ms();  // the stamp for these bytes is a sign of life, too
+    // If these bytes have waited for their Stamp, its arrival also shows that the replica is alive.
+    heard_ms_ = worker_.now_ms();
     read_by_ms_ = monotonic_next_ms();
     if (retired()) backend_.replica().on_earlier_read(read_by_ms_);
   }
@@ -114,7 +116,8 @@ const char* Upstream::consume_run(const BlockRef& block, const char* p, const ch
     return p;
   }
   const Entry first = queue_.front();
-  // All replies of a run took equally long, so like commands are recorded together.
+  // All replies of a run took equally long, so consecutive commands of one kind are recorded
+  // together.
   uint16_t command = first.command;
   uint32_t recorded = 0;
   const auto record_until = [&](uint32_t replies) {
@@ -200,8 +203,9 @@ void Upstream::plan_front(char type, bool inspected) {
   intake_.begin_reply(type, plan_reply(entry, type, now));
 }
 
-// All replies to a whole transaction pass as one, whose fate depends on EXEC's. False: `bytes` wait
-// for that, or the connection has ended.
+// The replies to a transaction that was sent as one request are treated as one reply, whose fate
+// depends on EXEC's result. Returns false if that has not arrived yet, or if the connection has
+// ended.
 bool Upstream::begin_transaction_reply(std::string_view bytes) {
   using enum TransactionHead::Outcome;
   Entry& entry = queue_.front();
@@ -231,11 +235,12 @@ bool Upstream::begin_transaction_reply(std::string_view bytes) {
   return true;
 }
 
-// False: the reply has to be whole, and is too long for that.
+// Returns false if the reply must be buffered whole but is too long.
 bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   const Entry& entry = queue_.front();
   const bool error = intake_.type() == '-';
-  const bool unblocked = entry.topic == Topic::kBlocking && error;  // shows no data
+  // A blocking command's error reveals no data, and so needs no replication offset.
+  const bool unblocked = entry.topic == Topic::kBlocking && error;
   if (!entry.injected && !unblocked) positions_.tags().on_reply(entry.changes_data() && !error);
   switch (intake_.fate()) {
     case Fate::kPass:
@@ -259,8 +264,9 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   return true;
 }
 
-// A reply that long is no refusal, and an INFO or a list of libraries that long passes unchanged.
-// Of a stream's last entry only the id is needed.
+// Stops buffering an oversized reply, or returns false if it is needed whole. A reply this long
+// cannot be a refusal. INFO and library lists pass unchanged, and a stream's last entry is needed
+// only for its id.
 bool Upstream::pass_on_long_reply() {
   Entry& entry = queue_.front();
   if (entry.topic == Topic::kLastEntry) {
@@ -282,7 +288,8 @@ bool Upstream::pass_on_long_reply() {
   return true;
 }
 
-// Moves the rest of a large body to its client without a copy. False: it has to be read as usual.
+// Moves the rest of a large body to its client without a copy. Returns false if it has to be read
+// as usual.
 bool Upstream::splice_reply() {
   const uint64_t left = intake_.body_left();
   if (io_.splice_fd() < 0 || left < kSpliceLeftMin || positions_.stamps().kept_bytes() != 0)
@@ -308,7 +315,8 @@ void Upstream::finish_reply() {
   if (may_load_ && type != '-') note_served(entry);
   if (size > kStreamThresholdBytes && !entry.injected) [[unlikely]]
     worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
-  // Whatever a script returns, it has run unless Redis is known to be loading.
+  // A script may return an error that looks like a refusal. So it counts as having run, unless
+  // Redis is known to be loading.
   const bool ran = entry.write && !entry.bound && entry.runs_script() &&
                    !(may_load_ && (loading_ || backend_.refusals().loading()));
   const bool keeps = plan.keeps_request && !ran;
@@ -324,19 +332,21 @@ void Upstream::finish_reply() {
   } else if (plan.fate != Fate::kCollect && plan.fate != Fate::kInspect) {
     if (!entry.injected) on_replied(worker_, entry, type, size);
   } else if (entry.topic == Topic::kLogin) {
-    if (text.starts_with('*') || text.starts_with('%')) queue_.pop();  // HELLO's: AUTH got none
+    // An array or map is the reply to the following HELLO, so Redis has not answered the AUTH.
+    if (text.starts_with('*') || text.starts_with('%')) queue_.pop();
     listener_login()->on_reply(login_, text, worker_.now_ms());
   } else {
     entry.injected ? take_answer(entry, text) : offer({entry, std::move(text), std::move(request)});
   }
   after_replies();
-  // Writes under way get their -READONLY first, or their outcome would be unknown.
+  // The server has become a replica. Disconnect only after the writes in flight have got their
+  // -READONLY, or their outcome would be unknown.
   if (astray && ready() && queue_.find(is_unrepeatable_request).index == queue_.size()) {
     lost("it is a replica", false);
   }
 }
 
-// While it is loading, Redis answers neither PING nor a command that touches data.
+// A successful PING or data command proves that Redis has finished loading.
 void Upstream::note_served(const Entry& entry) {
   const CommandRow* const row = entry.row();
   const bool touches_data =
@@ -374,7 +384,8 @@ void Upstream::pass_on(const Reply& reply) {
   const Entry& entry = reply.entry;
   if (!entry.answered()) return on_whole_reply(worker_, entry, reply.text);
   Client* const client = worker_.client(entry.client);
-  // Azimuth's own login may have asked in the client's place, and its refusal is not the client's.
+  // Disconnect the client only if its own login was refused. The request may instead have been sent
+  // with azimuth's login.
   if (client != nullptr && identity_ != nullptr && entry.canned == Canned::kHandshake &&
       greeting_of(connector_.refusal()) == Greeting::kWrongPassword &&
       identity_->user == client->identity->user && identity_->secret == client->identity->secret) {
@@ -405,10 +416,12 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
   if (question.topic != Topic::kScriptAgain) return;
   ReplyElement sha;
   if (ReplyReader(text).next(sha) && !sha.is_error()) {
-    loaded_scripts_.erase(std::string(sha.text));  // after a flush it may be lost again
+    // Allow another load later, because SCRIPT FLUSH may remove the script again.
+    loaded_scripts_.erase(std::string(sha.text));
     return backend_.scripts().confirm(sha.text);
   }
-  if (!text.starts_with("-NOPERM")) loaded_scripts_.clear();  // loading or busy: try again later
+  // Any error but -NOPERM, such as -LOADING or -BUSY, may pass, so allow another try.
+  if (!text.starts_with("-NOPERM")) loaded_scripts_.clear();
 }
 
 void Upstream::take_unstamped(const Entry& question, PositionStamps::Verdict verdict,
@@ -420,7 +433,8 @@ void Upstream::take_unstamped(const Entry& question, PositionStamps::Verdict ver
     settle_quorum(quorum_.take_unstamped(question, verdict));
   } else if (question.topic == Topic::kCopies && verdict != PositionStamps::Verdict::kAskAgain) {
     take_answer(question, text);
-  } else if (question.topic != Topic::kTag) {  // its client waits, and has sent nothing behind it
+  } else if (question.topic != Topic::kTag) {
+    // Asking again keeps the order, because the client waits and has sent no later request.
     send(question, {}, queue_.position_question());
     if (!traits_.shared) ask_tag();
   }
@@ -428,12 +442,14 @@ void Upstream::take_unstamped(const Entry& question, PositionStamps::Verdict ver
 
 // --- counts that may include the checkpoint's library (session/function_filter.h) --------------
 
-// The library comes and goes, so the question travels with each request. Exporters send INFO as
-// users with few rights and report denials, so only the default user's INFO is accompanied.
+// Azimuth's checkpoint library exists only at times, so FUNCTION LIST precedes each such request.
+// For INFO this is done only for the default user, since exporters have few rights and report
+// denials.
 void Upstream::ask_for_checkpoint(const Entry& entry, std::string_view request) {
   if (!is_named(backend_) || !identity_ || worker_.now_ms() < identity_->functions_denied_until_ms)
     return;
-  if (owner() != nullptr && owner()->identity != &*identity_) return;  // it has logged in anew
+  // Skip the check if the owner has since logged in as another identity.
+  if (owner() != nullptr && owner()->identity != &*identity_) return;
   const bool shows_memory =
       entry.topic == Topic::kInfo ||
       (entry.topic == Topic::kReplicas && lower_case(request).find("memory") != request.npos);
@@ -452,21 +468,23 @@ void Upstream::take_checkpoint_answer(std::string_view text) {
     queue_.front().counts_checkpoint = identity_->sees_checkpoint;
 }
 
-// --- the marks in the cursors of SCAN and its kin (session/scan_cursor.h) ----------------------
+// --- the server's tag in the cursors of SCAN and its kin (session/scan_cursor.h) ---------------
 
-// A scan is judged at the reply, because a request may wait or be sent again, and only then is its
-// server certain.
+// The cursor's tag is checked when the reply arrives. A request may wait or be resent, so only then
+// is its server certain.
 void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view bytes) {
   Client* const client = owner();
   if (!is_named(backend_) && !server_mark_ &&
       (client == nullptr || !entry.pinned || allows_question(*client, protocol_ == 3))) {
     server_mark_ = 0;
     send(own_entry(Topic::kProcess, worker_.now_us()), {}, own_request({"INFO", "server"}));
-    // INFO may have used up the client's CLIENT CACHING, and one more key is tracked at no harm.
+    // INFO may have used up the client's CLIENT CACHING. Sending it needlessly only tracks one more
+    // key.
     if (client != nullptr && client->session.tracking && client->session.extra().tracking.optin)
       send(own_entry(), {}, own_request({"CLIENT", "CACHING", "YES"}));
   }
-  if (entry.scan_state() != 0) return send(entry, block, bytes);  // it is sent again
+  // A request that is being resent has had its cursor rewritten already.
+  if (entry.scan_state() != 0) return send(entry, block, bytes);
   const ScanRequest request = read_scan_request(bytes, !entry.is(CommandId::kScan));
   entry.set_scan_state(request.state);
   request.bytes.empty() ? send(entry, block, bytes) : send(entry, {}, request.bytes);
@@ -476,11 +494,12 @@ std::string Upstream::mark_cursor(const ScanHead& head) {
   const Topology& topology = backend_.topology();
   const uint32_t state = queue_.front().scan_state();
   // A connection may outlast its primary's lease, or be parked at a former primary. If it has not
-  // noted the mark by then, it gives one that no later server has.
+  // learned its server's tag by then, it uses a tag that no later server has.
   if (is_named(backend_) && !topology.process.empty() && needs_lease_)
     server_mark_ = mark_of_primary(topology.process, topology.epoch);
   CursorMark server = server_mark_.value_or(is_named(backend_) ? kFormerPrimaryMark : 0);
-  // When a name moves, the watch reaches the new address first.
+  // When a host name moves, the topology describes the new server first. So a connection to the old
+  // address must not take its tag from the topology.
   if (server == 0 && !leads_past(backend_.redis_address()))
     server = mark_of_server(topology.process);
   if (defective(Defect::kCursorBelieved) && state != 0) server = 0;

@@ -24,7 +24,8 @@ std::optional<Position> Voters::safe() {
   const Topology& topology = backend_.topology();
   if (!topology.followed) return safe;
   if (topology.lineage.replid().empty()) return std::nullopt;
-  return safe.epoch == topology.epoch ? safe : Position{};  // the next history may lack this one's
+  // A position of another epoch proves nothing, because a followed failover may lose writes.
+  return safe.epoch == topology.epoch ? safe : Position{};
 }
 
 std::optional<unsigned> Voters::count() {
@@ -38,7 +39,7 @@ std::optional<unsigned> Voters::count() {
   return seen.now;
 }
 
-// The first worker to come asks for all of them.
+// One request to the control thread serves all workers, so only the first worker sends it.
 void Voters::prompt() {
   std::atomic<uint64_t>& asked_ms = worker_.process().lease.copies_awaited_ms;
   uint64_t last_ms = asked_ms.load(std::memory_order_relaxed);
@@ -53,12 +54,14 @@ void Voters::await(Upstream& upstream, uint64_t offset) {
   Applied& safe = worker_.process().lease.safe;
   safe.want(worker_.index(), offset);
   const Position reached = this->safe().value_or(Position{});
-  if (reached.epoch != 0 && reached.offset >= offset) worker_.wake();  // reached just before want()
+  // The offset may have been reached just before want(), and then no wake-up would come.
+  if (reached.epoch != 0 && reached.offset >= offset) worker_.wake();
 }
 
 void Voters::on_progress() {
   Links* const links = worker_.peers().links();
-  if (links != nullptr && links->news().tell_safe()) {  // other nodes wait for the next step
+  // Other nodes are waiting for the voters too, so wake up at the next advance of the offset.
+  if (links != nullptr && links->news().tell_safe()) {
     Applied& safe = worker_.process().lease.safe;
     const Position reported = safe.get();
     safe.want(worker_.index(), reported.epoch == 0 ? 0 : reported.offset + 1);
@@ -81,14 +84,14 @@ void Voters::warn_uncounted() {
 
 // --- one connection ----------------------------------------------------------------------------
 
-// The highest position that a quorum has reached. Nothing: the primary's release does not report
-// it.
+// The highest position that a quorum has reached. Returns nothing if the primary's release does not
+// report it.
 std::optional<Position> QuorumWaiter::safe_position() {
   if (backend_.topology().source) return std::nullopt;
   return io_.stream() != nullptr ? io_.stream()->safe() : backend_.voters().safe();
 }
 
-// How many replicas a quorum takes. Nothing: the primary has not said.
+// How many replicas a quorum takes. Returns nothing if the primary has not said.
 std::optional<unsigned> QuorumWaiter::quorum_count() {
   if (backend_.topology().source) return backend_.topology().quorum_replicas;
   if (io_.stream() != nullptr) return io_.stream()->quorum();
@@ -133,7 +136,8 @@ std::optional<QuorumHold::Verdict> QuorumWaiter::take_answer(const Entry& questi
   if (!asks_offset(question)) {
     const Verdict verdict =
         on_wait(question, answer, in_time(question) ? quorum_count() : std::nullopt);
-    // At offset 0 WAIT counts even the tap, so the voters' first copy is awaited as well.
+    // At offset 0, WAIT counts even azimuth's own replication connection. So also wait until the
+    // voters have finished their first sync.
     const Position begin{backend_.target().epoch, 0};
     const bool held = backend_.topology().followed || safe_position().value_or(begin) >= begin;
     if (verdict != Verdict::kEnough || held) return verdict;
@@ -146,7 +150,7 @@ std::optional<QuorumHold::Verdict> QuorumWaiter::take_answer(const Entry& questi
   return std::nullopt;
 }
 
-// WAIT is no proof on every server, so it is only asked where nothing else can be.
+// WAIT does not prove a quorum on every server version, so it is used only if the offset is denied.
 QuorumHold::Verdict QuorumWaiter::take_unstamped(const Entry& question,
                                                  PositionStamps::Verdict verdict) {
   if (verdict == PositionStamps::Verdict::kAskAgain && in_time(question))

@@ -24,7 +24,7 @@ class Voters {
  public:
   explicit Voters(Backend& backend);
 
-  // How far enough voters hold the primary's history. Nothing without a cluster.
+  // Returns the highest position that a quorum of voters has reached, or nothing without a cluster.
   std::optional<Position> safe();
   // How many replicas a quorum takes; nothing until the control thread has said. A change is passed
   // on to all connections and links.
@@ -48,25 +48,28 @@ class Voters {
   uint64_t warned_ms_ = 0;
 };
 
-// One Upstream's QuorumHold, and what it needs to know of the voters. At a near primary that comes
-// from the control thread, through Voters, and at a far one from its node, over the link.
+// One Upstream's QuorumHold, and what it needs to know of the voters. For a local primary, the
+// voters' progress comes from the control thread through Voters. For a remote primary, it comes
+// over the link.
 class QuorumWaiter : public QuorumHold {
  public:
   QuorumWaiter(Backend& backend, RequestQueue& queue, const ServerIo& io)
       : QuorumHold(queue), backend_(backend), io_(io) {}
 
-  // Queues the question that is due(), or stalls. Returns null, or why its requests must be
-  // refused: it has stalled for hold_timeout_ms, or this side of a split has no majority.
+  // Queues the ROLE or WAIT that is due(), or stalls if neither is possible. Returns null, or the
+  // reason to refuse the requests: the stall has lasted hold_timeout_ms, or this side of a split
+  // has no majority.
   const char* ask(Line line, bool may_ask_role, bool handing_over);
-  // Nothing: the answer names a position, which is awaited() now.
+  // Returns nothing if the voters must first reach a position, which awaited() then holds.
   std::optional<Verdict> take_answer(const Entry& question, std::string_view answer);
   Verdict take_unstamped(const Entry& question, PositionStamps::Verdict verdict);
   bool in_time(const Entry& question) const;
   // Whether the voters have reached the awaited() position.
   bool is_reached() { return is_reached_by(safe_position().value_or(Position{})); }
-  // Has upstream.check_voters() called when they may have.
+  // Arranges a call of upstream.check_voters() when the voters may have reached awaited().
   void await(Upstream& upstream);
-  // Cuts that client if its withheld replies exceed their limit, with the one that `intake` reads.
+  // Disconnects the client `arriving_for` if its withheld replies, including the partial one in
+  // `intake`, exceed their limit.
   void bound(ReplyIntake& intake, ClientRef arriving_for);
 
  private:
