@@ -11,7 +11,7 @@ constexpr std::string_view kEmulatedClusterInfo =
     "cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:1\r\ncluster_size:1\r\n"
     "cluster_current_epoch:1\r\ncluster_my_epoch:1\r\n";
 
-// Words that a single server and a cluster's node say in the same place.
+// Replaces the wording `single` in `text` with `cluster`, or the reverse, to match `mode`.
 void swap_mode(std::string& text, EmulatedMode mode, std::string_view single,
                std::string_view cluster) {
   if (mode == EmulatedMode::kNone) return;

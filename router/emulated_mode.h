@@ -15,7 +15,7 @@ namespace azimuth {
 
 enum class EmulatedMode : std::uint8_t {
   kNone,
-  kSingle,   // in front of a Redis Cluster
+  kSingle,   // a single Redis, although a Redis Cluster is behind the listener
   kCluster,  // listen.cluster_mode: a cluster whose one node has all slots
 };
 // `listener` indexes Settings::listen.
@@ -33,8 +33,8 @@ struct EmulatedNode {
   Endpoint address;
   bool tls = false;
 };
-// The whole reply of kCluster to a subcommand of CLUSTER, READONLY, READWRITE, ASKING or
-// CLUSTERSCAN. `args` must fit the row's arity. `protocol` is 2 or 3.
+// Returns the whole reply, in EmulatedMode::kCluster, to a subcommand of CLUSTER, READONLY,
+// READWRITE, ASKING or CLUSTERSCAN. `args` must fit the row's arity. `protocol` is 2 or 3.
 std::string emulated_cluster_reply(const CommandRow& row, std::span<const std::string_view> args,
                                    const EmulatedNode& node, int protocol);
 

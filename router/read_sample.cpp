@@ -10,10 +10,10 @@
 namespace azimuth {
 namespace {
 
-// As many keys as make a command worth its while, but none that others have to wait for.
+// Enough keys to justify the overhead of a command, but too few to delay other clients.
 constexpr std::uint32_t kTouchKeys = 64;
 constexpr std::uint32_t kPeriodMsMin = 50;
-// A long key takes longer to read and to compare.
+// A key costs one more unit for each this many bytes, since it takes longer to read and compare.
 constexpr std::uint32_t kBytesOfOneKey = 64;
 
 std::uint64_t cost_of_key(std::string_view key) { return 1 + key.size() / kBytesOfOneKey; }
@@ -42,7 +42,8 @@ std::uint32_t ReadSample::next_number() {
   return static_cast<std::uint32_t>(state_ >> 32);
 }
 
-// Between 0 and twice the mean: what is read in a regular order is drawn from everywhere.
+// Returns how many reads to skip, from 0 to twice the mean. A fixed stride could always hit the
+// same keys of a regular access pattern.
 std::uint64_t ReadSample::next_skip() { return next_number() % (2 * every_ - 1); }
 
 void ReadSample::add(const Reader& reader, std::string_view request) {
@@ -50,7 +51,9 @@ void ReadSample::add(const Reader& reader, std::string_view request) {
   collect_args(request.data(), request.data() + request.size(), args);
   const CommandRow* const row = args.empty() ? nullptr : find_command(args[0]);
   if (row != nullptr) find_keys(*row, args, keys);
-  const std::uint64_t drawn_from = every_;  // halving concerns the rest of this request, too
+  // If the loop halves the sampling rate, the new rate also applies to this request's remaining
+  // keys.
+  const std::uint64_t drawn_from = every_;
   for (const std::string_view key : keys) {
     if (next_number() % every_ >= drawn_from || kTouchCost + cost_of_key(key) > room_) continue;
     waiting_.push_back({reader, std::string(key)});
@@ -83,7 +86,7 @@ std::vector<ReadSample::Touch> ReadSample::take(std::uint64_t now_ms) {
   }
   const std::uint64_t seen = std::exchange(seen_, 0);
   if (!waiting_.empty()) return touches;
-  // There is room for more: twice as many, or as many as the last period's reads would allow.
+  // The budget has room, so double the sampling rate, or raise it further if reads were few.
   every_ = std::min(every_ / 2, seen / room_) + 1;
   skip_ = next_skip();
   return touches;

@@ -1,15 +1,15 @@
-// Which of the reads that replicas answer are counted at the primary, too. Only its Redis evicts,
-// and by maxmemory-policy *-lru or *-lfu what was read there least: keys that are read next door
-// would look unused to it, and go everywhere.
+// Samples the reads that replicas answer, so that their keys can be touched at the primary. Only
+// the primary evicts. Under maxmemory-policy *-lru or *-lfu, keys that are read only at replicas
+// would look unused to it, and be evicted from all servers.
 //
-// Requests are drawn at random, and what is drawn names all of its keys: so each key is counted as
-// often as it is read, divided by the same number. Drawn keys wait in random order. Each period
-// takes some, as one TOUCH for each user and database. When over a second's share waits, a random
-// half is dropped and half as many are drawn, so a burst's last read has the chance of its first.
+// Requests are drawn at random, each with all of its keys, so every key is touched in proportion to
+// its reads. Drawn keys wait in random order. In each period some are sent, as one TOUCH for each
+// user and database. The "share" is this worker's budget in keys per second. When more than a
+// second's share waits, a random half is dropped and the sampling rate is halved. So the last read
+// of a burst has the same chance as the first.
 //
-// Invariant: what is taken costs the primary's Redis no more than the share that is set,
-// however many reads there are. What waits takes less than a megabyte. Pure;
-// owned by one worker.
+// Invariant: the TOUCH commands cost the primary no more than the share, however many reads there
+// are. The waiting keys take less than a megabyte. Pure; owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -20,23 +20,26 @@
 
 namespace azimuth {
 
-// Of all nodes together, in keys a second: 0.8 % of a Redis's time. A key that is in no cache of
-// the processor's costs it a microsecond, a command by itself up to kTouchCost of them.
+// The budget of all nodes together, in keys per second, which is 0.8 % of a Redis's time. A key
+// that misses the CPU cache costs a microsecond, and the command itself up to kTouchCost
+// microseconds.
 inline constexpr std::uint32_t kCountedReadsMax = 8'000;
 inline constexpr std::uint32_t kTouchCost = 64;
 
 class ReadSample {
  public:
-  // On whose behalf a key is counted. Shared, so that no other reader gets its address meanwhile.
+  // Identifies the user and database for which a key is touched. The pointer is shared so that its
+  // address cannot be reused for another reader while keys wait.
   using Reader = std::shared_ptr<const void>;
 
   explicit ReadSample(std::uint64_t seed) : state_(seed) {}
 
-  // In keys a second; 0: nothing is counted.
+  // Sets the budget in keys per second. 0 turns sampling off.
   void set_share(std::uint32_t keys_per_s);
   bool counts() const { return share_ != 0; }
 
-  // A replica answers one more read. True: it is drawn, and goes to add().
+  // Call for each read at a replica. Returns true if the read is drawn, and must be passed to
+  // add().
   bool draws() {
     ++seen_;
     if (skip_ != 0) [[likely]] {
@@ -53,7 +56,7 @@ class ReadSample {
     std::vector<std::string> keys;
     std::string command() const;
   };
-  // A period's share of what was drawn, when it is time for it.
+  // Returns the TOUCH commands for one period, or none if the next period is not due yet.
   std::vector<Touch> take(std::uint64_t now_ms);
 
  private:
@@ -64,16 +67,16 @@ class ReadSample {
   std::uint64_t next_skip();
   std::uint32_t next_number();
 
-  std::uint64_t state_;  // of next_number()
+  std::uint64_t state_;  // the state of the random generator, next_number()
   std::uint32_t share_ = 0;
   std::uint32_t period_ms_ = 0;
-  std::uint32_t room_ = 0;  // of a period, in keys
+  std::uint32_t room_ = 0;  // the budget of one period, in keys
   std::uint64_t due_ms_ = 0;
   std::uint64_t every_ = 1;  // one read in so many is drawn
   std::uint64_t skip_ = UINT64_MAX;
   std::uint64_t seen_ = 0;  // reads in this period
   std::vector<Key> waiting_;
-  std::uint64_t cost_ = 0;  // of those
+  std::uint64_t cost_ = 0;  // the total cost of `waiting_`, in keys
 };
 
 }  // namespace azimuth

@@ -1,4 +1,4 @@
-// A Redis Cluster as one moment saw it: its servers, and which of them serves each slot.
+// A snapshot of a Redis Cluster: its servers, and which of them serves each slot.
 //
 // Invariant: a map is built by the control thread and never changed afterwards. Pure.
 #pragma once
@@ -14,11 +14,11 @@
 namespace azimuth {
 
 struct ShardServer {
-  std::string id;       // the cluster's own name for it
-  Endpoint endpoint;    // as the cluster announces it, with a missing host filled in
-  std::string address;  // numeric "host:port" that `endpoint` resolves to; empty: unresolved
-  std::string zone;     // empty: unknown
-  bool online = true;   // the cluster does not count it as failed
+  std::string id;         // the server's node id in the cluster
+  Endpoint endpoint;      // as the cluster announces it, with a missing host filled in
+  std::string address;    // numeric "host:port" that `endpoint` resolves to; empty: unresolved
+  std::string zone;       // empty: unknown
+  bool online = true;     // the cluster does not count it as failed
   bool diverged = false;  // a replica that has failed to apply a write (I15)
 
   friend bool operator==(const ShardServer&, const ShardServer&) = default;
@@ -44,11 +44,12 @@ struct Shard {
 };
 
 struct ShardMap {
-  std::vector<Shard> shards;  // by their first slots; those without any come last
+  std::vector<Shard> shards;  // sorted by first slot; shards without slots come last
   // Primaries that have failed and have no slots, as after a failover. They may return as replicas.
   std::vector<ShardServer> replaced = {};
 
-  // An index of `shards`; nothing if the slot is unassigned. Too slow for the data path.
+  // Returns an index into `shards`, or nothing if the slot is unassigned. Too slow for the data
+  // path.
   std::optional<std::size_t> shard_of(std::uint16_t slot) const;
   std::vector<SlotRange> unassigned() const;
 

@@ -117,7 +117,8 @@ void add_movable_keys(const CommandRow& row, KeyArgs args, FoundKeys& keys) {
 
 // --- redirects ---------------------------------------------------------------------------------
 
-// "3999 127.0.0.1:6381". A server that should announce a host name and has none says "?".
+// Parses text such as "3999 127.0.0.1:6381". The host is "?" if the server should announce a host
+// name but has none.
 Redirect read_redirect(Redirect::Kind kind, std::string_view text) noexcept {
   const std::size_t blank = text.find(' ');
   const std::size_t colon = text.rfind(':');
@@ -145,7 +146,8 @@ std::uint16_t slot_of(std::string_view key) noexcept {
 void find_keys(const CommandRow& row, std::span<const std::string_view> args,
                std::vector<std::string_view>& keys) {
   keys.clear();
-  if (is(row, CommandId::kClusterscan)) return;  // COMMAND calls its cursor a key
+  // COMMAND lists the cursor of CLUSTERSCAN as a key, but it is none.
+  if (is(row, CommandId::kClusterscan)) return;
   if (row.key_specs != nullptr) return row.key_specs->find(args, keys);
   add_fixed_keys(row, args, keys);
   if (has_flag(row, kMovableKeys)) add_movable_keys(row, args, keys);

@@ -19,15 +19,16 @@ inline constexpr std::size_t kSlotCount = 16384;
 // Below kSlotCount. Only the hash tag counts, if the key has one: "{user1}:cart".
 std::uint16_t slot_of(std::string_view key) noexcept;
 
-// Replaces `keys` by the keys (or shard channels) among `args`, which are all of the request's,
-// the name first. A malformed request yields fewer or none; Redis words its error.
+// Fills `keys` with the request's keys or shard channels. `args` is the whole request, starting
+// with the command name. A malformed request yields fewer keys or none, and Redis reports the
+// error.
 void find_keys(const CommandRow& row, std::span<const std::string_view> args,
                std::vector<std::string_view>& keys);
 
 // What AZIMUTH ROUTE says of a request's first key.
 struct SlotRoute {
   int slot = -1;   // -1: it has no key
-  int shard = -1;  // an index of the map; -1: none has the slot
+  int shard = -1;  // an index into ShardMap::shards; -1 if no shard has the slot
   std::string primary;
   std::string_view reason = "no-key";  // or "slot", "several-slots", "unassigned"
   bool one_key = false;
@@ -36,10 +37,10 @@ struct SlotRoute {
 SlotRoute route_by_slot(const ShardMap& map, const CommandRow* row,
                         std::span<const std::string_view> args);
 
-// The whole error reply for a command or transaction that needs both keys at one moment.
+// Returns the -CROSSSLOT reply for a command or transaction that needs both keys atomically.
 std::string cross_slot_reply(std::string_view first, std::string_view second);
 
-// Where an error reply sends a request, which did not run. Other refusals are in transient.h.
+// A parsed -MOVED or -ASK error; the request did not run. Other refusals are in transient.h.
 struct Redirect {
   enum class Kind : std::uint8_t {
     kNone,   // it is no redirect
@@ -47,7 +48,7 @@ struct Redirect {
     kAsk,    // the key has gone ahead to another server
   };
   Kind kind = Kind::kNone;
-  // `host` lies in the reply, without brackets; empty: the one that was asked.
+  // `host` points into the reply, without IPv6 brackets. If empty, it means the host that replied.
   std::uint16_t slot = 0;
   std::string_view host;
   std::uint16_t port = 0;

@@ -6,7 +6,8 @@ namespace {
 struct TransientRow {
   std::string_view text;
   Transient kind;
-  // Other servers word it differently, and its first word means nothing else.
+  // Match only the error's first word, because servers word the rest differently and no other error
+  // starts with that word.
   bool by_first_word = false;
 };
 
@@ -29,7 +30,8 @@ constexpr TransientRow kTransients[] = {
     {"TRYAGAIN Multiple keys request during rehashing of slot", Transient::kTryAgain},
 };
 
-// A held command is tried again every 100 ms, so a longer silence means that it was served.
+// A held command is tried again every 100 ms, so this long a gap between refusals means that the
+// command was served.
 constexpr std::uint64_t kRefusalGapMsMax = 1000;
 
 std::string_view first_word_of(std::string_view text) { return text.substr(0, text.find(' ')); }
@@ -53,7 +55,8 @@ Transient transient_of(std::string_view reply, bool of_script) noexcept {
 bool Outage::outlasts(std::uint64_t hold_ms, std::uint64_t now_ms) noexcept {
   if (now_ms >= ends_ms_) since_ms_ = now_ms;
   const bool over = now_ms - since_ms_ >= hold_ms;
-  // Once nothing is held, refusals come only as often as clients ask.
+  // After the timeout azimuth stops retrying, so refusals come only as often as clients send
+  // commands. A longer gap is then needed to end the outage.
   ends_ms_ = now_ms + (over ? hold_ms : kRefusalGapMsMax);
   return over;
 }

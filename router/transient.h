@@ -1,5 +1,6 @@
 // The errors with which a server refuses a command, without running it, for a reason that may pass.
-// Both data paths wait them out by this one table, and count the wait by an Outage. Pure.
+// Azimuth retries after these errors, for a single data set as for shards, and times the wait with
+// an Outage. Pure.
 #pragma once
 
 #include <cstdint>
@@ -21,18 +22,20 @@ enum class Transient : std::uint8_t {
 // error of its own, so with `of_script` only the servers' exact wordings count.
 Transient transient_of(std::string_view reply, bool of_script) noexcept;
 
-// How long a server has been refusing. The hold counts from the first refusal and not for each
-// command anew, or every command would delay those behind it for a whole hold (I14).
+// Tracks how long a server has been refusing commands. The hold timeout runs from the first
+// refusal. If it restarted for each command, each would delay those after it by a full timeout
+// (I14).
 class Outage {
  public:
-  // Notes a refusal. True: it is not worth waiting out. Milliseconds of one monotonic clock.
+  // Records a refusal. Returns true if the outage has lasted `hold_ms`, so that the caller should
+  // stop waiting. Times are milliseconds of one monotonic clock.
   bool outlasts(std::uint64_t hold_ms, std::uint64_t now_ms) noexcept;
   // The last refusal is recent.
   bool lasts(std::uint64_t now_ms) const noexcept { return now_ms < ends_ms_; }
 
  private:
   std::uint64_t since_ms_ = 0;
-  std::uint64_t ends_ms_ = 0;  // unless another refusal comes
+  std::uint64_t ends_ms_ = 0;  // when the outage counts as over, unless another refusal comes
 };
 
 }  // namespace azimuth
