@@ -67,6 +67,7 @@ pkg_check_modules(UV QUIET IMPORTED_TARGET libuv>=1.44)
 pkg_check_modules(URING QUIET IMPORTED_TARGET liburing>=2.3)
 pkg_check_modules(HIREDIS QUIET IMPORTED_TARGET hiredis>=0.14)
 pkg_check_modules(ZSTD QUIET IMPORTED_TARGET libzstd>=1.5)
+pkg_check_modules(FMT QUIET fmt>=9)
 find_path(TOMLPP_INCLUDE_DIR toml++/toml.h)  # its target would link the shared library
 find_path(LLHTTP_INCLUDE_DIR llhttp.h)
 if(LLHTTP_INCLUDE_DIR)
@@ -85,11 +86,15 @@ azimuth_needs(UV_FOUND "libuv 1.44 or later ${way_out}")
 azimuth_needs(URING_FOUND "liburing 2.3 or later ${way_out}")
 azimuth_needs(HIREDIS_FOUND "hiredis 0.14 or later ${way_out}")
 azimuth_needs(ZSTD_FOUND "zstd 1.5 or later ${way_out}")
+azimuth_needs(FMT_FOUND "libfmt 9 or later ${way_out}")
 azimuth_needs(HTTP_PARSER_LIBRARY "llhttp or http-parser ${way_out}")
 
 add_library(azimuth_flags INTERFACE)
 target_include_directories(azimuth_flags INTERFACE ${PROJECT_SOURCE_DIR})
 target_compile_definitions(azimuth_flags INTERFACE AZIMUTH_VERSION="${PROJECT_VERSION}")
+# Only libfmt's headers are used, because Debian 12 has no static library of it for the release's binary.
+target_compile_definitions(azimuth_flags INTERFACE FMT_HEADER_ONLY)
+target_include_directories(azimuth_flags SYSTEM INTERFACE ${FMT_INCLUDE_DIRS})
 # No object names the clone's path, so ccache can reuse it in another clone.
 target_compile_options(azimuth_flags INTERFACE -ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
 if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # the other builds have the same warnings, which take a tenth of the time

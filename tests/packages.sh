@@ -7,7 +7,7 @@
 
 # The libraries that the binary links, and those that are headers only.
 AZIMUTH_LINKED_PACKAGES="libuv1-dev liburing-dev libhiredis-dev libzstd-dev libssl-dev libllhttp-dev|libhttp-parser-dev"
-AZIMUTH_HEADER_PACKAGES="libtomlplusplus-dev libcli11-dev nlohmann-json3-dev"
+AZIMUTH_HEADER_PACKAGES="libtomlplusplus-dev libcli11-dev nlohmann-json3-dev libfmt-dev"
 
 # To compile the binary.
 AZIMUTH_BUILD_PACKAGES="g++ cmake ninja-build pkgconf|pkg-config $AZIMUTH_LINKED_PACKAGES $AZIMUTH_HEADER_PACKAGES"
