@@ -7,7 +7,7 @@
 namespace azimuth {
 namespace {
 
-constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
+constexpr std::string_view kUtf8Bom = "\xEF\xBB\xBF";
 constexpr std::array<std::string_view, 11> kTypographicQuotes = {
     "\u201C", "\u201D", "\u201E", "\u201F", "\u2018", "\u2019",
     "\u201A", "\u201B", "\u00AB", "\u00BB", "`"};
@@ -66,7 +66,7 @@ std::string utf8_text(std::string_view bytes) {
     const bool big = bytes.starts_with("\xFE\xFF") || (bytes[0] == '\0' && bytes[1] != '\0');
     if (little || big) return from_utf16(bytes, little);
   }
-  if (bytes.starts_with(kUtf8Mark)) bytes.remove_prefix(kUtf8Mark.size());
+  if (bytes.starts_with(kUtf8Bom)) bytes.remove_prefix(kUtf8Bom.size());
   return std::string(bytes);
 }
 

@@ -17,13 +17,13 @@ constexpr std::uint64_t kLowestShort = kOwnInLong;
 constexpr std::uint64_t kLowestLong = std::uint64_t{3} << 43U;
 constexpr std::uint64_t kLookalikeShift = std::uint64_t{1} << 52U;
 
-// A scan's state is restarts * kMarks + tag, plus kShortScan if its cursor is short.
+// A scan's state is restarts * kMarks + mark, plus kShortScan if its cursor is short.
 constexpr std::uint32_t kMarks = 1U << 14U;
 constexpr std::uint32_t kRestartsMax = 7;
 constexpr std::uint32_t kUnchecked = (kRestartsMax + 1) * kMarks;
 constexpr std::uint32_t kShortScan = 16 * kMarks;
 
-// A short cursor's tag is its code (see scan_cursor.h) plus 1.
+// A short cursor's mark is its code (see scan_cursor.h) plus 1.
 constexpr std::uint32_t kDistinctEpochs = 64;
 constexpr std::uint32_t kFirstServerCode = kDistinctEpochs + 1;
 constexpr std::uint32_t kServerCodes = 63;
@@ -65,8 +65,8 @@ CursorMark both_marks(std::uint64_t long_mark, std::uint64_t code) {
   return static_cast<CursorMark>((code + 1) * kMarks + long_mark);
 }
 
-// Returns the tagged form of the server's cursor `own`. Returns 0 if the scan has ended, or
-// continues without tags.
+// Returns the marked form of the server's cursor `own`. Returns 0 if the scan has ended, or
+// continues without marks.
 std::uint64_t marked_cursor(std::uint64_t own, std::uint32_t state, CursorMark server) {
   const bool is_short = state == 0 || (state & kShortScan) != 0;
   const std::uint32_t needed = state % kMarks;
@@ -118,7 +118,7 @@ ScanRequest read_scan_request(std::string_view request, bool keyed) {
   const std::string own = std::to_string(marked ? cursor % own_cursors : cursor - kLookalikeShift);
   args[at] = own;
   std::uint32_t state = marked ? state_in_cursor(cursor) : kUnchecked;
-  if (own == "0") state -= state % kMarks;  // Cursor 0 is valid at every server, so drop the tag.
+  if (own == "0") state -= state % kMarks;  // Cursor 0 is valid at every server, so drop the mark.
   return {state, encode_request(args)};
 }
 

@@ -1,22 +1,22 @@
 // The cursors of SCAN, HSCAN, SSCAN and ZSCAN. Each Redis process seeds its hash function anew, so
-// a cursor from another process would skip elements. A client's cursor therefore carries the tag of
-// the server that gave it, and a scan starts again when a server with another tag answers.
+// a cursor from another process would skip elements. A client's cursor therefore carries the mark
+// of the server that gave it, and a scan starts again when a server with another mark answers.
 //
 //   short   2^29 + code * 2^23 + Redis's cursor                          below 2^31
-//   long    3 * 2^43 + restarts * 2^43 + tag * 2^29 + Redis's cursor     below 10^14
+//   long    3 * 2^43 + restarts * 2^43 + mark * 2^29 + Redis's cursor     below 10^14
 //
 //   code  0 to 63     a cluster's primary, by its epoch. Its restarts are not counted.
 //         64          kFormerPrimaryMark
-//         65 to 127   one of 63 tags of other servers
-//         128 to 190  one of 9 such tags, after each of 7 restarts
+//         65 to 127   one of 63 marks of other servers
+//         128 to 190  one of 9 such marks, after each of 7 restarts
 //
 // Many programs keep a cursor in 32 bits, so a scan begins with short cursors. It changes to long
 // ones for good when the cursor exceeds 23 bits. Lua prints both exactly. Redis ignores the
-// bits above its table's size, so a tagged cursor also works in a script and at an older node.
+// bits above its table's size, so a marked cursor also works in a script and at an older node.
 //
 // Some services show another server on each connection, so there are at most 7 restarts. A scan
-// goes on without tags for good when it has no restart left, or the server's cursor needs more
-// than 29 bits. If such a cursor looks like a tagged one, 2^52 is added. A cursor holds all state,
+// goes on without marks for good when it has no restart left, or the server's cursor needs more
+// than 29 bits. If such a cursor looks like a marked one, 2^52 is added. A cursor holds all state,
 // so it is valid at any node. Pure.
 #pragma once
 
@@ -27,25 +27,25 @@
 
 namespace azimuth {
 
-// A server's tag. The low 14 bits are used in long cursors, and the higher bits in short cursors. 0
-// means no tag.
+// A server's mark. The low 14 bits are used in long cursors, and the higher bits in short cursors.
+// 0 means no mark.
 using CursorMark = std::uint32_t;
 
-// The tag of a primary that was replaced before its own tag was recorded.
+// The mark of a primary that was replaced before its own mark was recorded.
 inline constexpr CursorMark kFormerPrimaryMark = (65U << 14U) + 1;
 
 // The state of a scan that begins with long cursors.
 inline constexpr std::uint32_t kLongScanBegins = 32U << 14U;
 
-// Returns the tag of the server called `name`, which is the same in every build. Returns 0 for an
+// Returns the mark of the server called `name`, which is the same in every build. Returns 0 for an
 // empty name.
 CursorMark mark_of_server(std::string_view name);
-// Returns the tag of a cluster's primary. The tags of 64 consecutive epochs all differ.
+// Returns the mark of a cluster's primary. The marks of 64 consecutive epochs all differ.
 CursorMark mark_of_primary(std::string_view replid, std::uint64_t epoch);
 
 // A client's scan request, split into azimuth's state and the request for the server.
 struct ScanRequest {
-  // The tag, restart count and format of the client's cursor; 0 for a new scan.
+  // The mark, restart count and format of the client's cursor; 0 for a new scan.
   std::uint32_t state = 0;
   // The request with the server's own cursor. Empty if the client's request needs no change.
   std::string bytes = {};
@@ -60,8 +60,9 @@ struct ScanHead {
   std::size_t size = 0;     // 0: this reply has no cursor
   std::uint64_t cursor = 0;
 
-  // Returns this head with a tagged cursor, for the client. `state` is ScanRequest::state. `server`
-  // is the tag of the server that answered. If that is unknown (0), the scan keeps its current tag.
+  // Returns this head with a marked cursor, for the client. `state` is ScanRequest::state. `server`
+  // is the mark of the server that answered. If that is unknown (0), the scan keeps its current
+  // mark.
   std::string marked(std::uint32_t state, CursorMark server) const;
 };
 ScanHead read_scan_head(std::string_view reply);

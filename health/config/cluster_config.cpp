@@ -170,7 +170,7 @@ void ClusterConfig::note_applied() {
   const bool current = notice_ && notice_->ready && notice_->digest == record().digest();
   if (gathered_ || current) caught_up_run_id_ = sight_.run_id;
   if (applied_ == record().version() && applied_run_id_ == sight_.run_id) return;
-  out_.applied = record().version() != Stamp{};
+  out_.applied = record().version() != RecordVersion{};
   applied_ = record().version();
   if (std::exchange(applied_run_id_, sight_.run_id) != sight_.run_id) restarted_ = now_;
 }
@@ -214,7 +214,7 @@ void ClusterConfig::on_notice(Instant now, const Notice& notice) {
   }
   if (!late) notice_ = notice;
   if (!late && asked <= now) answered_report_ = later_of(answered_report_, asked);
-  if (notice.ready) rightly_empty_ = notice_->version == Stamp{};
+  if (notice.ready) rightly_empty_ = notice_->version == RecordVersion{};
 }
 
 // Sends the leader a Report at once after a change, and otherwise often enough to renew the
@@ -222,7 +222,7 @@ void ClusterConfig::on_notice(Instant now, const Notice& notice) {
 void ClusterConfig::report(Instant now) {
   Report report{sight_.view.epoch,  static_cast<std::uint64_t>(now.ms),
                 record().version(), record().digest(),
-                store_.saved(),     applied_run_id_ == sight_.run_id ? applied_ : Stamp{},
+                store_.saved(),     applied_run_id_ == sight_.run_id ? applied_ : RecordVersion{},
                 local_.digest(),    {}};
   if (now < report_at_ && report.saved == reported_.saved && report.applied == reported_.applied) {
     return;
@@ -243,7 +243,7 @@ std::uint64_t ClusterConfig::ask(const std::string& node, Question question) {
   return questions_;
 }
 
-void ClusterConfig::fetch(Instant now, const std::string& node, Stamp version) {
+void ClusterConfig::fetch(Instant now, const std::string& node, RecordVersion version) {
   if (fetching_ || now < fetch_at_) return;
   fetching_ = true;
   const bool whole = fetch_whole_ || version <= record().version();
@@ -415,7 +415,7 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
       notes.push_back({kind == Kind::kUser ? Note::Kind::kUsers : Note::Kind::kSettings,
                        peer.id + " differs from the primary in " + names + remedy});
     }
-    const Stamp applied = each.report ? each.report->applied : Stamp{};
+    const RecordVersion applied = each.report ? each.report->applied : RecordVersion{};
     if (peer.member && applied != record().version() && !may_still_read(now, each)) {
       notes.push_back({Note::Kind::kLimit,
                        peer.id +
@@ -485,7 +485,7 @@ std::vector<Note> ClusterConfig::notes(Instant now) const {
   }
   if (std::string why = why_alone(); !why.empty()) {
     notes.push_back({Note::Kind::kLimit, std::move(why)});
-  } else if (settings_.has_redis && !shared() && record().version() != Stamp{}) {
+  } else if (settings_.has_redis && !shared() && record().version() != RecordVersion{}) {
     notes.push_back({Note::Kind::kLimit, settings_.node +
                                              " hears no primary with a majority, and " +
                                              "goes by the last users and settings that it knows"});

@@ -168,7 +168,8 @@ class ClusterConfig {
     Instant expires;
     std::uint64_t losses = 0;  // LocalConfig::losses() when it began
     Verdict verdict = {};
-    Stamp stamp = {};         // the record's version with this change; zero until it is recorded
+    RecordVersion record_version =
+        {};                   // the record's version with this change; zero until it is recorded
     Instant captured = {};    // when the change was recorded
     Instant not_before = {};  // the request must not be answered before this time
     // The request changes the user `default`. Sidecars cache whether that user needs a password.
@@ -203,10 +204,10 @@ class ClusterConfig {
   bool shared() const;
   bool leads() const { return shared() && sight_.view.leader == settings_.node; }
   bool follows() const;
-  bool informed() const { return rightly_empty_ || record().version() != Stamp{}; }
+  bool informed() const { return rightly_empty_ || record().version() != RecordVersion{}; }
   const Sight::Peer* find_peer(std::string_view id) const;
   std::uint64_t ask(const std::string& node, Question question);
-  void fetch(Instant now, const std::string& node, Stamp version);
+  void fetch(Instant now, const std::string& node, RecordVersion version);
   void take_delta(const Delta& delta);
   void on_notice(Instant now, const Notice& notice);
   void report(Instant now);
@@ -272,7 +273,7 @@ class ClusterConfig {
   std::vector<Name> owed_users_;
   std::string disk_trouble_;
   Instant save_at_{};
-  Stamp applied_;                 // the last version of the record that was fully applied to Redis
+  RecordVersion applied_;         // the last version of the record that was fully applied to Redis
   std::string applied_run_id_;    // the Redis process to which `applied_` refers
   std::string caught_up_run_id_;  // the last process that has had a leader's whole record
   // The record has been fully applied since this leader gathered it in this epoch.
@@ -306,11 +307,11 @@ class ClusterConfig {
   Instant leading_since_{};
   bool gathered_ = false;
   Instant forget_at_{};  // when to try again to drop deleted users from the record
-  Stamp announced_;
-  Stamp ordered_;  // the newest change to a user or setting, even if it is not on disk yet
+  RecordVersion announced_;
+  RecordVersion ordered_;  // the newest change to a user or setting, even if it is not on disk yet
   // The newest change to a user or setting that this leader has saved on disk. A member may answer
   // reads only after it has applied that change.
-  Stamp needed_;
+  RecordVersion needed_;
   // The previous ACL rules of azimuth's own Redis user, to put back if ACL LOAD locks azimuth out.
   Value own_user_;
   // The user `default` before the last ACL LOAD. Set only under protected mode, to put that user

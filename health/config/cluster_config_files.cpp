@@ -34,8 +34,8 @@ std::string passwords_digest(const Value& user, const PasswordHash& hash) {
 
 // Whether `rules`, which come from files, would remove a password that the user `default` must
 // keep. `user` is that user's present value.
-bool takes_password(const std::vector<std::string>& rules, const Value& user, const Record& record,
-                    const PasswordHash& hash) {
+bool removes_needed_password(const std::vector<std::string>& rules, const Value& user,
+                             const Record& record, const PasswordHash& hash) {
   std::string after = "on";
   for (const std::string& rule : rules) after += '\n' + rule;
   if (!is_open(after) || is_nopass(user)) return false;
@@ -117,8 +117,9 @@ void ClusterConfig::follow_files(Instant now) {
     if (user == "default" && files.passwords.empty() && shared() && !leads()) {
       if (!notice_ || !notice_->ready || notice_->digest != record().digest()) return;
       const Value guess = user_.empty() && !password_.empty() ? "on" : "nopass";
-      if (takes_password(rules_to_send(user, files), recorded != nullptr ? recorded->value : guess,
-                         record(), settings_.hash)) {
+      if (removes_needed_password(rules_to_send(user, files),
+                                  recorded != nullptr ? recorded->value : guess, record(),
+                                  settings_.hash)) {
         refuse_files(user, kPasswordStays);
         continue;
       }
@@ -261,7 +262,7 @@ void ClusterConfig::commit_files(std::uint64_t id, Job& job) {
     Job* const open = open_job(id);
     if (open == nullptr) return;
     const Value now = values.contains(name) ? values.at(name) : Value();
-    if (!takes_password(rules, now, record(), settings_.hash)) {
+    if (!removes_needed_password(rules, now, record(), settings_.hash)) {
       return local_.run(command, name, on_run);
     }
     open->verdict = {Verdict::Kind::kRefused, kPasswordStays};

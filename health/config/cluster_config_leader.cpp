@@ -55,7 +55,7 @@ void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_
 // nothing more from an older leader.
 void ClusterConfig::gather(Instant now) {
   const Electorate& electorate = sight_.view.electorate;
-  std::vector<std::pair<Stamp, std::string>> heard;
+  std::vector<std::pair<RecordVersion, std::string>> heard;
   std::size_t silent = 0;
   for (const std::string& voter : electorate.voters) {
     const Sight::Peer* const peer = find_peer(voter);
@@ -105,8 +105,8 @@ void ClusterConfig::follow_drift() {
     if (!leads() || !gathered_ || !local_.settled(sight_.run_id)) return;
     for (const auto& [name, value] : values) {
       if (!is_revision(name, value)) continue;
-      const Stamp ordered = record().find(name)->ordered;
-      store_.record.put(name, {value, ordered, record().next_stamp(sight_.view.epoch)});
+      const RecordVersion ordered = record().find(name)->ordered;
+      store_.record.put(name, {value, ordered, record().next_version(sight_.view.epoch)});
       local_.adopt(name);
     }
   });
@@ -157,7 +157,8 @@ void ClusterConfig::forget(Instant now) {
   }
   if (names.empty()) return;
   const Name list{Kind::kForgotten, {}};
-  order(list, with_forgotten(record().text_of(list), names, record().next_stamp(sight_.view.epoch)),
+  order(list,
+        with_forgotten(record().text_of(list), names, record().next_version(sight_.view.epoch)),
         local_.settled(sight_.run_id));
   for (const Name& name : names) store_.record.erase(name);
   store_.rewrite();
@@ -176,7 +177,7 @@ void ClusterConfig::lead(Instant now) {
   for (const Sight::Peer& peer : sight_.peers) {
     if (!peer.shares) continue;
     Follower& each = follower(peer.id);
-    const Stamp version = record().version();
+    const RecordVersion version = record().version();
     const bool current =
         each.report && each.report->saved == version && each.report->applied == version;
     const bool awaited = gathered_ ? !current && !jobs_.empty() : !each.report;
@@ -203,24 +204,24 @@ bool ClusterConfig::may_still_read(Instant now, const Follower& each) const {
 }
 
 bool ClusterConfig::has_spread(Instant now, const Job& job) {
-  const Stamp stamp = job.stamp;
-  if (store_.saved() < stamp || applied_ < stamp) return false;
+  const RecordVersion record_version = job.record_version;
+  if (store_.saved() < record_version || applied_ < record_version) return false;
   const Electorate& electorate = sight_.view.electorate;
   const auto may_read_without = [&](const std::pair<const std::string, Follower>& entry) {
     const auto& [id, each] = entry;
     const Sight::Peer* const peer = find_peer(id);
     if (peer != nullptr && !peer->member) return false;
-    const Stamp applied = each.report ? each.report->applied : Stamp{};
+    const RecordVersion applied = each.report ? each.report->applied : RecordVersion{};
     // A member may serve reads even if it misses a script or a save command. So such changes wait
     // only for a limited time, and never for a member in another region.
     const bool near = peer == nullptr || !peer->far;
     const bool awaited = applied < needed_ || (near && now < job.captured + read_lease());
-    return may_still_read(now, each) && applied < stamp && awaited;
+    return may_still_read(now, each) && applied < record_version && awaited;
   };
   const auto has_saved = [&](const std::string& voter) {
     if (voter == settings_.node) return true;
     const std::optional<Report>& report = follower(voter).report;
-    return report && report->saved >= stamp;
+    return report && report->saved >= record_version;
   };
   const auto copies = std::ranges::count_if(electorate.voters, has_saved);
   if (std::cmp_less(copies, electorate.majority()) && !defective(Defect::kConfigAnsweredEarly))

@@ -109,7 +109,7 @@ void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
 Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& request) {
   auto found = jobs_.find(id);
   // Start the job again if the connection to Redis was lost before the values were read.
-  if (found != jobs_.end() && found->second.stamp == Stamp{} &&
+  if (found != jobs_.end() && found->second.record_version == RecordVersion{} &&
       found->second.losses != local_.losses()) {
     jobs_.erase(std::exchange(found, jobs_.end()));
   }
@@ -143,7 +143,7 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
     job.opens_or_shuts = false;
     job.not_before = now + kLoginRuleExpires;
   }
-  if (job.stamp != Stamp{} && (now < job.not_before || !has_spread(now, job))) {
+  if (job.record_version != RecordVersion{} && (now < job.not_before || !has_spread(now, job))) {
     return {Verdict::Kind::kWait, "no majority was seen to have it on disk"};
   }
   Verdict verdict = job.verdict;
@@ -154,7 +154,8 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
 // Returns job `id` if it is still open, or else null. A job is open until its change is recorded.
 ClusterConfig::Job* ClusterConfig::open_job(std::uint64_t id) {
   const auto found = jobs_.find(id);
-  return found != jobs_.end() && found->second.stamp == Stamp{} ? &found->second : nullptr;
+  return found != jobs_.end() && found->second.record_version == RecordVersion{} ? &found->second
+                                                                                 : nullptr;
 }
 
 void ClusterConfig::begin_job(Instant now, std::uint64_t id, Request request) {
@@ -231,10 +232,10 @@ Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& va
 }
 
 void ClusterConfig::order(const Name& name, Value value, bool in_redis) {
-  const Stamp stamp = record().next_stamp(sight_.view.epoch);
-  store_.record.put(name, {std::move(value), stamp, stamp});
+  const RecordVersion record_version = record().next_version(sight_.view.epoch);
+  store_.record.put(name, {std::move(value), record_version, record_version});
   in_redis ? local_.adopt(name) : local_.on_item(name);
-  if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ordered_ = stamp;
+  if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ordered_ = record_version;
   const auto flux = in_flux_.find(name);
   if (flux != in_flux_.end() && --flux->second.changes == 0) in_flux_.erase(flux);
   // Force a new comparison. If the same difference returned, the digests would look unchanged.
@@ -277,7 +278,7 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
     if (name.kind == Kind::kCommand) order(name, "", name.text == kScriptFlush);
     capture_script(name, change.script);
   }
-  job.stamp = record().version();
+  job.record_version = record().version();
   job.captured = now_;
 }
 
@@ -302,7 +303,7 @@ void ClusterConfig::capture_script(const Name& name, const std::string& text) {
 // Drops scripts until at most `bytes_left` remain, least recently used first. Scripts with no known
 // use are dropped oldest first.
 void ClusterConfig::drop_scripts(std::size_t bytes_left) {
-  std::map<std::pair<Instant, Stamp>, Name> by_use;
+  std::map<std::pair<Instant, RecordVersion>, Name> by_use;
   for (const auto& [name, item] : record().items()) {
     if (name.kind == Kind::kScript)
       by_use.emplace(std::pair(script_used_[name], item.ordered), name);

@@ -24,7 +24,7 @@ constexpr std::size_t kUndescribedFactor = 10;
 constexpr std::size_t kErrorBytesMax = 160;
 
 // Whether `reply` is a temporary error, such as LOADING, that is not caused by the command.
-bool passes(const Reply& reply) {
+bool is_temporary_error(const Reply& reply) {
   if (!reply.error) return false;
   const RedisRefusal refusal = refusal_of(reply.text);
   return refusal == RedisRefusal::kLoading || refusal == RedisRefusal::kBusy ||
@@ -67,7 +67,7 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
 // run before the result is read, and would erase a deleted user's entry if only `filed` were set.
 void remember(const std::set<Name>& users, Memory& memory) {
   for (const Name& name : users) {
-    if (memory.get(name).applied != Stamp{}) continue;
+    if (memory.get(name).applied != RecordVersion{}) continue;
     memory.set(name, &Memory::Entry::seen, Memory::kUnknown);
   }
 }
@@ -108,7 +108,7 @@ void LocalConfig::on_reply(Instant now, const Reply& reply) {
   if (handlers_.empty()) return;
   const Handler handler = std::move(handlers_.front());
   handlers_.pop_front();
-  busy_ = busy_ || passes(reply);
+  busy_ = busy_ || is_temporary_error(reply);
   if (!busy_) return handler(reply);
   retry_at_ = survey_at_ = now + kBusyPause;
   surveying_ = files_checked_ = false;
@@ -219,7 +219,7 @@ void LocalConfig::on_item(const Name& name) {
     entry = {.applied = {}, .filed = entry.filed};
     drift_.erase(name);
   } else if (item->ordered != entry.applied) {
-    if (entry.applied != Stamp{}) restored_.erase(name);
+    if (entry.applied != RecordVersion{}) restored_.erase(name);
     due_.emplace(item->ordered, name);
     drift_.erase(name);
   } else if (surveyed_ && present_hash(name) == compared_hash(name, item->value)) {
@@ -260,7 +260,7 @@ bool LocalConfig::has_users(std::string_view run_id) const {
   // Redis's files (`doubted_`), only `default` matters here: clients may use it without logging in.
   const bool stray = doubted_.contains({Kind::kUser, "default"}) || !left_open_.empty();
   return memory_.run_id() == run_id && !stray &&
-         std::ranges::none_of(due_, is_of_users, &std::pair<Stamp, Name>::second) &&
+         std::ranges::none_of(due_, is_of_users, &std::pair<RecordVersion, Name>::second) &&
          std::ranges::none_of(missed_, is_of_users);
 }
 
@@ -270,7 +270,7 @@ bool LocalConfig::lacks_users() const {
 
 bool LocalConfig::unsaved(const Name& name) const {
   const Memory::Entry entry = memory_.get(name);
-  return entry.applied != Stamp{} && !entry.kept && entry.filed != entry.seen;
+  return entry.applied != RecordVersion{} && !entry.kept && entry.filed != entry.seen;
 }
 
 std::set<Name> LocalConfig::overridden() const {
@@ -296,7 +296,7 @@ void LocalConfig::take_missed() {
 }
 
 void LocalConfig::apply_again(const Name& name) {
-  memory_.set(name, &Memory::Entry::applied, Stamp{});
+  memory_.set(name, &Memory::Entry::applied, RecordVersion{});
   on_item(name);
 }
 
@@ -383,7 +383,7 @@ Reply LocalConfig::check_applied(const std::string& rules, const Value& descript
   return {};
 }
 
-void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply) {
+void LocalConfig::on_applied(const Name& name, RecordVersion ordered, const Reply& reply) {
   if (reply.error && name.kind != Kind::kCommand) {  // a kCommand's error is handled further down
     refuse(name, reply);
     // Disable a refused user, so that its old rights cannot be used. The item stays in `due_` until

@@ -163,7 +163,7 @@ class LocalConfig {
   bool apply(const Name& name, const Item& item);
   void delete_forgotten(const Name& list, const Item& item);
   Reply check_applied(const std::string& rules, const Value& description);
-  void on_applied(const Name& name, Stamp ordered, const Reply& reply);
+  void on_applied(const Name& name, RecordVersion ordered, const Reply& reply);
   void refuse(const Name& name, const Reply& reply);
   void read_some();
   void end_reading();
@@ -233,7 +233,7 @@ class LocalConfig {
   std::set<Name> missed_;
   std::set<Name> restored_;
   // The items to apply, by version. Some of these versions may be outdated.
-  std::set<std::pair<Stamp, Name>> due_;
+  std::set<std::pair<RecordVersion, Name>> due_;
   std::uint64_t applied_count_ = 0;
   std::map<Name, std::string> refused_;
   std::set<Name> left_open_;  // refused users that Redis may still have in an older form

@@ -254,7 +254,7 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   }
   memory_.set(name, entry);
   on_item(name);
-  if (read && entry.applied == Stamp{}) restored_.insert(name);
+  if (read && entry.applied == RecordVersion{}) restored_.insert(name);
 }
 
 // Records that Redis's file for this `kind` holds Redis's present values, after a start, save or
@@ -264,7 +264,7 @@ void LocalConfig::refile(Kind kind, bool restarted) {
   for (const Name& name : known_names(kind)) {
     if (restarted && hides_file(name)) continue;
     Memory::Entry entry = memory_.get(name);
-    const bool applied = entry.applied != Stamp{};
+    const bool applied = entry.applied != RecordVersion{};
     const bool moved = present_hash(name) != (applied ? entry.seen : entry.filed);
     const bool raced = moved && !restarted && in_flux_(name);
     entry.filed = raced ? Memory::kUnknown : present_hash(name);

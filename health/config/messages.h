@@ -37,10 +37,10 @@ struct Note {
 struct Report {
   std::uint64_t epoch = 0;
   std::uint64_t asked_ms = 0;  // the sender's clock; comes back in the Notice
-  Stamp version;
+  RecordVersion version;
   std::uint64_t digest = 0;
-  Stamp saved, applied;       // the versions on its disk and in its Redis
-  std::uint64_t present = 0;  // LocalConfig::digest()
+  RecordVersion saved, applied;  // the versions on its disk and in its Redis
+  std::uint64_t present = 0;     // LocalConfig::digest()
   std::vector<Note> notes;
   bool informed = false;       // if false, the sender's record may be empty because of a lost disk
   std::uint32_t lease_ms = 0;  // the sender's lease; 0 without a Redis, or from an older release
@@ -51,7 +51,7 @@ struct Notice {
   std::uint64_t epoch = 0;
   std::uint64_t asked_ms = 0;  // copied from the Report; 0 asks for a Report
   bool ready = false;          // the leader's record holds every acknowledged change
-  Stamp version;
+  RecordVersion version;
   std::uint64_t digest = 0;
   bool may_read = false;  // the receiver may answer reads, for a time that counts from `asked_ms`
   std::vector<Note> notes;
@@ -111,7 +111,7 @@ struct Question {
   };
   Kind kind = Kind::kDelta;
   std::uint64_t epoch = 0;  // must match the receiver's epoch, except for kRequest
-  Stamp since = {};
+  RecordVersion since = {};
   std::uint64_t id = 0;  // the request's id, which stays the same in retries
   Request request = {};
 };
@@ -120,7 +120,7 @@ struct Question {
 struct Survey {
   std::string version;  // the Redis version
   bool has_users = false;
-  Stamp applied;
+  RecordVersion applied;
   std::map<Name, std::uint64_t> present;
   std::map<std::string, std::string> startup = {};  // Startup::facts; an older release has none
   // The users that Redis lacks now, but may load from its files at a restart. Unset from an older

@@ -26,8 +26,9 @@ std::string forgotten_hash(const std::string& text) {
 }
 
 // The hashed text contains a space, so it cannot equal a user's name.
-std::string forgotten_hash(Stamp stamp) {
-  return forgotten_hash(std::to_string(stamp.epoch) + ' ' + std::to_string(stamp.number));
+std::string forgotten_hash(RecordVersion record_version) {
+  return forgotten_hash(std::to_string(record_version.epoch) + ' ' +
+                        std::to_string(record_version.number));
 }
 
 }  // namespace
@@ -47,7 +48,7 @@ std::string Record::text_of(const Name& name) const {
 }
 
 // A group that was founded anew may have inherited a record from a higher epoch.
-Stamp Record::next_stamp(std::uint64_t epoch) const {
+RecordVersion Record::next_version(std::uint64_t epoch) const {
   return {std::max(epoch, version_.epoch), version_.number + 1};
 }
 
@@ -78,7 +79,7 @@ void Record::erase(const Name& name) {
   if (const auto gone = items_.extract(name)) count(gone.key(), gone.mapped(), false);
 }
 
-Delta Record::since(Stamp version) const {
+Delta Record::since(RecordVersion version) const {
   Delta delta{version_, digest_};
   for (auto each = by_revision_.upper_bound(version); each != by_revision_.end(); ++each) {
     delta.items.emplace_back(each->second, items_.at(each->second));
@@ -101,14 +102,16 @@ bool Record::take(const Delta& delta) {
   return true;
 }
 
-std::string with_forgotten(std::string list, const std::set<Name>& names, Stamp stamp) {
+std::string with_forgotten(std::string list, const std::set<Name>& names,
+                           RecordVersion record_version) {
   for (const Name& name : names) list += forgotten_hash(name.text);
-  list += forgotten_hash(stamp);
+  list += forgotten_hash(record_version);
   return list.substr(list.size() - std::min(list.size(), kForgottenBytesMax));
 }
 
 std::vector<std::string> forgotten_among(std::string_view list,
-                                         const std::vector<std::string>& users, Stamp since) {
+                                         const std::vector<std::string>& users,
+                                         RecordVersion since) {
   std::unordered_map<std::string, std::string> by_hash;
   for (const std::string& user : users) by_hash[forgotten_hash(user)] = user;
   const std::string end = forgotten_hash(since);

@@ -58,25 +58,25 @@ std::uint64_t hash_of(const Value& value);
 
 // A version of the record, which orders all changes of a cluster. It consists of the leader's epoch
 // and a sequence number.
-struct Stamp {
+struct RecordVersion {
   std::uint64_t epoch = 0;
   std::uint64_t number = 0;
 
   // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
-  friend auto operator<=>(const Stamp&, const Stamp&) = default;
+  friend auto operator<=>(const RecordVersion&, const RecordVersion&) = default;
 };
 
 struct Item {
   Value value;
   // The version at which a client last set the item. Each member applies each such version once.
-  Stamp ordered;
+  RecordVersion ordered;
   // The version at which the value last changed, including direct changes at the primary's Redis.
-  Stamp revised;
+  RecordVersion revised;
 };
 
 // The items that bring an older record up to this version and digest.
 struct Delta {
-  Stamp version;
+  RecordVersion version;
   std::uint64_t digest = 0;
   bool whole = false;  // `items` is complete, and replaces the older record
   std::vector<std::pair<Name, Item>> items = {};
@@ -89,7 +89,7 @@ class Record {
   // The value of the item called `name`; empty if the item is missing or has no value.
   std::string text_of(const Name& name) const;
   const std::map<Name, Item>& items() const { return items_; }
-  Stamp version() const { return version_; }
+  RecordVersion version() const { return version_; }
   // A hash of all names and versions. It omits the values, so it reveals no secret.
   std::uint64_t digest() const { return digest_; }
   std::size_t bytes() const { return bytes_; }
@@ -98,12 +98,12 @@ class Record {
   std::size_t script_bytes() const { return script_bytes_; }
 
   // Returns the version for the next change by the leader of `epoch`.
-  Stamp next_stamp(std::uint64_t epoch) const;
+  RecordVersion next_version(std::uint64_t epoch) const;
   void put(const Name& name, Item item);
   // A delta does not carry removals, so the other nodes then need the whole record.
   void erase(const Name& name);
 
-  Delta since(Stamp version) const;
+  Delta since(RecordVersion version) const;
   Delta whole() const;
   // Returns false, and changes nothing, if the delta is for another record.
   bool take(const Delta& delta);
@@ -112,8 +112,8 @@ class Record {
   void count(const Name& name, const Item& item, bool added);
 
   std::map<Name, Item> items_;
-  std::map<Stamp, Name> by_revision_;
-  Stamp version_;
+  std::map<RecordVersion, Name> by_revision_;
+  RecordVersion version_;
   std::uint64_t digest_ = 0;
   std::size_t bytes_ = 0, deleted_bytes_ = 0, script_bytes_ = 0;
 };
@@ -123,14 +123,16 @@ class Record {
 inline constexpr std::size_t kForgottenHashBytes = 8, kForgottenBytesMax = 2 * kMiB;
 // Returns `list` extended by `names`, which were dropped at the given version. A full list loses
 // its oldest hashes.
-std::string with_forgotten(std::string list, const std::set<Name>& names, Stamp stamp);
+std::string with_forgotten(std::string list, const std::set<Name>& names,
+                           RecordVersion record_version);
 // Returns the `users` that were dropped after the version `since`. If `list` lacks that version,
 // the whole list is searched.
 std::vector<std::string> forgotten_among(std::string_view list,
-                                         const std::vector<std::string>& users, Stamp since);
+                                         const std::vector<std::string>& users,
+                                         RecordVersion since);
 
 // The fields() functions below define the encoding in files and in messages.
-void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }
+void fields(auto& codec, MaybeConst<RecordVersion> auto& m) { codec(m.epoch, m.number); }
 
 // A later release may send an unknown Kind. Such an item is stored and passed on, but not applied.
 void fields(auto& codec, MaybeConst<Name> auto& m) {

@@ -29,7 +29,7 @@ class Memory {
   static constexpr std::uint64_t kUnknown = 1;
 
   struct Entry {
-    Stamp applied;            // the version (`Item::ordered`) that was last applied to Redis
+    RecordVersion applied;    // the version (`Item::ordered`) that was last applied to Redis
     std::uint64_t seen = 0;   // Redis's value right after the item was applied
     std::uint64_t filed = 0;  // the value that Redis started with, or has saved since
     bool kept = false;        // the file's value is an operator's, and overrides the cluster's
@@ -108,7 +108,7 @@ class Store {
   void rewrite() { rewrite_ = true; }
   bool changed() const { return rewrite_ || memory.changed() || record.version() != saved_; }
   // The record's version on the disk.
-  Stamp saved() const { return saved_; }
+  RecordVersion saved() const { return saved_; }
   // Returns the changes to write, or everything after a failure. Requires !saving(). The store may
   // change before end_save(); the next save then has those changes.
   Save begin_save(const Cipher& cipher);
@@ -118,8 +118,8 @@ class Store {
  private:
   bool read_frame(std::string_view payload, const Cipher& cipher);
 
-  Stamp saved_;
-  std::optional<Stamp> saving_;  // the version that is being written
+  RecordVersion saved_;
+  std::optional<RecordVersion> saving_;  // the version that is being written
   bool rewrite_ = false;
   std::size_t room_bytes_ = 0;  // how much may still be appended before the file is rewritten
 };

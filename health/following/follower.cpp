@@ -322,7 +322,7 @@ Position Follower::safe() const {
 
 const FollowedServer* Follower::choose_with_sentinels(Instant now) {
   const FollowedServer* const named = named_server();
-  const std::optional<SentinelWord>& verdict = panel_.verdict();
+  const std::optional<SentinelReport>& verdict = panel_.verdict();
   if (named == nullptr || !verdict) return nullptr;
 
   const bool stepped_down = named->answers() && named->state.role == RedisRole::kReplica;
@@ -413,9 +413,9 @@ const FollowedServer* Follower::incumbent() const {
 // Returns the server that the Sentinels name as the primary. If their address for it is
 // unreachable, a configured address with the same run id may work.
 const FollowedServer* Follower::named_server() const {
-  const std::optional<SentinelWord>& verdict = panel_.verdict();
+  const std::optional<SentinelReport>& verdict = panel_.verdict();
   if (!verdict) return nullptr;
-  const SentinelWord::Server& named = verdict->primary;
+  const SentinelReport::Server& named = verdict->primary;
   const FollowedServer* const by_id = only([&](const FollowedServer& each) {
     return each.listed && !named.run_id.empty() && each.state.run_id == named.run_id;
   });

@@ -22,7 +22,7 @@ bool is_same_sentinel(const SentinelPanel::Seat& one, const SentinelPanel::Seat&
 }
 
 // `entry` is from another Sentinel's list.
-bool has_id_of(const SentinelPanel::Seat& seat, const SentinelWord::Server& entry) {
+bool has_id_of(const SentinelPanel::Seat& seat, const SentinelReport::Server& entry) {
   return !entry.run_id.empty() && seat.word.id == entry.run_id;
 }
 
@@ -31,7 +31,7 @@ bool is_at(const SentinelPanel::Seat& seat, const Endpoint& address) {
 }
 
 // Whether more than half of the addresses in the settings name the primary of `word`.
-bool most_listed_agree(const std::vector<SentinelPanel::Seat>& seats, const SentinelWord& word) {
+bool most_listed_agree(const std::vector<SentinelPanel::Seat>& seats, const SentinelReport& word) {
   const auto agreeing = std::ranges::count_if(seats, [&](const SentinelPanel::Seat& each) {
     return each.listed && each.names(word.primary.address);
   });
@@ -64,8 +64,8 @@ std::optional<SentinelEntry> read_sentinel_entry(ReplyReader& reader) {
 }
 
 // Returns an empty list for an error reply, such as NOPERM.
-std::vector<SentinelWord::Server> read_sentinel_list(std::string_view reply) {
-  std::vector<SentinelWord::Server> list;
+std::vector<SentinelReport::Server> read_sentinel_list(std::string_view reply) {
+  std::vector<SentinelReport::Server> list;
   ReplyReader reader(reply);
   ReplyElement array;
   if (!reader.next(array)) return list;
@@ -110,8 +110,8 @@ std::vector<std::string> sentinel_questions(std::string_view name, bool thorough
   return requests;
 }
 
-Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
-                                        const SentinelWord& before) {
+Result<SentinelReport> read_sentinel_report(std::span<const std::string> replies,
+                                            const SentinelReport& before) {
   const bool thorough = replies.size() == 5;
   AZIMUTH_CHECK(thorough || replies.size() == 2);
   for (const std::string& reply : replies.first(2)) {
@@ -123,7 +123,7 @@ Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
   const std::optional<Endpoint> named = read_named_address(replies[1]);
   if (!master || !named) return sentinel_fault("it names no valid address for the primary");
 
-  SentinelWord word;
+  SentinelReport word;
   word.primary.address = *named;
   read_number(master->config_epoch, word.config_epoch);
   read_number(master->down_after_ms, word.down_after_ms);
@@ -136,11 +136,11 @@ Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
     word.primary_down = master->flags.find("_down") != std::string_view::npos;
     word.failing_over = master->flags.find("failover_in_progress") != std::string_view::npos;
   }
-  const auto recall = [&primary = word.primary](const SentinelWord::Server& known) {
+  const auto recall = [&primary = word.primary](const SentinelReport::Server& known) {
     if (primary.run_id.empty() && known.address == primary.address) primary.run_id = known.run_id;
   };
   recall(before.primary);
-  for (const SentinelWord::Server& each : before.replicas) recall(each);
+  for (const SentinelReport::Server& each : before.replicas) recall(each);
   return word;
 }
 
@@ -152,7 +152,7 @@ void SentinelPanel::on_replies(const Endpoint& address, const std::string& reach
                                std::span<const std::string> replies) {
   for (Seat& seat : seats_) {
     if (seat.address != address) continue;
-    Result<SentinelWord> word = read_sentinel_word(replies, seat.word);
+    Result<SentinelReport> word = read_sentinel_report(replies, seat.word);
     if (!word.ok()) return on_trouble(address, Contact::kRefuses, word.error().message);
     seat.contact = Contact::kAnswers;
     seat.trouble.clear();
@@ -171,10 +171,10 @@ void SentinelPanel::on_trouble(const Endpoint& address, Contact contact, const s
 }
 
 void SentinelPanel::deliberate(Instant now, bool afresh) {
-  if (const SentinelWord* const best = most_voted(); best != nullptr && carries(*best, afresh)) {
+  if (const SentinelReport* const best = most_voted(); best != nullptr && carries(*best, afresh)) {
     if (!is_ours(*best)) servers_.clear();
     verdict_ = *best;
-    for (const SentinelWord::Server& each : best->replicas) add_address(servers_, each.address);
+    for (const SentinelReport::Server& each : best->replicas) add_address(servers_, each.address);
   }
   if (!verdict_) return;
 
@@ -212,7 +212,7 @@ std::size_t SentinelPanel::count_sentinels(const Test& test) const {
   }));
 }
 
-std::size_t SentinelPanel::votes_for(const SentinelWord& word) const {
+std::size_t SentinelPanel::votes_for(const SentinelReport& word) const {
   return count_sentinels([&](const Seat& each) { return each.names(word.primary.address); });
 }
 
@@ -222,7 +222,7 @@ bool SentinelPanel::confirmed() const { return verdict_ && votes_for(*verdict_) 
 // so it keeps its vote while another Sentinel lists it.
 bool SentinelPanel::is_voter(const Seat& seat) const {
   if (seat.answers()) return is_ours(seat.word);
-  const auto is_seat = [&](const SentinelWord::Server& entry) {
+  const auto is_seat = [&](const SentinelReport::Server& entry) {
     return has_id_of(seat, entry) || is_at(seat, entry.address);
   };
   return seat.heard_at && std::ranges::any_of(seats_, [&](const Seat& other) {
@@ -233,8 +233,8 @@ bool SentinelPanel::is_voter(const Seat& seat) const {
 // Returns the report with the most votes, then the highest epoch, or null on a tie. An address may
 // be reused by another group's Sentinel. So a report of an unknown primary counts only if its
 // Sentinel is known by id, or most configured addresses agree.
-const SentinelWord* SentinelPanel::most_voted() const {
-  const SentinelWord* best = nullptr;
+const SentinelReport* SentinelPanel::most_voted() const {
+  const SentinelReport* best = nullptr;
   std::pair<std::size_t, std::uint64_t> best_rank;
   bool tied = false;
   for (const Seat& seat : seats_) {
@@ -254,7 +254,7 @@ const SentinelWord* SentinelPanel::most_voted() const {
 }
 
 // Whether the report with the most votes becomes the verdict, even if its epoch is lower.
-bool SentinelPanel::carries(const SentinelWord& word, bool afresh) const {
+bool SentinelPanel::carries(const SentinelReport& word, bool afresh) const {
   const bool all_asked = find_by(seats_, &Seat::contact, Contact::kUnasked) == nullptr;
   // On Kubernetes, all Sentinels and servers may get new addresses behind the listed name.
   const bool rebuilt = !is_ours(word) && most_listed_agree(seats_, word) && !confirmed();
@@ -284,7 +284,7 @@ void SentinelPanel::renew_seats(Instant now) {
   for (Seat& seat : seats_) {
     if (calm_ && seat.heard_at && now - *seat.heard_at >= kGoneAfter) seat.heard_at.reset();
     if (!answers_as_ours(seat)) continue;
-    for (const SentinelWord::Server& entry : seat.word.sentinels) {
+    for (const SentinelReport::Server& entry : seat.word.sentinels) {
       const auto reaches = [&](const Seat& each) {
         return answers_as_ours(each) && has_id_of(each, entry);
       };
@@ -304,9 +304,9 @@ void SentinelPanel::renew_seats(Instant now) {
   }
 }
 
-bool SentinelPanel::is_ours(const SentinelWord& word) const {
+bool SentinelPanel::is_ours(const SentinelReport& word) const {
   if (!verdict_) return false;
-  const auto is_primary = [&named = verdict_->primary.address](const SentinelWord::Server& each) {
+  const auto is_primary = [&named = verdict_->primary.address](const SentinelReport::Server& each) {
     return each.address == named;
   };
   return is_primary(word.primary) || is_in(word.primary.address, servers_) ||

@@ -24,7 +24,7 @@ namespace azimuth {
 // Limits how many servers, and how many Sentinels, azimuth learns from the Sentinels' replies.
 inline constexpr std::size_t kDiscoveredMax = 32;
 
-struct SentinelWord {
+struct SentinelReport {
   struct Server {
     Endpoint address;
     std::string run_id;  // empty until the Sentinel has read this server's INFO
@@ -46,8 +46,8 @@ std::vector<std::string> sentinel_questions(std::string_view name, bool thorough
 
 // Parses the replies to sentinel_questions(). If the round was not `thorough`, copies the id and
 // the lists from `before`. An error's message says what is wrong with the Sentinel.
-Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
-                                        const SentinelWord& before);
+Result<SentinelReport> read_sentinel_report(std::span<const std::string> replies,
+                                            const SentinelReport& before);
 
 // How a polled server or Sentinel has last responded.
 enum class Contact : std::uint8_t {
@@ -70,7 +70,7 @@ class SentinelPanel {
     Contact contact = Contact::kUnasked;
     std::string trouble = {};  // why it does not answer
     std::string reached = {};  // its numeric address
-    SentinelWord word = {};    // The Sentinel's last report.
+    SentinelReport word = {};  // The Sentinel's last report.
     // When the Sentinel last reported on our servers. Nullopt if it never has, or counts as gone.
     std::optional<Instant> heard_at = {};
 
@@ -92,7 +92,7 @@ class SentinelPanel {
 
   const std::vector<Seat>& seats() const { return seats_; }
   // Returns the report that azimuth believes. It is kept while no Sentinel answers.
-  const std::optional<SentinelWord>& verdict() const { return verdict_; }
+  const std::optional<SentinelReport>& verdict() const { return verdict_; }
   std::string why_no_verdict() const;
   // The servers of the group, the primary first.
   const std::vector<Endpoint>& servers() const { return servers_; }
@@ -110,17 +110,17 @@ class SentinelPanel {
   using Test = std::function<bool(const Seat&)>;
 
   std::size_t count_sentinels(const Test& test) const;
-  std::size_t votes_for(const SentinelWord& word) const;
-  bool is_ours(const SentinelWord& word) const;
+  std::size_t votes_for(const SentinelReport& word) const;
+  bool is_ours(const SentinelReport& word) const;
   bool answers_as_ours(const Seat& seat) const { return seat.answers() && is_ours(seat.word); }
   bool is_voter(const Seat& seat) const;
-  const SentinelWord* most_voted() const;
-  bool carries(const SentinelWord& word, bool afresh) const;
+  const SentinelReport* most_voted() const;
+  bool carries(const SentinelReport& word, bool afresh) const;
   void discover_servers();
   void renew_seats(Instant now);
 
   std::vector<Seat> seats_;
-  std::optional<SentinelWord> verdict_;
+  std::optional<SentinelReport> verdict_;
   std::vector<Endpoint> servers_;
   bool failing_over_ = false;
   bool calm_ = false;

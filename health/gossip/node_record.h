@@ -41,7 +41,7 @@ struct NodeRecord {
   bool tries_tcp = false;      // its release takes part in the TCP reachability checks
   bool redis_loading = false;  // its Redis is reading its data at this moment
   bool knows_regions = false;  // its release obeys Electorate::region
-  bool marks_cursors = false;  // its release tags SCAN cursors (session/scan_cursor.h)
+  bool marks_cursors = false;  // its release marks SCAN cursors (session/scan_cursor.h)
   std::uint64_t epoch = 0;     // the epoch that the node follows or leads
   std::string leader;          // the leader of `epoch`, as far as the node knows
   std::string replid;          // the replication id of its Redis

@@ -18,7 +18,7 @@ namespace {
 constexpr std::string_view kTitle = "azimuth group state 1";
 constexpr std::string_view kMembersTitle = "azimuth group members 1";
 constexpr std::string_view kNobody = "-";  // stands for an empty name; no real name is "-"
-constexpr char kRegionMark = '@';
+constexpr char kRegionPrefix = '@';
 
 std::string hexadecimal(std::uint64_t value) {
   std::string text(16, '0');
@@ -205,14 +205,14 @@ bool Electorate::has_room_for_region(std::string_view name) const {
 std::vector<std::string> Electorate::removed_and_region() const {
   std::vector<std::string> names = removed;
   if (region.empty()) return names;
-  const std::string marked = kRegionMark + region;
+  const std::string marked = kRegionPrefix + region;
   names.insert(std::upper_bound(names.begin(), names.end(), marked), marked);
   return names;
 }
 
 void Electorate::set_removed_and_region(std::vector<std::string> names) {
   const auto marked = std::ranges::find_if(
-      names, [](const std::string& each) { return each.size() > 1 && each[0] == kRegionMark; });
+      names, [](const std::string& each) { return each.size() > 1 && each[0] == kRegionPrefix; });
   region.clear();
   if (marked != names.end()) {
     region = marked->substr(1);

@@ -84,14 +84,14 @@ void drop_foreign_elements(Change& change, const Touch& touch) {
 }
 
 void add_history(Write& write, const Touch& touch) {
-  write.stamp = touch.written;
+  write.timestamp = touch.written;
   if (touch.style == Style::kCounter && touch.replaced == 0) {
     write.increment = increment_text(touch.sum);
   }
   if (collection_of(touch.style) == Kind::kNone || write.kind == Kind::kDump) return;
   const auto found = touch.parts.find(write.field);
   const Part part = found != touch.parts.end() ? found->second : Part{touch.replaced, 0, false};
-  write.stamp = write.value ? part.written : std::max(part.written, part.ttl);
+  write.timestamp = write.value ? part.written : std::max(part.written, part.ttl);
   write.ttl = part.ttl;
   if (part.only_incremented && part.written != 0 && write.value) {
     write.increment = increment_text(part.sum);
@@ -127,7 +127,8 @@ void change_fields(auto& visit, auto& change, int version) {
 }
 
 void write_fields(auto& visit, auto& write, int version) {
-  visit(write.kind, write.field, write.value, write.increment, write.field_expires_ms, write.stamp);
+  visit(write.kind, write.field, write.value, write.increment, write.field_expires_ms,
+        write.timestamp);
   if (version >= 3) visit(write.ttl);
 }
 
@@ -189,10 +190,13 @@ bool Change::is_whole() const {
 }
 
 void Change::shift(std::int64_t ms) {
-  const auto move = [ms](Stamp& stamp) { stamp += is_timed(stamp) ? static_cast<Stamp>(ms) : 0; };
-  for (Stamp* stamp : {&did.written, &did.replaced, &did.trimmed, &did.ttl}) move(*stamp);
+  const auto move = [ms](Timestamp& timestamp) {
+    timestamp += is_timed(timestamp) ? static_cast<Timestamp>(ms) : 0;
+  };
+  for (Timestamp* timestamp : {&did.written, &did.replaced, &did.trimmed, &did.ttl})
+    move(*timestamp);
   for (Write& write : writes) {
-    move(write.stamp);
+    move(write.timestamp);
     move(write.ttl);
   }
 }

@@ -68,8 +68,8 @@ struct Write {
   // The sum of the increments, if only increments led to `value`; otherwise empty.
   std::string increment = {};
   std::int64_t field_expires_ms = 0;  // Unix time; 0: never
-  Stamp stamp = 0;                    // when it was written; 0 if unchanged since the fork
-  Stamp ttl = 0;                      // when a field's TTL was set or cleared
+  Timestamp timestamp = 0;            // when it was written; 0 if unchanged since the fork
+  Timestamp ttl = 0;                  // when a field's TTL was set or cleared
 };
 
 // Formats `sum` for `Write::increment`. Returns "" if Redis would refuse so large an increment.

@@ -72,7 +72,7 @@ class Planner {
       plan_.losses = losses_of(change_, reason::kSuperseded);
       // If the loser set the TTL while replacing the key (SET with EX), the TTL is dropped with the
       // value.
-      const Stamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
+      const Timestamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
       if (present_.type == change_.type && loser_.ttl > others) merge_ttl();
       return plan_.commands.empty() ? Verdict::kSuperseded : Verdict::kMerged;
     }
@@ -92,7 +92,7 @@ class Planner {
     if (winner_.replaced != 0 || loser_.replaced != 0) return true;
     if (loser_.trimmed != 0 && winner_.has_shrunk) return true;
     return std::ranges::any_of(change_.writes, [&](const Write& write) {
-      if (write.stamp == 0 || write.kind != collection_of(loser_.style)) return false;
+      if (write.timestamp == 0 || write.kind != collection_of(loser_.style)) return false;
       const Part theirs = winners_part(write);
       if (!write.value && winner_.trimmed != 0) return true;
       return theirs.written != 0 && !adds_up(write, theirs);
@@ -203,20 +203,20 @@ class Planner {
     std::set<std::string_view> kept;
     for (const Write& write : change_.writes) {
       if (write.kind != type) continue;  // Skip removals from a time when the key had another type.
-      if (write.value && write.stamp != 0) merge_part(write);
-      if (write.value && write.stamp == 0) merge_field_ttl(write);
+      if (write.value && write.timestamp != 0) merge_part(write);
+      if (write.value && write.timestamp == 0) merge_field_ttl(write);
       kept.insert(write.field);
     }
     for (const Write& write : change_.writes) {
       if (!write.value && write.kind == type) merge_part(write);
     }
     if (!change_.is_whole() || outlived_the_loser()) return;
-    const Stamp removed = std::max(loser_.replaced, loser_.trimmed);
+    const Timestamp removed = std::max(loser_.replaced, loser_.trimmed);
     for (const Write& theirs : whole_writes(type, read(whole_read(key_, type)))) {
       // A pop on the loser, however late, cannot have removed a member that the winner wrote.
-      const Stamp written = winners_part(theirs).written;
+      const Timestamp written = winners_part(theirs).written;
       if (kept.contains(theirs.field) || (written != 0 && written >= loser_.replaced)) continue;
-      merge_part({.kind = type, .field = theirs.field, .stamp = removed});
+      merge_part({.kind = type, .field = theirs.field, .timestamp = removed});
     }
   }
 
@@ -246,16 +246,18 @@ class Planner {
         change_.fields_expire && write.kind == Kind::kHash && !write.value;
     // If the key expired on the loser, the loser's counter restarted from zero.
     const bool resets = theirs.written != 0 && theirs.only_incremented && outlived_the_loser();
-    if (theirs.written >= write.stamp || theirs.in_unit || (in_use && may_have_expired) || resets) {
+    if (theirs.written >= write.timestamp || theirs.in_unit || (in_use && may_have_expired) ||
+        resets) {
       return supersede(std::move(write));
     }
     const Command current = part_read(key_, write.kind, write.field);
-    const bool may_be_popped = theirs.written != 0 && winner_.trimmed >= write.stamp;
+    const bool may_be_popped = theirs.written != 0 && winner_.trimmed >= write.timestamp;
     if (may_be_popped && write.value && !read(current).text) return supersede(std::move(write));
     if (theirs.written != 0 || change_.maybe_same) displace(write, current);
     guard(current);
     write.increment.clear();
-    if (theirs.ttl > std::max(write.stamp, write.ttl)) write.field_expires_ms = deadline_of(write);
+    if (theirs.ttl > std::max(write.timestamp, write.ttl))
+      write.field_expires_ms = deadline_of(write);
     take(write);
   }
 
@@ -264,7 +266,7 @@ class Planner {
   void merge_field_ttl(const Write& write) {
     if (write.ttl == 0) return;
     const Part theirs = winners_part(write);
-    const Stamp changed = std::max(theirs.ttl, theirs.only_incremented ? 0 : theirs.written);
+    const Timestamp changed = std::max(theirs.ttl, theirs.only_incremented ? 0 : theirs.written);
     const bool in_use = theirs.written != 0 || theirs.ttl != 0;
     if (write.ttl > changed && !(in_use && has_passed(write.field_expires_ms))) {
       return take(field_ttl_write(key_, write));
@@ -432,8 +434,8 @@ std::vector<Loss> losses_of(const Change& change, std::string_view why) {
   const bool only_trimmed = change.did.style == Style::kZset && change.did.replaced == 0;
   if (needs_deletion(change) && !only_trimmed) losses.push_back({{Kind::kNone}, text});
   for (const Write& write : change.writes) {
-    if (write.stamp != 0) losses.push_back({write, text});
-    const bool keeps_ttl = write.stamp == 0 || !write.increment.empty();
+    if (write.timestamp != 0) losses.push_back({write, text});
+    const bool keeps_ttl = write.timestamp == 0 || !write.increment.empty();
     if (keeps_ttl && write.ttl != 0) losses.push_back({field_ttl_write(change.key, write), text});
   }
   if (change.expires_ms != 0 || change.did.ttl > change.did.replaced) {

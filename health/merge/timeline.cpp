@@ -16,7 +16,7 @@ constexpr std::size_t kSamplesMax = 4096;
 bool take_number(std::string_view& text, std::uint64_t& sum) {
   const std::string_view word = take_until(text, ' ');
   std::uint64_t number = 0;
-  if (!read_number(word, number) || number >= kBeforeMarks - sum) return false;
+  if (!read_number(word, number) || number >= kBeforeClockRecords - sum) return false;
   sum += number;
   return true;
 }
@@ -32,17 +32,18 @@ bool is_all_bookkeeping(std::string_view bytes) {
 
 }  // namespace
 
-bool is_mark(const Words& words) {
+bool is_clock_record(const Words& words) {
   return words.size() == 3 && words[1] == kClockKey && equal_ignoring_case(words[0], "set");
 }
 
 bool is_bookkeeping(const Words& words) {
   const auto is = [&](std::string_view name) { return equal_ignoring_case(words[0], name); };
   return is("select") || is("multi") || is("exec") || is_about_checkpoint(words) ||
-         is_mark(words) || (words.size() == 2 && words[1] == kClockKey);
+         is_clock_record(words) || (words.size() == 2 && words[1] == kClockKey);
 }
 
-void MarkWriter::on_written(std::uint64_t offset, std::string_view bytes, std::uint64_t unix_ms) {
+void ClockRecordWriter::on_written(std::uint64_t offset, std::string_view bytes,
+                                   std::uint64_t unix_ms) {
   if (offset <= end()) return;
   if (samples_.size() == kSamplesMax) take(unix_ms);
   has_news_ = has_news_ || offset - end() > bytes.size() || !is_all_bookkeeping(bytes);
@@ -50,7 +51,7 @@ void MarkWriter::on_written(std::uint64_t offset, std::string_view bytes, std::u
   samples_.back().offset = offset;
 }
 
-std::string MarkWriter::take(std::uint64_t unix_ms) {
+std::string ClockRecordWriter::take(std::uint64_t unix_ms) {
   // The last span has no end. Its time applies to all later writes until another clock record
   // follows.
   samples_.push_back({end(), unix_ms});
@@ -70,20 +71,21 @@ std::string MarkWriter::take(std::uint64_t unix_ms) {
 }
 
 void Timeline::add(const Words& words) {
-  if (!is_mark(words)) return;
+  if (!is_clock_record(words)) return;
   std::string_view text = words[2];
   std::uint64_t offset = 0, unix_ms = 0;
   while (take_number(text, offset) && take_number(text, unix_ms)) {
-    const Stamp stamp = std::max(stamp_at(unix_ms), empty() ? 0 : spans_.back().stamp);
-    if (empty() || spans_.back().behind < offset) spans_.push_back({offset, stamp});
-    spans_.back().stamp = stamp;
+    const Timestamp timestamp =
+        std::max(timestamp_at(unix_ms), empty() ? 0 : spans_.back().timestamp);
+    if (empty() || spans_.back().behind < offset) spans_.push_back({offset, timestamp});
+    spans_.back().timestamp = timestamp;
   }
 }
 
-Stamp Timeline::at(std::uint64_t offset, Stamp earliest) const {
+Timestamp Timeline::at(std::uint64_t offset, Timestamp earliest) const {
   const auto next =
       std::ranges::partition_point(spans_, [&](const Span& span) { return span.behind < offset; });
-  return next == spans_.begin() ? earliest : std::prev(next)->stamp;
+  return next == spans_.begin() ? earliest : std::prev(next)->timestamp;
 }
 
 }  // namespace azimuth::merge

@@ -20,27 +20,27 @@ namespace azimuth::merge {
 
 // A timestamp that orders the writes of different sides of a split; higher means later. The values,
 // in ascending order, are 0 (never written), the losing side's epoch (for its writes of unknown
-// time), kBeforeMarks, real times from stamp_at(), and kLatest.
-using Stamp = std::uint64_t;
+// time), kBeforeClockRecords, real times from timestamp_at(), and kLatest.
+using Timestamp = std::uint64_t;
 // The timestamp of the winner's writes from before it noticed the split. No other side was writable
 // then.
-inline constexpr Stamp kBeforeMarks = Stamp{1} << 62;
-inline constexpr Stamp kLatest = UINT64_MAX;
-constexpr Stamp stamp_at(std::uint64_t unix_ms) { return kBeforeMarks + unix_ms; }
-constexpr bool is_timed(Stamp stamp) { return stamp > kBeforeMarks; }
+inline constexpr Timestamp kBeforeClockRecords = Timestamp{1} << 62;
+inline constexpr Timestamp kLatest = UINT64_MAX;
+constexpr Timestamp timestamp_at(std::uint64_t unix_ms) { return kBeforeClockRecords + unix_ms; }
+constexpr bool is_timed(Timestamp timestamp) { return timestamp > kBeforeClockRecords; }
 
 // A clock record is a transaction in database 0 that sets and deletes this key. The log calls these
 // records "time marks".
 inline constexpr std::string_view kClockKey = "azimuth:merge:clock";
-bool is_mark(const Words& words);
+bool is_clock_record(const Words& words);
 // Whether a command is SELECT, MULTI or EXEC, or part of a clock record or a checkpoint.
 bool is_bookkeeping(const Words& words);
 
 // Produces the clock records of one primary.
-class MarkWriter {
+class ClockRecordWriter {
  public:
   // The first clock record covers the writes after `offset`.
-  explicit MarkWriter(std::uint64_t offset) : from_(offset) {}
+  explicit ClockRecordWriter(std::uint64_t offset) : from_(offset) {}
 
   // Call when the stream has reached `offset`; `bytes` are its latest bytes. If take() is not
   // called for long, old samples are dropped.
@@ -74,12 +74,12 @@ class Timeline {
   // Returns the timestamp of the command that ends at `offset`. If no clock record covers the
   // command, returns the last earlier timestamp, or else `earliest`. Timestamps never decrease,
   // even if a clock was set back.
-  Stamp at(std::uint64_t offset, Stamp earliest) const;
+  Timestamp at(std::uint64_t offset, Timestamp earliest) const;
 
  private:
   struct Span {
     std::uint64_t behind;  // the span runs from this offset to the start of the next span
-    Stamp stamp;
+    Timestamp timestamp;
   };
   std::deque<Span> spans_;
 };
@@ -103,13 +103,13 @@ inline std::string unit_heading(UnitId unit, std::string_view filed_as) {
 
 // The timestamp and unit of the merged writes that follow, as announced by the marker key.
 struct MarkerState {
-  Stamp stamp = 1;  // the marker's last numeric value
+  Timestamp timestamp = 1;  // the marker's last numeric value
   UnitId unit = 0;
 
   // Takes the marker's next value. If the value came from unit_heading(), returns its `filed_as`.
   // Unrecognized values are ignored, since the key is also scratch space for HyperLogLogs.
   std::optional<std::string_view> read(std::string_view value) {
-    if (read_number(value, stamp)) stamp = std::max<Stamp>(stamp, 1);
+    if (read_number(value, timestamp)) timestamp = std::max<Timestamp>(timestamp, 1);
     if (!value.starts_with("unit ")) return std::nullopt;
     value.remove_prefix(value.find(' ') + 1);
     unit = static_cast<UnitId>(leading_number(value));

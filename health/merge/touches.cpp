@@ -23,14 +23,14 @@ Style combined(Style a, Style b) {
   return is_list(a) && is_list(b) ? Style::kList : Style::kOpaque;
 }
 
-void raise_to(Stamp& stamp, Stamp least) { stamp = std::max(stamp, least); }
+void raise_to(Timestamp& timestamp, Timestamp least) { timestamp = std::max(timestamp, least); }
 
-void replace(Touch& touch, Op op, Stamp stamp) {
+void replace(Touch& touch, Op op, Timestamp timestamp) {
   touch.deleted = touch.deleted || op == Op::kDelete;
   touch.had_ttl = touch.had_ttl || (op == Op::kDelete && touch.ttl != 0);
-  raise_to(touch.written, stamp);
+  raise_to(touch.written, timestamp);
   touch.replaced = touch.written;
-  if (op != Op::kOverwrite) raise_to(touch.ttl, stamp);
+  if (op != Op::kOverwrite) raise_to(touch.ttl, timestamp);
   touch.style = Style::kNone;
   touch.shrunk = true;
   touch.in_unit = touch.in_unit && op == Op::kOverwrite;
@@ -75,9 +75,9 @@ Touch& Touches::track(int db, std::string_view key) {
   Touch& touch = at->second;
   if (!is_new) return touch;
   bytes_ += kNodeBytes + sizeof(Touch) + key.size();
-  for (const auto& [flushed, stamp] : flushed_) {
+  for (const auto& [flushed, timestamp] : flushed_) {
     if (flushed != db && flushed != kAllDatabases) continue;
-    touch.replaced = touch.ttl = stamp;
+    touch.replaced = touch.ttl = timestamp;
     touch.flushed = true;
   }
   return touch;
@@ -85,7 +85,7 @@ Touch& Touches::track(int db, std::string_view key) {
 
 // --- from commands to steps ----------------------------------------------------------------------
 
-void Touches::add(const Words& words, std::uint64_t offset, Stamp stamp) {
+void Touches::add(const Words& words, std::uint64_t offset, Timestamp timestamp) {
   if (take_framing(words)) return;
   const bool merged = author_ != Author::kClient;
   if (merged && words.size() > 1 && words[1].starts_with(kMarkerPrefix)) return;
@@ -106,8 +106,8 @@ void Touches::add(const Words& words, std::uint64_t offset, Stamp stamp) {
       skipped_.push_back({db_, offset, encode({words.begin(), words.end()})});
       bytes_ += kNodeBytes + skipped_.back().command.size();
     }
-    step_.push_back(
-        {std::move(effect), offset, merged ? open_marker_.stamp : stamp, author_, open_marker_});
+    step_.push_back({std::move(effect), offset, merged ? open_marker_.timestamp : timestamp,
+                     author_, open_marker_});
   }
   if (!in_transaction_) end_step(is_named(words, "del") || is_named(words, "unlink"));
 }
@@ -223,11 +223,11 @@ bool Touches::is_unit() const {
 void Touches::apply(const Pending& pending, bool in_unit) {
   const Effect& effect = pending.effect;
   if (!effect.has_key() && in_unit && !is_winner()) broken_units_.insert(unit_);
-  if (effect.op == Op::kFlush) flush(effect.db, pending.stamp);
+  if (effect.op == Op::kFlush) flush(effect.db, pending.timestamp);
   if (const int other = static_cast<int>(effect.amount);
       effect.op == Op::kSwap && other != effect.db) {
     for (const int db : {effect.db, other}) {
-      if (is_winner()) flush(db, pending.stamp);
+      if (is_winner()) flush(db, pending.timestamp);
       swapped_.insert(db);
     }
     if (!is_winner()) databases_[effect.db].swap(databases_[other]);
@@ -244,7 +244,7 @@ void Touches::apply(const Pending& pending, bool in_unit) {
     return;
   }
   touch->offset = pending.offset;
-  write(*touch, effect, pending.stamp, in_unit);
+  write(*touch, effect, pending.timestamp, in_unit);
   if (!is_winner()) log(*touch, effect, in_unit);
 }
 
@@ -254,28 +254,28 @@ Touch* Touches::find(int db, std::string_view key) {
   return is_winner() ? nullptr : &track(db, key);
 }
 
-void Touches::write(Touch& touch, const Effect& effect, Stamp stamp, bool in_unit) {
+void Touches::write(Touch& touch, const Effect& effect, Timestamp timestamp, bool in_unit) {
   const Op op = effect.op;
-  if (op == Op::kExpire) return raise_to(touch.ttl, stamp);
+  if (op == Op::kExpire) return raise_to(touch.ttl, timestamp);
   if (op <= Op::kDelete) {
-    replace(touch, op, stamp);
+    replace(touch, op, timestamp);
   } else {
     touch.style = combined(touch.style, effect.style);
     touch.shrunk = op == Op::kRemovePart || op == Op::kExpirePart || op == Op::kTrim ||
                    op == Op::kPop || op == Op::kUnknown || effect.style == Style::kList ||
                    effect.style == Style::kOpaque;
     touch.has_shrunk = touch.has_shrunk || touch.shrunk;
-    raise_to(touch.written, stamp);
+    raise_to(touch.written, timestamp);
   }
   touch.in_unit = touch.in_unit || in_unit;
   touch.unknown = touch.unknown || op == Op::kUnknown;
   if (op == Op::kIncrement) touch.sum += effect.amount;
-  if (op == Op::kTrim) raise_to(touch.trimmed, stamp);
-  if (op == Op::kStream) write_stream(touch, effect, stamp);
-  if (effect.has_part()) write_part(touch, effect, stamp, in_unit);
+  if (op == Op::kTrim) raise_to(touch.trimmed, timestamp);
+  if (op == Op::kStream) write_stream(touch, effect, timestamp);
+  if (effect.has_part()) write_part(touch, effect, timestamp, in_unit);
 }
 
-void Touches::write_part(Touch& touch, const Effect& effect, Stamp stamp, bool in_unit) {
+void Touches::write_part(Touch& touch, const Effect& effect, Timestamp timestamp, bool in_unit) {
   const auto [at, is_new] = touch.parts.try_emplace(effect.part);
   Part& part = at->second;
   if (is_new) {
@@ -284,15 +284,15 @@ void Touches::write_part(Touch& touch, const Effect& effect, Stamp stamp, bool i
     part.only_incremented = touch.replaced == 0;
     part.in_unit = touch.replaced != 0 && touch.in_unit;
   }
-  if (effect.op == Op::kExpirePart) return raise_to(part.ttl, stamp);
-  raise_to(part.written, stamp);
+  if (effect.op == Op::kExpirePart) return raise_to(part.ttl, timestamp);
+  raise_to(part.written, timestamp);
   const bool increments = effect.op == Op::kIncrementPart;
   part.sum += effect.amount;
   part.only_incremented = part.only_incremented && increments;
   part.in_unit = in_unit || (part.in_unit && (increments || effect.op == Op::kOverwritePart));
 }
 
-void Touches::write_stream(Touch& touch, const Effect& effect, Stamp stamp) {
+void Touches::write_stream(Touch& touch, const Effect& effect, Timestamp timestamp) {
   if (!is_winner()) {
     touch.commands.push_back(effect.part);
     bytes_ += kNodeBytes + effect.part.size();
@@ -305,7 +305,7 @@ void Touches::write_stream(Touch& touch, const Effect& effect, Stamp stamp) {
     if (touch.first_entry == EntryId{}) touch.first_entry = id;
   } else if (const std::size_t group = name == "xgroup" ? 3 : 2;
              (name == "xgroup" || name == "xclaim") && group < command.size()) {
-    write_part(touch, {.op = Op::kSetPart, .part = command[group]}, stamp, false);
+    write_part(touch, {.op = Op::kSetPart, .part = command[group]}, timestamp, false);
   } else if (name != "xtrim") {
     touch.has_shrunk = true;
   }
@@ -326,15 +326,15 @@ void Touches::log(Touch& touch, const Effect& effect, bool in_unit) {
   bytes_ += sizeof(Act) + part.size();
 }
 
-void Touches::flush(int db, Stamp stamp) {
-  if (!is_winner()) flushed_[db] = stamp;
+void Touches::flush(int db, Timestamp timestamp) {
+  if (!is_winner()) flushed_[db] = timestamp;
   for (auto& [number, keys] : databases_) {
     if (db != kAllDatabases && db != number) continue;
     for (auto& [key, touch] : keys) {
       for (const Act& act : touch.acts) {
         if (!act.single) broken_units_.insert(act.unit);
       }
-      replace(touch, Op::kReplace, stamp);
+      replace(touch, Op::kReplace, timestamp);
     }
     if (!is_winner()) keys.clear();
   }

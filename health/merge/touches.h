@@ -35,10 +35,10 @@ struct Summary {
   bool deleted = false;        // there was a DEL, which may have been an expiry or an eviction
   bool had_ttl = false;        // this side may have given the key a TTL before that DEL
   bool flushed = false;        // it was last replaced by a loser's flush
-  Stamp written = 0;           // when the value last changed in any way
-  Stamp replaced = 0;          // when the whole key was last set or deleted
-  Stamp trimmed = 0;           // when members were last removed without being named (ZPOPMIN)
-  Stamp ttl = 0;               // when the TTL was last set or cleared
+  Timestamp written = 0;       // when the value last changed in any way
+  Timestamp replaced = 0;      // when the whole key was last set or deleted
+  Timestamp trimmed = 0;       // when members were last removed without being named (ZPOPMIN)
+  Timestamp ttl = 0;           // when the TTL was last set or cleared
   ListEnd left, right;
   std::uint64_t offset = 0;  // the replication offset after the key's last command
 
@@ -49,8 +49,8 @@ struct Summary {
 
 // A field, a member, a consumer group, or a job in a list.
 struct Part {
-  Stamp written = 0;
-  Stamp ttl = 0;  // when a field's TTL was last set or cleared
+  Timestamp written = 0;
+  Timestamp ttl = 0;  // when a field's TTL was last set or cleared
   bool only_incremented = true;
   bool in_unit = false;  // a unit wrote this part, and no single write has overwritten it
   long double sum = 0;   // exact for 64-bit integers
@@ -113,7 +113,7 @@ class Touches {
   void begin_in(int db) { db_ = db; }
   // Takes the next command of the stream, which ends at `offset`. `words` must not be empty. A
   // transaction takes effect at its EXEC.
-  void add(const Words& words, std::uint64_t offset, Stamp stamp);
+  void add(const Words& words, std::uint64_t offset, Timestamp timestamp);
 
   const std::map<int, Keys>& databases() const { return databases_; }
   const std::vector<Skipped>& skipped() const { return skipped_; }
@@ -136,7 +136,7 @@ class Touches {
   struct Pending {
     Effect effect;
     std::uint64_t offset = 0;
-    Stamp stamp = 0;
+    Timestamp timestamp = 0;
     Author author = Author::kClient;
     MarkerState marker;
   };
@@ -154,17 +154,17 @@ class Touches {
   bool is_unit() const;
   void apply(const Pending& pending, bool in_unit);
   Touch* find(int db, std::string_view key);
-  void write(Touch& touch, const Effect& effect, Stamp stamp, bool in_unit);
-  void write_part(Touch& touch, const Effect& effect, Stamp stamp, bool in_unit);
-  void write_stream(Touch& touch, const Effect& effect, Stamp stamp);
+  void write(Touch& touch, const Effect& effect, Timestamp timestamp, bool in_unit);
+  void write_part(Touch& touch, const Effect& effect, Timestamp timestamp, bool in_unit);
+  void write_stream(Touch& touch, const Effect& effect, Timestamp timestamp);
   void log(Touch& touch, const Effect& effect, bool in_unit);
-  void flush(int db, Stamp stamp);
+  void flush(int db, Timestamp timestamp);
 
   std::string marker_;  // this merge's marker key; empty for a loser
   KeysOf keys_of_;
   std::map<int, Keys> databases_;
   std::vector<Skipped> skipped_;
-  std::map<int, Stamp> flushed_;
+  std::map<int, Timestamp> flushed_;
   std::set<int> swapped_;
   std::set<UnitId> broken_units_;
   std::map<UnitId, std::string> done_units_;

@@ -188,7 +188,7 @@ struct Shares {
       share.increment = increment_text(amount);
       // Use the lowest timestamp. The value includes other units' increments, so it must not
       // override any write.
-      share.stamp = 1;
+      share.timestamp = 1;
     }
   }
 };

@@ -347,7 +347,7 @@ void RedisPilot::finish_round(Instant now) {
   tell_trouble(now);
   answered_ = round_orders_;
   recall_found();
-  notice_other_hands();
+  notice_foreign_replicaof();
   notice_dropped_tap();
   update_facts(now);
   size_backlog(now);

@@ -190,7 +190,7 @@ class RedisPilot {
   void answer_setting(std::string_view name, const RedisReply& reply);
   void finish_round(Instant now);
   void update_facts(Instant now);
-  void notice_other_hands();
+  void notice_foreign_replicaof();
   void notice_dropped_tap();
   void size_backlog(Instant now);
   bool follows_steadily(Instant now) const;

@@ -220,7 +220,7 @@ void RedisPilot::tell_persistence() {
 
 // Warns if somebody else has sent REPLICAOF. The sign is that a completed order is undone although
 // Redis has not restarted.
-void RedisPilot::notice_other_hands() {
+void RedisPilot::notice_foreign_replicaof() {
   if (facts_.run_id != known_.run_id || facts_.done_epoch != order_.epoch) return;
   const bool replica = known_.role == RedisRole::kReplica;
   const bool undone = facts_.done == OrderKind::kLead

@@ -82,16 +82,16 @@ void SyncMeter::on_line(std::string_view line) {
   // Empty lines keep the connection alive while the copy is being prepared.
   if (line.empty() || line.front() != '$') return;
   phase_ = Phase::kCopying;
-  if (line.starts_with(CopyMark::kPrefix)) return mark_.begin(line);
+  if (line.starts_with(EofDelimiter::kPrefix)) return delimiter_.begin(line);
   read_number(line.substr(1), total_);
   if (total_ == 0) phase_ = Phase::kCopied;
 }
 
 void SyncMeter::copy(std::string_view bytes) {
   bytes_ += bytes.size();
-  const bool marked = mark_.size() != 0;
-  if (marked ? !mark_.feed(bytes) : bytes_ < total_) return;
-  bytes_ = marked ? bytes_ - mark_.size() : total_;
+  const bool delimited = delimiter_.size() != 0;
+  if (delimited ? !delimiter_.feed(bytes) : bytes_ < total_) return;
+  bytes_ = delimited ? bytes_ - delimiter_.size() : total_;
   phase_ = Phase::kCopied;
 }
 

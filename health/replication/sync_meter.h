@@ -21,26 +21,26 @@ namespace azimuth {
 //
 // Invariants: the delimiter can only be at the end of the input, because the primary sends nothing
 // more until the replica has acknowledged. So only the last 40 bytes are kept.
-class CopyMark {
+class EofDelimiter {
  public:
   static constexpr std::string_view kPrefix = "$EOF:";
   static constexpr std::size_t kBytes = 40;
 
   // `line` must begin with kPrefix, and excludes the CRLF.
   void begin(std::string_view line) {
-    mark_ = line.substr(kPrefix.size(), kBytes);
+    delimiter_ = line.substr(kPrefix.size(), kBytes);
     tail_.clear();
   }
-  std::size_t size() const { return mark_.size(); }  // 0 if no delimiter was announced
+  std::size_t size() const { return delimiter_.size(); }  // 0 if no delimiter was announced
   // Takes the copy's next bytes. Returns true if they end the copy.
   bool feed(std::string_view bytes) {
-    tail_ += bytes.substr(bytes.size() - std::min(bytes.size(), mark_.size()));
-    tail_.erase(0, tail_.size() - std::min(tail_.size(), mark_.size()));
-    return tail_ == mark_;
+    tail_ += bytes.substr(bytes.size() - std::min(bytes.size(), delimiter_.size()));
+    tail_.erase(0, tail_.size() - std::min(tail_.size(), delimiter_.size()));
+    return tail_ == delimiter_;
   }
 
  private:
-  std::string mark_;
+  std::string delimiter_;
   std::string tail_;  // the copy's last bytes
 };
 
@@ -91,7 +91,7 @@ class SyncMeter {
 
   Phase phase_ = Phase::kHandshake;
   std::string line_;
-  CopyMark mark_;
+  EofDelimiter delimiter_;
   std::string replid_;
   std::uint64_t offset_ = 0;
   std::uint64_t bytes_ = 0;

@@ -145,7 +145,7 @@ void TunnelTree::leave_what_is_lost(Instant now) {
     if (why.empty() && now >= link.missing_since + times_.moving && is_ahead(node, link.source))
       why = link.source + " is behind it";
     if (why.empty()) {
-      why = in_vain(now, node);
+      why = why_no_data(now, node);
       if (why.empty()) continue;
       link.shunned = link.source;
       link.shunned_until = now + times_.shun;
@@ -154,7 +154,7 @@ void TunnelTree::leave_what_is_lost(Instant now) {
   }
 }
 
-std::string TunnelTree::in_vain(Instant now, const TreeNode& node) const {
+std::string TunnelTree::why_no_data(Instant now, const TreeNode& node) const {
   const Link& link = links_.at(node.id);
   if (now >= link.missing_since + times_.patience) return "no stream comes from " + link.source;
   if (node.heard && node.copies_broken >= link.broken_before.value_or(0) + kBrokenCopiesMost)

@@ -146,7 +146,7 @@ class TunnelTree {
   // it is sending a full copy, during which it need not be in sync itself.
   std::string lost(Instant now, const std::string& source, bool copies) const;
   // Returns why `node` gets no data from its source, or an empty text if there is no such problem.
-  std::string in_vain(Instant now, const TreeNode& node) const;
+  std::string why_no_data(Instant now, const TreeNode& node) const;
   bool is_ahead(const TreeNode& node, const std::string& source) const;
   bool are_abreast(const TreeNode& node, const std::string& source) const;
   bool leads_to_itself(const std::string& node) const;

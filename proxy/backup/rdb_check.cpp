@@ -11,8 +11,8 @@
 namespace azimuth::backup {
 namespace {
 
-constexpr std::size_t kHeaderBytes = 9, kChecksumBytes = 8, kMarkBytes = 40;
-constexpr std::size_t kTailBytes = 1 + kChecksumBytes + kMarkBytes;
+constexpr std::size_t kHeaderBytes = 9, kChecksumBytes = 8, kEofDelimiterBytes = 40;
+constexpr std::size_t kTailBytes = 1 + kChecksumBytes + kEofDelimiterBytes;
 constexpr char kEndOfFile = '\xff';
 constexpr std::string_view kFirstAofCommand = "*2\r\n$6\r\nSELECT\r\n";
 constexpr unsigned kFirstFormatWithChecksum = 5;
@@ -75,8 +75,8 @@ std::string RdbCheck::feed(std::string_view bytes) {
 std::string RdbCheck::finish() {
   if (format_ == 0) return why_no_rdb(header_);
   if (ends_at(tail_.size())) return {};
-  if (tail_.size() == kTailBytes && ends_at(kTailBytes - kMarkBytes)) {
-    size_ -= kMarkBytes;
+  if (tail_.size() == kTailBytes && ends_at(kTailBytes - kEofDelimiterBytes)) {
+    size_ -= kEofDelimiterBytes;
     return {};
   }
   if (has_commands_) return why_no_aof();

@@ -169,7 +169,7 @@ int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOpti
       return complain({{result.file_positions["node.data_dir"], odd}}, kExitMistake);
   }
   read_places(result);
-  options.stamps = stamp_files(result.settings);
+  options.stamps = file_signatures(result.settings);
   read_password_file(result);
   if (const int wrong = complain(result.errors, kExitFault); wrong != 0) return wrong;
   CertificatesResult certificates = read_certificates(result);

@@ -41,7 +41,7 @@ void Control::reload() {
   SettingsResult parsed =
       parse_settings(*text, options_.config_file, options_.overrides, host_name(), std::getenv);
   read_places(parsed);
-  const FileStamps stamps = stamp_files(parsed.settings);
+  const FileSignatures signatures = file_signatures(parsed.settings);
   read_password_file(parsed);
   CertificatesResult certificates = read_certificates(parsed);
   std::vector<SettingsError> errors = parsed.errors;
@@ -70,7 +70,7 @@ void Control::reload() {
   if (settings_->peer && parsed.settings.peer) {
     set_certificates(std::move(certificates.certificates));
   }
-  files_.on_read(stamps);
+  files_.on_read(signatures);
   read_key_file();
   read_users();
   const auto [changed, left] = apply(parsed.settings);
@@ -190,9 +190,9 @@ void Control::read_key_file() {
 // mix old and new files and is dropped. The file watch then triggers another read.
 void Control::read_users() {
   if (!group_ || !follows_users_dir(*settings_)) return;
-  const std::string stamp = stamp_files(*settings_)[kUsersSecret];
+  const std::string signature = file_signatures(*settings_)[kUsersSecret];
   const Result<config::Folder> folder = read_users_folder(settings_->cluster->users_dir);
-  if (stamp != stamp_files(*settings_)[kUsersSecret]) return;
+  if (signature != file_signatures(*settings_)[kUsersSecret]) return;
   files_.set_fault(kUsersSecret, folder.ok() ? "" : folder.error().message);
   if (folder.ok()) group_->config().set_user_files(*folder);
 }

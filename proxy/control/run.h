@@ -28,7 +28,7 @@ struct RunOptions {
   std::shared_ptr<const LinkCertificates> certificates;  // loaded from the peer.tls_* files
   TlsContexts tls;              // loaded from the listen.tls_* and redis.tls_* files
   std::optional<KeyList> keys;  // from cluster.key_file
-  FileStamps stamps;            // the signatures of the secrets' files, taken before reading them
+  FileSignatures stamps;        // the signatures of the secrets' files, taken before reading them
   // True under `azimuth wrap`. Redis then keeps its data where it would without azimuth.
   bool stands_in = false;
   std::optional<Endpoint> spare_admin;  // fallback address if admin.address cannot be bound

@@ -79,10 +79,10 @@ class OutputBufferLimit {
   uint64_t now_ms() const;
   uint64_t spare() const;
   bool has_little(const Client& client) const {
-    return client.unread <= kSmallReceiveBytes || below_high_mark(client);
+    return client.unread <= kSmallReceiveBytes || below_high_water(client);
   }
   bool has_spare() const;
-  bool below_high_mark(const Client& client) const;
+  bool below_high_water(const Client& client) const;
   bool near_its_limit(const Client& client) const;
   bool keeps_more_for(const Client& slow) const;
   bool absorbs(const Client& slow) const;

@@ -248,7 +248,7 @@ void OutputBufferLimit::note(Client& client, size_t left) {
 
 // Tight memory starts back-pressure early, except for two kinds of clients. A waiting client may be
 // unable to read, and a subscriber's messages would only pile up in Redis.
-bool OutputBufferLimit::below_high_mark(const Client& client) const {
+bool OutputBufferLimit::below_high_water(const Client& client) const {
   const bool can_be_slowed = client.wait == Wait::kNone && !client.session.subscribed;
   if (can_be_slowed && worker_.clients().memory().tight()) return false;
   return client.unread <= kClientOutputHighBytes;

@@ -446,8 +446,8 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
       return on_tracking(text);
     case Topic::kVersion:
       return wait_.on_version(text);
-    case Topic::kMark:
-      return wait_.on_mark(text);
+    case Topic::kWaitPublish:
+      return wait_.on_wait_publish(text);
     case Topic::kCopies:
       return pass_on_count(wait_.on_copies(text, worker_.now_ms()));
     default:

@@ -29,7 +29,7 @@ class Load {
   bool begins_bulk(const Now& now) {
     // An unchanged count means that the same request is dispatched again after a wait.
     if (now.commands != commands_) end(now);
-    mark(now);
+    save_totals(now);
     began_with_ = now.command;
     return now.arrived >= kArrivedBytesMin || now.command == heavy_;
   }
@@ -43,7 +43,7 @@ class Load {
     // from the average size of its recent commands.
     const uint32_t commands = now.commands - commands_;
     const uint64_t in_flight = commands == 0 ? 0 : moved(now) * inflight / commands;
-    mark(now);
+    save_totals(now);
     if (in_flight + now.arrived < kInFlightBytesMin) return false;
     if (began_with_ != kNone) heavy_ = std::exchange(began_with_, kNone);
     return true;
@@ -71,7 +71,7 @@ class Load {
   static constexpr size_t kArrivedBytesMin = 32 * kKiB;
   static constexpr size_t kInFlightBytesMin = 128 * kKiB;
 
-  void mark(const Now& now) {
+  void save_totals(const Now& now) {
     commands_ = now.commands;
     bytes_ = now.bytes;
   }

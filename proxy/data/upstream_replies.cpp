@@ -468,10 +468,10 @@ void Upstream::take_checkpoint_answer(std::string_view text) {
     queue_.front().counts_checkpoint = identity_->sees_checkpoint;
 }
 
-// --- the server's tag in the cursors of SCAN and its kin (session/scan_cursor.h) ---------------
+// --- the server's mark in the cursors of SCAN and its kin (session/scan_cursor.h) ---------------
 
-// The cursor's tag is checked when the reply arrives. A request may wait or be resent, so only then
-// is its server certain.
+// The cursor's mark is checked when the reply arrives. A request may wait or be resent, so only
+// then is its server certain.
 void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view bytes) {
   Client* const client = owner();
   if (!is_named(backend_) && !server_mark_ &&
@@ -494,12 +494,12 @@ std::string Upstream::mark_cursor(const ScanHead& head) {
   const Topology& topology = backend_.topology();
   const uint32_t state = queue_.front().scan_state();
   // A connection may outlast its primary's lease, or be parked at a former primary. If it has not
-  // learned its server's tag by then, it uses a tag that no later server has.
+  // learned its server's mark by then, it uses a mark that no later server has.
   if (is_named(backend_) && !topology.process.empty() && needs_lease_)
     server_mark_ = mark_of_primary(topology.process, topology.epoch);
   CursorMark server = server_mark_.value_or(is_named(backend_) ? kFormerPrimaryMark : 0);
   // When a host name moves, the topology describes the new server first. So a connection to the old
-  // address must not take its tag from the topology.
+  // address must not take its mark from the topology.
   if (server == 0 && !leads_past(backend_.redis_address()))
     server = mark_of_server(topology.process);
   if (defective(Defect::kCursorBelieved) && state != 0) server = 0;

@@ -29,7 +29,7 @@ Card card_for(const Node& node, std::string role, std::string state) {
   return card;
 }
 
-void mark(Card& card, Tone tone, std::string state) {
+void set_state(Card& card, Tone tone, std::string state) {
   card.tone = tone;
   card.state = std::move(state);
 }
@@ -43,7 +43,7 @@ void show_clients(Card& card, const Vitals& vitals) {
 void show_trouble(Card& card, const std::string& trouble) {
   if (trouble.empty()) return;
   card.note = in_shell_words(trouble);
-  if (card.tone == Tone::kGood) mark(card, Tone::kWarning, "degraded");
+  if (card.tone == Tone::kGood) set_state(card, Tone::kWarning, "degraded");
 }
 
 void show_redis(Card& card, const Vitals& vitals) {
@@ -53,15 +53,15 @@ void show_redis(Card& card, const Vitals& vitals) {
     case Activity::kServing:
       return;
     case Activity::kGone:
-      return mark(card, Tone::kBad, card.load ? "without its Redis" : "down");
+      return set_state(card, Tone::kBad, card.load ? "without its Redis" : "down");
     case Activity::kSilent:
-      return mark(card, Tone::kBad, "stuck");
+      return set_state(card, Tone::kBad, "stuck");
     case Activity::kLoadingData:
-      return mark(card, Tone::kWarning, "loading its data");
+      return set_state(card, Tone::kWarning, "loading its data");
     case Activity::kAwaitingCopy:
-      return mark(card, Tone::kWarning, "waiting for a copy");
+      return set_state(card, Tone::kWarning, "waiting for a copy");
     case Activity::kTakingCopy:
-      mark(card, Tone::kWarning, "copying");
+      set_state(card, Tone::kWarning, "copying");
       if (vitals.copy_percent > 0) {
         card.state += " (" + std::to_string(std::lround(vitals.copy_percent)) + " %)";
       }
@@ -116,7 +116,7 @@ class Painter {
   Card& add_self(const std::string& role) {
     Card& card = picture_.cards.emplace_back(card_for(node_, role, "ready"));
     show_clients(card, collector_.own_vitals());
-    if (!node_.ready) mark(card, Tone::kWarning, "not ready");
+    if (!node_.ready) set_state(card, Tone::kWarning, "not ready");
     return card;
   }
 
@@ -162,7 +162,7 @@ class Painter {
       card.state = "online";
       card.shard = server.shard;
       card.note = server.trouble;
-      if (!server.trouble.empty()) mark(card, Tone::kBad, "unavailable");
+      if (!server.trouble.empty()) set_state(card, Tone::kBad, "unavailable");
       if (server.primary) {
         primary = card.id;
         card.slots = slots_text(report.slots[server.shard]);
@@ -184,17 +184,17 @@ class Painter {
     Card& card = picture_.cards.emplace_back(card_for(member, member.role, "in sync"));
     if (!member.alive) {
       if (member.role != "primary") card.role = "member";
-      mark(card, Tone::kBad, "down");
+      set_state(card, Tone::kBad, "down");
       card.note = "It has stopped, or cannot be reached from " + node_.id + ".";
     } else if (member.role == "primary") {
       card.state = "taking writes";
-      if (!member.ready) mark(card, Tone::kBad, "no writes");
+      if (!member.ready) set_state(card, Tone::kBad, "no writes");
     } else if (!primary_lives()) {
-      mark(card, Tone::kWarning, "waiting");
+      set_state(card, Tone::kWarning, "waiting");
     } else {
       const ReplicaLag lag = best_lag(member);
-      if (!member.ready) mark(card, Tone::kWarning, "out of sync");
-      if (member.position.offset != 0 && lag.too_far) mark(card, Tone::kWarning, "lagging");
+      if (!member.ready) set_state(card, Tone::kWarning, "out of sync");
+      if (member.position.offset != 0 && lag.too_far) set_state(card, Tone::kWarning, "lagging");
       if (member.ready || (member.position.offset != 0 && lag.bytes != 0)) card.lag = lag;
       if (member.ready) card.source = *node_.primary;
     }
@@ -221,7 +221,7 @@ class Painter {
       card.stream_wire_rate = current->stream_wire_rate;
     }
     if (std::any_of(roster_.begin(), roster_.end(), is_suspect)) {
-      mark(card, Tone::kBad, "not answering");
+      set_state(card, Tone::kBad, "not answering");
     }
   }
 
@@ -231,7 +231,7 @@ class Painter {
       Card& card = add_member(member);
       if (member.alive) add_own_account(card);
       if (member.impairment && card.tone == Tone::kGood) {
-        mark(card, Tone::kWarning, "impaired");
+        set_state(card, Tone::kWarning, "impaired");
         card.note = evidence_of(member.impairment, member.id);
       }
       const NodeRecord* const seen = collector_.last_seen(member.id);
@@ -246,7 +246,7 @@ class Painter {
     }
     for (const WitnessStatus& witness : cluster.witnesses) {
       Card& card = picture_.cards.emplace_back(card_for(witness, "witness", "voting"));
-      witness.alive ? add_own_account(card) : mark(card, Tone::kBad, "down");
+      witness.alive ? add_own_account(card) : set_state(card, Tone::kBad, "down");
     }
     if (node_.role == "sidecar") add_self("sidecar");
     add_sidecars();
@@ -290,7 +290,7 @@ class Painter {
         show_clients(card, *vitals);
         if (!vitals->trouble.empty()) show_trouble(card, each->id + ": " + vitals->trouble);
       }
-      if (!primary_lives()) mark(card, Tone::kWarning, "waiting");
+      if (!primary_lives()) set_state(card, Tone::kWarning, "waiting");
       if (counted == sidecars.size() || !card.note.empty()) continue;
       card.note =
           "Figures from " + std::to_string(counted) + " of " + std::to_string(sidecars.size());

@@ -148,11 +148,11 @@ std::uint64_t LosersFile::lines() const {
 
 // Calls `take` with each line that this merge has in a file, and returns their number.
 std::uint64_t LosersFile::each_line(const char* name, const TakeLine& take) const {
-  const std::string mark = "\"merge\":" + Json(merge_id_).dump();
+  const std::string merge_field = "\"merge\":" + Json(merge_id_).dump();
   std::ifstream file(data_dir_ / name);
   std::uint64_t count = 0;
   for (std::string line; std::getline(file, line);) {
-    if (line.find(mark) == std::string::npos) continue;
+    if (line.find(merge_field) == std::string::npos) continue;
     take(line);
     ++count;
   }

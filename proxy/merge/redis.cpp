@@ -256,7 +256,7 @@ std::string Feed::read_bytes(std::size_t count) {
 // has ended, so a second request gets one that is new enough.
 FullCopy FullCopy::fresh(const Info& before, const std::function<FullCopy()>& begin) {
   FullCopy copy = begin();
-  if (copy.mark_.empty() && before.text("rdb_bgsave_in_progress") != "0") copy = begin();
+  if (copy.eof_delimiter_.empty() && before.text("rdb_bgsave_in_progress") != "0") copy = begin();
   return copy;
 }
 
@@ -265,7 +265,7 @@ std::string FullCopy::ask(const Command& command) {
   std::string line = next_line();
   if (line.starts_with("+FULLRESYNC")) line = next_line();
   if (!line.starts_with('$')) return line;
-  if (line.starts_with("$EOF:")) mark_ = line.substr(5);
+  if (line.starts_with("$EOF:")) eof_delimiter_ = line.substr(5);
   size_ = leading_number(line.substr(1));
   return {};
 }
@@ -273,13 +273,13 @@ std::string FullCopy::ask(const Command& command) {
 // Redis sends nothing after the EOF delimiter, since this client never acknowledges the copy.
 void FullCopy::read(const std::function<void(std::string_view bytes)>& take) {
   for (std::uint64_t left = size_;; buffer_ += channel_->receive()) {
-    const std::size_t count = mark_.empty()
-                                  ? std::min<std::uint64_t>(left, buffer_.size())
-                                  : buffer_.size() - std::min(buffer_.size(), mark_.size());
+    const std::size_t count =
+        eof_delimiter_.empty() ? std::min<std::uint64_t>(left, buffer_.size())
+                               : buffer_.size() - std::min(buffer_.size(), eof_delimiter_.size());
     take(std::string_view(buffer_).substr(0, count));
     buffer_.erase(0, count);
-    if (mark_.empty()) left -= count;
-    if (mark_.empty() ? left == 0 : buffer_ == mark_) return;
+    if (eof_delimiter_.empty()) left -= count;
+    if (eof_delimiter_.empty() ? left == 0 : buffer_ == eof_delimiter_) return;
   }
 }
 

@@ -179,7 +179,7 @@ class FullCopy {
 
   std::unique_ptr<Channel> channel_;
   std::string buffer_;
-  std::string mark_;  // the delimiter that ends a copy of unknown size
+  std::string eof_delimiter_;  // the delimiter that ends a copy of unknown size
   std::uint64_t size_ = 0;
 };
 

@@ -136,7 +136,7 @@ class Saver {
     }
 
     Touches touches = Touches::of_loser(first_db_, keys_by(loser_.server));
-    const Stamp untimed = std::min(split_.epoch, kBeforeMarks - 1);
+    const Timestamp untimed = std::min(split_.epoch, kBeforeClockRecords - 1);
     each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
       touches.add(words, offset, survey.timeline().at(offset, untimed));
       if (touches.bytes() > kTouchesBytesMax)

@@ -16,7 +16,7 @@ void Survey::add(const Words& words) {
   timeline_.add(words);
   selected_ = selected_ || equal_ignoring_case(words[0], "select");
   if (selected_) return;
-  marked_ = marked_ || is_mark(words);
+  has_clock_record_ = has_clock_record_ || is_clock_record(words);
   if (keys_.size() >= kKeysMax) return;
   // An unknown command adds an empty key: it depends on the database too, but cannot help to
   // identify it.
@@ -26,7 +26,7 @@ void Survey::add(const Words& words) {
 }
 
 std::optional<int> Survey::find_database(const Server& server, std::uint64_t offset) const {
-  if (marked_) return 0;
+  if (has_clock_record_) return 0;
   if (keys_.empty()) return kUnknownDb;
   // A full backlog keeps dropping its oldest bytes, so stay this far from its start.
   constexpr std::uint64_t kMargin = 256 * kKiB;

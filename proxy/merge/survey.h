@@ -30,7 +30,7 @@ class Survey {
   Timeline timeline_;
   bool selected_ = false;
   // Whether a clock record came before the first SELECT, and the keys written before that SELECT.
-  bool marked_ = false;
+  bool has_clock_record_ = false;
   std::set<std::string> keys_;
 };
 

@@ -152,8 +152,8 @@ class Transaction {
   void add(Item& item) {
     if (item.plan.commands.empty()) return;
     has_guards_ = has_guards_ || !item.plan.guards.empty();
-    const Stamp own = std::max(item.change.did.written, item.change.did.ttl);
-    if (std::exchange(stamp_, own) != own) frame({"SET", marker_, std::to_string(own)});
+    const Timestamp own = std::max(item.change.did.written, item.change.did.ttl);
+    if (std::exchange(timestamp_, own) != own) frame({"SET", marker_, std::to_string(own)});
     for (Command& command : std::exchange(item.plan.commands, {})) {
       commands_.push_back(std::move(command));
       owners_.push_back(&item);
@@ -206,7 +206,7 @@ class Transaction {
   std::vector<Item*> owners_;  // the item of each command; null for SELECT and writes of the marker
   bool has_guards_ = false;
   int db_ = kUnknownDb;
-  Stamp stamp_ = 0;
+  Timestamp timestamp_ = 0;
 };
 
 }  // namespace
@@ -262,7 +262,7 @@ bool Winner::read_history(bool timed) {
   const std::uint64_t timed_until = timed ? std::min(notes.met, timeline.end()) : 0;
   touches_.begin_in(notes.first_db);
   spool_.replay([&](const Words& words, std::uint64_t end) {
-    note(words, end, end <= timed_until ? timeline.at(end, kBeforeMarks) : kLatest);
+    note(words, end, end <= timed_until ? timeline.at(end, kBeforeClockRecords) : kLatest);
   });
   catch_up();
   return timed_until != 0;
@@ -283,8 +283,8 @@ void Winner::catch_up() {
   spool_.flush();
 }
 
-void Winner::note(const Words& words, std::uint64_t end, Stamp stamp) {
-  touches_.add(words, end, stamp);
+void Winner::note(const Words& words, std::uint64_t end, Timestamp timestamp) {
+  touches_.add(words, end, timestamp);
   if (touches_.bytes() > kTouchesBytesMax) {
     throw LastingFailure("the primary has written too many fields of the same keys");
   }

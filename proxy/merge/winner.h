@@ -69,7 +69,7 @@ class Winner {
   bool attempt(Items items);
   void read(Items items, bool also_filed = false);
   void read_in(int db, std::span<Item* const> items, std::size_t received_before);
-  void note(const Words& words, std::uint64_t end, Stamp stamp);
+  void note(const Words& words, std::uint64_t end, Timestamp timestamp);
   bool commit(Items items);
   void finish(Item& item);
   const Touch& touch_of(const Item& item) {

@@ -12,8 +12,8 @@
 namespace azimuth {
 namespace {
 
-constexpr std::string_view kMark = "*3\r\n$8\r\nspublisH\r\n$7\r\nazimuth\r\n$0\r\n\r\n";
-constexpr std::string_view kNoMark =
+constexpr std::string_view kWaitPublish = "*3\r\n$8\r\nspublisH\r\n$7\r\nazimuth\r\n$0\r\n\r\n";
+constexpr std::string_view kPublishDeniedReply =
     "-NOPERM azimuth: WAITAOF needs the right to publish on the channel azimuth here (ACL SETUSER "
     "... +spublish &azimuth)\r\n";
 constexpr uint64_t kPollMs = 20;
@@ -37,7 +37,7 @@ void ClientWait::prepare(std::span<const std::string_view> args, int protocol, u
   if (timeout_ms > 0) wait_.until_ms = now_ms + static_cast<uint64_t>(timeout_ms);
   // HELLO names the server's version, and no ACL can forbid it.
   ask(Topic::kVersion, own_request({"HELLO", protocol == 3 ? "3" : "2"}));
-  ask(Topic::kMark, kMark);
+  ask(Topic::kWaitPublish, kWaitPublish);
   if (tapped) ask(Topic::kCopies, queue_.position_question());
 }
 
@@ -45,14 +45,15 @@ void ClientWait::on_version(std::string_view hello) {
   wait_.trusted = read_server_hello(hello).wait_covers_stream;
 }
 
-void ClientWait::on_mark(std::string_view answer) {
+void ClientWait::on_wait_publish(std::string_view answer) {
   wait_.trusted = !wait_.offset && (wait_.trusted || answer.starts_with(':'));
 }
 
 std::optional<Reply> ClientWait::on_untrusted(const Reply& reply) {
   const bool error = reply.text.starts_with('-');
   if (error || wait_.aof) {
-    const std::string_view own = std::exchange(wait_, {}).probe ? kOnNoDiskReply : kNoMark;
+    const std::string_view own =
+        std::exchange(wait_, {}).probe ? kOnNoDiskReply : kPublishDeniedReply;
     return Reply{reply.entry, error ? reply.text : std::string(own), {}};
   }
   wait_.head = reply.text.substr(0, reply.text.rfind(':'));

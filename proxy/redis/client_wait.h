@@ -38,7 +38,7 @@ class ClientWait {
                bool wrote);
   // These take the replies to the HELLO and the SPUBLISH that prepare() has queued.
   void on_version(std::string_view hello);
-  void on_mark(std::string_view answer);
+  void on_wait_publish(std::string_view answer);
 
   // Redis's count covers the client's writes.
   bool trusted() const { return wait_.trusted; }

@@ -54,7 +54,7 @@ enum class Topic : uint8_t {
   kSessionChange,  // later requests depend on its success: AUTH, SELECT ...
   kToken,          // ROLE for AZIMUTH TOKEN
   // Replies that azimuth reads while the client goes on.
-  kScan,         // SCAN and its kin, whose cursor is tagged with the server
+  kScan,         // SCAN and its kin, whose cursor is marked with the server
   kInfo,         // INFO, which gets azimuth's section
   kReplicas,     // ROLE or INFO sections, from which azimuth's own replicas and library are removed
   kLibraries,    // FUNCTION LIST and DUMP, from which azimuth's checkpoint library is removed
@@ -66,7 +66,7 @@ enum class Topic : uint8_t {
   kGate,         // ROLE in front of reads at a replica (position_tags.h)
   kQuorum,       // ROLE or WAIT behind `quorum` writes (quorum_hold.h)
   kVersion,      // HELLO in front of a client's WAIT (client_wait.h)
-  kMark,         // SPUBLISH in front of a client's WAIT
+  kWaitPublish,  // SPUBLISH in front of a client's WAIT
   kCopies,       // ROLE instead of a client's WAIT
   kScriptAgain,  // SCRIPT LOAD in front of an EVALSHA whose script Redis may have forgotten
   kLoaded,       // PING in front of a script: if Redis answers it, the script was not refused

@@ -79,17 +79,17 @@ void JsonCommands::begin(bool many) {
   many_ = many;
   state_ = many ? State::kList : State::kCommand;
   character_ = {};
-  offset_ = surrogate_ = mark_bytes_ = 0;
+  offset_ = surrogate_ = bom_bytes_ = 0;
   word_.clear();
 }
 
 // Skips the UTF-8 byte-order mark that PowerShell and Notepad write, as RFC 8259 allows. Rejects
 // UTF-16.
 const char* JsonCommands::read_byte_order_mark(const char* p, const char* end) {
-  constexpr std::string_view kMark = "\xEF\xBB\xBF";
-  for (; p != end && mark_bytes_ < kMark.size(); ++p, ++mark_bytes_) {
-    if (*p == kMark[mark_bytes_]) continue;
-    if (mark_bytes_ != 0) return fail(p, "the rest of a byte-order mark");
+  constexpr std::string_view kUtf8Bom = "\xEF\xBB\xBF";
+  for (; p != end && bom_bytes_ < kUtf8Bom.size(); ++p, ++bom_bytes_) {
+    if (*p == kUtf8Bom[bom_bytes_]) continue;
+    if (bom_bytes_ != 0) return fail(p, "the rest of a byte-order mark");
     return *p == '\xFF' || *p == '\xFE' ? fail(p, "UTF-8, not UTF-16 or its byte-order mark,") : p;
   }
   return p;
@@ -98,7 +98,7 @@ const char* JsonCommands::read_byte_order_mark(const char* p, const char* end) {
 bool JsonCommands::feed(std::string_view piece) {
   const char* p = piece.data();
   const char* const end = p + piece.size();
-  if (offset_ == mark_bytes_ && state_ != State::kFailed) p = read_byte_order_mark(p, end);
+  if (offset_ == bom_bytes_ && state_ != State::kFailed) p = read_byte_order_mark(p, end);
   while (p != end && state_ != State::kFailed) {
     if (state_ <= State::kEnd) {
       p = is_json_space(*p) ? p + 1 : read_structure(p, end);

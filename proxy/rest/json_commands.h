@@ -58,7 +58,7 @@ class JsonCommands {
   State state_ = State::kFailed;
   bool many_ = false;
   Utf8Character character_;
-  uint8_t mark_bytes_ = 0;  // how many bytes of a byte-order mark have been read
+  uint8_t bom_bytes_ = 0;  // how many bytes of a byte-order mark have been read
   uint8_t hex_digits_ = 0;
   uint32_t unit_ = 0;       // the value so far of the current \u escape
   uint32_t surrogate_ = 0;  // the first half of a pair, or 0

@@ -40,19 +40,19 @@ bool Resp2Reader::next(std::string_view& input, Element& element) {
   std::string_view line;
   if (!read_line(input, line)) return false;
   if (line.empty()) return true;
-  const char mark = line[0];
+  const char type_byte = line[0];
   element.text = line.substr(1);
-  if (mark == '+' || mark == '-') {
-    element.type = mark == '+' ? Type::kStatus : Type::kError;
+  if (type_byte == '+' || type_byte == '-') {
+    element.type = type_byte == '+' ? Type::kStatus : Type::kError;
     return true;
   }
   const std::optional<int64_t> number = parse_integer(element.text);
-  if (!number || (mark != ':' && mark != '*' && mark != '$')) return true;
-  if (mark == ':') {
+  if (!number || (type_byte != ':' && type_byte != '*' && type_byte != '$')) return true;
+  if (type_byte == ':') {
     element.type = Type::kInteger;
   } else if (*number < 0) {
     element.type = Type::kNull;
-  } else if (mark == '*') {
+  } else if (type_byte == '*') {
     element.type = Type::kArray;
     element.count = static_cast<uint64_t>(*number);
   } else {

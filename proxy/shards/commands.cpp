@@ -25,7 +25,7 @@ void count_shared(const Command& command) {
       &command.row, repeatable(command.row) ? CommandRoute::kReads : CommandRoute::kWrites);
 }
 
-// Moves the cursor's tag from the request into `scan_state`. Over shards, SCAN's cursors exceed 32
+// Moves the cursor's mark from the request into `scan_state`. Over shards, SCAN's cursors exceed 32
 // bits anyway, so HSCAN, SSCAN and ZSCAN also use the safer, long format.
 void take_mark(Call& call) {
   ScanRequest request = read_scan_request(call.request, true);

@@ -35,9 +35,9 @@ struct Account : std::enable_shared_from_this<Account> {
   struct AtServer {
     std::array<ShardConnection*, static_cast<size_t>(Via::kOwn)> shared{};  // by Via
     std::vector<ShardConnection*> idle;                                     // ready to be lent
-    std::unique_ptr<Copies> copies;  // For a primary, the progress of its replicas.
-    uint64_t lost_ns = 0;            // when the primary was last found gone or replaced
-    uint64_t failed_ms = 0;          // when the replica was last lost or silent
+    std::unique_ptr<ShardReplicaProgress> copies;  // For a primary, the progress of its replicas.
+    uint64_t lost_ns = 0;    // when the primary was last found gone or replaced
+    uint64_t failed_ms = 0;  // when the replica was last lost or silent
     // The login state of the last connection that had to wait for a listener's secret.
     LoginState login;
   };

@@ -56,7 +56,7 @@ constexpr uint64_t kPollPauseNsMax = 100 * kNsPerMs;
 
 // --- what is known -----------------------------------------------------------------------------
 
-size_t Copies::count(uint64_t moment_ns) const {
+size_t ShardReplicaProgress::count(uint64_t moment_ns) const {
   return static_cast<size_t>(std::ranges::count_if(primary_.replicas, [&](const Server* each) {
     const ShardConnection* const connection = account_.shared(*each, Via::kReplica);
     return connection != nullptr && connection->replica->primary == &primary_ &&
@@ -65,16 +65,16 @@ size_t Copies::count(uint64_t moment_ns) const {
 }
 
 // The primary may also feed a tool, such as redis-cli --replica, which is no member of the cluster.
-bool Copies::all_have(uint64_t moment_ns) const {
+bool ShardReplicaProgress::all_have(uint64_t moment_ns) const {
   const size_t connected = std::min(latest_.replicas, primary_.replicas.size());
   return count(moment_ns) >= std::max<size_t>(connected, 1);
 }
 
-bool Copies::denied() const { return shards_.worker().now_ms() < denied_until_ms_; }
+bool ShardReplicaProgress::denied() const { return shards_.worker().now_ms() < denied_until_ms_; }
 
 // --- asking ------------------------------------------------------------------------------------
 
-ShardConnection* Copies::connection_to(Server& replica) {
+ShardConnection* ShardReplicaProgress::connection_to(Server& replica) {
   ShardConnection* connection = account_.shared(replica, Via::kReplica);
   if (connection == nullptr &&
       shards_.worker().now_ms() >= account_.at(replica).failed_ms + kAskAgainMs) {
@@ -92,33 +92,37 @@ ShardConnection* Copies::connection_to(Server& replica) {
   return connection;
 }
 
-void Copies::reach_all_replicas() {
+void ShardReplicaProgress::reach_all_replicas() {
   for (Server* each : primary_.replicas) connection_to(*each);
 }
 
-void Copies::want(uint64_t moment_ns) {
+void ShardReplicaProgress::want(uint64_t moment_ns) {
   wanted_ns_ = std::max(wanted_ns_, moment_ns);
   tend();
 }
 
-void Copies::want_soon(uint64_t moment_ns) {
+void ShardReplicaProgress::want_soon(uint64_t moment_ns) {
   const uint64_t next_ms = latest_.asked_ns / kNsPerMs + kProofEveryMsLeast;
   if (!asking_ && shards_.worker().now_ms() >= next_ms) want(moment_ns);
 }
 
-void Copies::await(uint64_t moment_ns, ClientRef client) {
+void ShardReplicaProgress::await(uint64_t moment_ns, ClientRef client) {
   if (waiting_.empty() || waiting_.back() != client) waiting_.push_back(client);
   want(moment_ns);
   shards_.copies().hurry();
 }
 
-Account& Copies::asker() { return account_.lacks_info ? Account::own(shards_.worker()) : account_; }
+Account& ShardReplicaProgress::asker() {
+  return account_.lacks_info ? Account::own(shards_.worker()) : account_;
+}
 
 // Returns a pointer that keeps the account alive. A callback on another account's connection needs
 // it, because that connection may outlive this account.
-std::shared_ptr<Copies> Copies::shared() { return {account_.shared_from_this(), this}; }
+std::shared_ptr<ShardReplicaProgress> ShardReplicaProgress::shared() {
+  return {account_.shared_from_this(), this};
+}
 
-void Copies::tend() {
+void ShardReplicaProgress::tend() {
   const uint64_t now_ns = monotonic_ns();
   if (!asking_ && wanted_ns_ > latest_.asked_ns && now_ns >= failed_ns_ + kAskAgainMs * kNsPerMs &&
       !denied()) {
@@ -140,13 +144,13 @@ void Copies::tend() {
 }
 
 // `info` is empty if the connection has ended.
-void Copies::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) {
+void ShardReplicaProgress::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) {
   asking_ = false;
   const uint64_t now_ns = monotonic_ns();
-  std::optional<Mark> mark = Mark::of(info, asked_ns, now_ns);
-  if (mark) {
-    const bool fewer_replicas = mark->replicas < latest_.replicas;
-    latest_ = std::move(*mark);
+  std::optional<PrimaryOffset> reported = PrimaryOffset::of(info, asked_ns, now_ns);
+  if (reported) {
+    const bool fewer_replicas = reported->replicas < latest_.replicas;
+    latest_ = std::move(*reported);
     if (fewer_replicas) tell_waiting();
     return tend();
   }
@@ -166,7 +170,7 @@ void Copies::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) 
   tell_waiting();
 }
 
-void Copies::compare_rights(ShardConnection& connection) {
+void ShardReplicaProgress::compare_rights(ShardConnection& connection) {
   Worker& worker = shards_.worker();
   ShardConnection::Replica& replica = *connection.replica;
   if (worker.now_ms() < replica.compare_at_ms) return;
@@ -183,7 +187,7 @@ void Copies::compare_rights(ShardConnection& connection) {
                                               [&replica](bool alike) { replica.readable = alike; });
 }
 
-void Copies::ask_replica(ShardConnection& connection) {
+void ShardReplicaProgress::ask_replica(ShardConnection& connection) {
   connection.replica->asking = true;
   const bool as_user = !account_.lacks_info;
   if (!connection.replica->readable) {
@@ -207,7 +211,7 @@ void Copies::ask_replica(ShardConnection& connection) {
 // Sends INFO under azimuth's own login, on a second connection. The user's connection has already
 // answered. So either both reach the same process, or the user's connection is dead and can serve
 // no read.
-void Copies::ask_replica_as_azimuth(ShardConnection& connection) {
+void ShardReplicaProgress::ask_replica_as_azimuth(ShardConnection& connection) {
   Server& replica = connection.server();
   ShardConnection* const own = shards_.connections().shared(asker(), replica, Via::kQuestions);
   if (own == nullptr) return on_replica(connection, {}, false);
@@ -221,7 +225,8 @@ void Copies::ask_replica_as_azimuth(ShardConnection& connection) {
 }
 
 // `info` is empty if a connection has ended.
-void Copies::on_replica(ShardConnection& connection, std::string_view info, bool as_user) {
+void ShardReplicaProgress::on_replica(ShardConnection& connection, std::string_view info,
+                                      bool as_user) {
   connection.replica->asking = false;
   Worker& worker = shards_.worker();
   if (info.empty()) account_.at(connection.server()).failed_ms = worker.now_ms();
@@ -239,7 +244,7 @@ void Copies::on_replica(ShardConnection& connection, std::string_view info, bool
   tend();
 }
 
-void Copies::tell_waiting() {
+void ShardReplicaProgress::tell_waiting() {
   for (const ClientRef ref : std::exchange(waiting_, {})) {
     if (ClientContext* const context = shards_.find(ref)) context->on_copies();
   }
@@ -247,31 +252,32 @@ void Copies::tell_waiting() {
 
 // --- all that are in use -----------------------------------------------------------------------
 
-CopiesInUse::CopiesInUse(Shards& shards) : shards_(shards) {
+ReplicaProgressInUse::ReplicaProgressInUse(Shards& shards) : shards_(shards) {
   timer_.open(shards.worker().loop(), [this] { on_timer(); });
 }
 
-void CopiesInUse::close() { timer_.close(); }
+void ReplicaProgressInUse::close() { timer_.close(); }
 
-Copies& CopiesInUse::of(Account& account, Server& primary) {
-  std::unique_ptr<Copies>& copies = account.at(primary).copies;
-  if (!copies) copies = std::make_unique<Copies>(shards_, account, primary);
+ShardReplicaProgress& ReplicaProgressInUse::of(Account& account, Server& primary) {
+  std::unique_ptr<ShardReplicaProgress>& copies = account.at(primary).copies;
+  if (!copies) copies = std::make_unique<ShardReplicaProgress>(shards_, account, primary);
   if (std::exchange(copies->used_ms_, shards_.worker().now_ms()) == 0) {
     used_.emplace_back(account.shared_from_this(), copies.get());
   }
   return *copies;
 }
 
-void CopiesInUse::hold(Account& account, Call& call) {
+void ReplicaProgressInUse::hold(Account& account, Call& call) {
   call.answered_ns = shards_.heard_ns();
-  Copies& copies = of(account, *call.server);
+  ShardReplicaProgress& copies = of(account, *call.server);
   copies.reach_all_replicas();
   copies.want(call.answered_ns);
 }
 
-bool CopiesInUse::release(Account& account, ClientRef client, CallList& calls, Call& call) {
+bool ReplicaProgressInUse::release(Account& account, ClientRef client, CallList& calls,
+                                   Call& call) {
   Worker& worker = shards_.worker();
-  Copies& copies = of(account, *call.server);
+  ShardReplicaProgress& copies = of(account, *call.server);
   const bool lost = account.lost_since(*call.server, call.answered_ns);
   if (!lost && copies.all_have(call.answered_ns)) return true;
   const uint64_t deadline_ms = call.answered_ns / kNsPerMs + worker.settings().hold.timeout_ms;
@@ -289,11 +295,11 @@ bool CopiesInUse::release(Account& account, ClientRef client, CallList& calls, C
   return true;
 }
 
-void CopiesInUse::hurry() {
+void ReplicaProgressInUse::hurry() {
   if (!timer_.running()) timer_.start(1, 1);
 }
 
-void CopiesInUse::on_timer() {
+void ReplicaProgressInUse::on_timer() {
   bool any = false;
   for (const auto& each : used_) {
     if (each->waiting_.empty()) continue;
@@ -303,7 +309,7 @@ void CopiesInUse::on_timer() {
   if (!any) timer_.stop();
 }
 
-void CopiesInUse::ask_for_writes(Server& server, uint64_t pause_ms) {
+void ReplicaProgressInUse::ask_for_writes(Server& server, uint64_t pause_ms) {
   Worker& worker = shards_.worker();
   if (server.asking_for_writes || worker.now_ms() - server.writes_asked_ms < pause_ms) return;
   ShardConnection* const connection =
@@ -320,7 +326,7 @@ void CopiesInUse::ask_for_writes(Server& server, uint64_t pause_ms) {
 }
 
 // The primary is asked before any client sends WAIT, because it may be dead by then.
-void CopiesInUse::follow_writes(Server& server) {
+void ReplicaProgressInUse::follow_writes(Server& server) {
   if (server.shard == nullptr) return server.writes.close(monotonic_ns());
   if (!server.online) return server.writes.on_break(monotonic_ns());
   if (server.shard->replicas.empty() || server.full || !server.writes.wants_info(server.has_slots))
@@ -328,10 +334,10 @@ void CopiesInUse::follow_writes(Server& server) {
   ask_for_writes(server, kAskForWritesEveryMs);
 }
 
-void CopiesInUse::on_tick() {
+void ReplicaProgressInUse::on_tick() {
   for (auto& [id, server] : shards_.servers().all()) follow_writes(server);
   const uint64_t now_ms = shards_.worker().now_ms();
-  std::erase_if(used_, [now_ms](const std::shared_ptr<Copies>& each) {
+  std::erase_if(used_, [now_ms](const std::shared_ptr<ShardReplicaProgress>& each) {
     if (now_ms - each->used_ms_ <= kCopiesUnusedMsMax || !each->waiting_.empty()) return false;
     each->used_ms_ = 0;
     return true;
@@ -425,7 +431,7 @@ void CopyCount::check() {
   size_t fewest = SIZE_MAX;
   bool denied = false;
   for (Server* each : primaries()) {
-    Copies& copies = shards.copies().of(context_.pipeline.account(), *each);
+    ShardReplicaProgress& copies = shards.copies().of(context_.pipeline.account(), *each);
     copies.reach_all_replicas();
     const size_t count = copies.count(last_write_ns_);
     if (count < question.copies) copies.await(last_write_ns_, context_.client.self);
@@ -457,14 +463,16 @@ void CopyCount::check() {
 
 // --- proofs -------------------------------------------------------------------------------------
 
-std::optional<Mark> Mark::of(std::string_view info, uint64_t asked_ns, uint64_t answered_ns) {
+std::optional<PrimaryOffset> PrimaryOffset::of(std::string_view info, uint64_t asked_ns,
+                                               uint64_t answered_ns) {
   const std::optional<uint64_t> offset = written_offset(info);
   if (!offset) return std::nullopt;
-  return Mark{asked_ns, answered_ns, std::string(info_value(info, "master_replid")), *offset,
-              acknowledged_offsets(info).size()};
+  return PrimaryOffset{asked_ns, answered_ns, std::string(info_value(info, "master_replid")),
+                       *offset, acknowledged_offsets(info).size()};
 }
 
-bool Proof::take(std::string_view info, const Mark& latest, uint64_t now_ns, uint64_t patience_ns) {
+bool Proof::take(std::string_view info, const PrimaryOffset& latest, uint64_t now_ns,
+                 uint64_t patience_ns) {
   const std::optional<uint64_t> applied =
       defective(Defect::kReplicaAsCurrent) ? latest.offset : applied_offset(info, latest.replid);
   if (goal_.asked_ns <= proved_ns_ || goal_.replid != latest.replid || applied >= latest.offset) {

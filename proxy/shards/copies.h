@@ -25,14 +25,15 @@ namespace azimuth::shards {
 // --- proofs -------------------------------------------------------------------------------------
 // A proof shows how current a replica is, without synchronised clocks. Azimuth asks the primary for
 // its replication offset at time T. A replica that has applied this offset has everything that the
-// primary had at T. Times are nanoseconds of the local clock. Mark and Proof are pure.
+// primary had at T. Times are nanoseconds of the local clock. PrimaryOffset and Proof are pure.
 
 inline constexpr uint64_t kNsPerMs = 1'000'000;
 
 // A primary's replication offset, with the times of the query and of its reply.
-struct Mark {
+struct PrimaryOffset {
   // Parses a primary's reply to INFO replication. Returns nullopt for any other reply.
-  static std::optional<Mark> of(std::string_view info, uint64_t asked_ns, uint64_t answered_ns);
+  static std::optional<PrimaryOffset> of(std::string_view info, uint64_t asked_ns,
+                                         uint64_t answered_ns);
 
   uint64_t asked_ns = 0;  // 0: no answer yet
   uint64_t answered_ns = 0;
@@ -51,16 +52,17 @@ class Proof {
   // it is worthwhile for a read to wait for the replica.
   bool prompt() const { return prompt_; }
   // Whether to ask the replica now. The pauses grow with the time for which it has been behind.
-  bool is_due(const Mark& latest, uint64_t now_ns) const {
+  bool is_due(const PrimaryOffset& latest, uint64_t now_ns) const {
     return proved_ns_ < latest.asked_ns && now_ns >= due_ns_;
   }
   // `info` is the replica's reply to INFO replication. Returns whether proved_ns() has advanced.
-  bool take(std::string_view info, const Mark& latest, uint64_t now_ns, uint64_t patience_ns);
+  bool take(std::string_view info, const PrimaryOffset& latest, uint64_t now_ns,
+            uint64_t patience_ns);
 
  private:
   // An earlier offset of the primary that the replica has yet to reach. Under constant writes, a
   // lagging replica would never reach the latest offset.
-  Mark goal_;
+  PrimaryOffset goal_;
   uint64_t proved_ns_ = 0;
   uint64_t due_ns_ = 0;
   bool prompt_ = false;
@@ -76,13 +78,13 @@ class ShardConnection;
 class Shards;
 struct Account;
 
-class Copies {
+class ShardReplicaProgress {
  public:
-  Copies(Shards& shards, Account& account, Server& primary)
+  ShardReplicaProgress(Shards& shards, Account& account, Server& primary)
       : shards_(shards), account_(account), primary_(primary) {}
 
   // --- what is known
-  const Mark& latest() const { return latest_; }
+  const PrimaryOffset& latest() const { return latest_; }
   // Counts the replicas that have everything that the primary had at `moment_ns`.
   size_t count(uint64_t moment_ns) const;
   // Whether all connected replicas have the primary's data of `moment_ns`. False without replicas.
@@ -104,11 +106,11 @@ class Copies {
   void await(uint64_t moment_ns, ClientRef client);
 
  private:
-  friend class CopiesInUse;
+  friend class ReplicaProgressInUse;
 
   void tend();
   Account& asker();
-  std::shared_ptr<Copies> shared();
+  std::shared_ptr<ShardReplicaProgress> shared();
   void on_primary(std::string_view info, uint64_t asked_ns, bool as_user);
   void compare_rights(ShardConnection& connection);
   void ask_replica(ShardConnection& connection);
@@ -119,22 +121,23 @@ class Copies {
   Shards& shards_;
   Account& account_;
   Server& primary_;
-  Mark latest_;
+  PrimaryOffset latest_;
   uint64_t wanted_ns_ = 0;
   uint64_t failed_ns_ = 0;  // When a query for the primary's offset last failed.
   uint64_t denied_until_ms_ = 0;
-  uint64_t used_ms_ = 0;  // The time of the last use; 0 if CopiesInUse does not list this object.
+  uint64_t used_ms_ =
+      0;  // The time of the last use; 0 if ReplicaProgressInUse does not list this object.
   bool asking_ = false;
   std::vector<ClientRef> waiting_;
 };
 
-// The Copies that a worker's clients have lately used. Their proofs are kept fresh.
-class CopiesInUse {
+// The ShardReplicaProgress that a worker's clients have lately used. Their proofs are kept fresh.
+class ReplicaProgressInUse {
  public:
-  explicit CopiesInUse(Shards& shards);
+  explicit ReplicaProgressInUse(Shards& shards);
   void close();
 
-  Copies& of(Account& account, Server& primary);
+  ShardReplicaProgress& of(Account& account, Server& primary);
   // Call when a primary has answered a `held` call. Starts checking the replicas.
   void hold(Account& account, Call& call);
   // Returns false while the call's reply must wait for replicas. If the wait has failed, replaces
@@ -151,7 +154,7 @@ class CopiesInUse {
   void follow_writes(Server& server);
 
   Shards& shards_;
-  std::vector<std::shared_ptr<Copies>> used_;  // each keeps its account alive
+  std::vector<std::shared_ptr<ShardReplicaProgress>> used_;  // each keeps its account alive
   Timer timer_;
 };
 

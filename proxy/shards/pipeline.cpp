@@ -38,7 +38,7 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
   worker.record_slow(client, entry, took_us);
 }
 
-// Adds the server's tag to the cursor in a reply to HSCAN, SSCAN or ZSCAN, before the client gets
+// Adds the server's mark to the cursor in a reply to HSCAN, SSCAN or ZSCAN, before the client gets
 // the first byte. SCAN has its own cursor format (scan.h).
 void mark_cursor(CallList& calls, Call& call) {
   if (call.row == nullptr || call.row->handling != Handling::kScan || !call.plain()) return;

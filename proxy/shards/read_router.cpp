@@ -47,7 +47,7 @@ ReadRouter::Verdict ReadRouter::judge(ClientContext& context, uint16_t slot) {
   Worker& worker = shards_.worker();
   Account& account = context.pipeline.account();
   if (worker.now_ms() < account.at(*primary->read_replica).failed_ms + kReplicaRestMs) return {};
-  Copies& copies = shards_.copies().of(account, *primary);
+  ShardReplicaProgress& copies = shards_.copies().of(account, *primary);
   if (copies.denied()) return {nullptr, Reason::kNoPermission};
   ShardConnection* const connection = copies.connection_to(*primary->read_replica);
   if (connection == nullptr) return {};
@@ -99,7 +99,7 @@ bool ReadRouter::proved_or_wait(ClientContext& context, std::span<const std::str
       continue;
     const uint64_t now_ns = monotonic_ns();
     if (context.read_came_ns == 0) context.read_came_ns = now_ns;
-    Copies& copies =
+    ShardReplicaProgress& copies =
         shards_.copies().of(context.pipeline.account(), *shards_.servers().owner(slot));
     // Allow two round trips, because the primary may have to answer an earlier INFO first.
     const uint64_t trip_ns = copies.latest().answered_ns - copies.latest().asked_ns;

@@ -92,7 +92,7 @@ class ShardConnection final : public ServerConnection {
   // Closes the connection. The object stays valid until the end of the loop iteration.
   void close();
 
-  // What Copies knows of the server of a kReplica connection.
+  // What ShardReplicaProgress knows of the server of a kReplica connection.
   struct Replica {
     const Server* primary = nullptr;  // The primary that the replica is compared with.
     uint64_t since_ns = 0;            // When `primary` was set.

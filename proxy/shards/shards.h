@@ -88,7 +88,7 @@ class Shards final : public ShardPath {
   Output& output() { return output_; }
   KeyNotifier& key_notifier() { return key_notifier_; }
   PushClients& push_clients() { return push_clients_; }
-  CopiesInUse& copies() { return copies_; }
+  ReplicaProgressInUse& copies() { return copies_; }
   ReadRouter& read_router() { return read_router_; }
   // The cached route of the latest SCAN, and its expiry time.
   struct KeptRoute {
@@ -125,7 +125,7 @@ class Shards final : public ShardPath {
   Output output_;
   KeyNotifier key_notifier_;
   PushClients push_clients_{*this};
-  CopiesInUse copies_{*this};
+  ReplicaProgressInUse copies_{*this};
   ReadRouter read_router_;
   KeptRoute scan_route_;
   std::vector<std::unique_ptr<ClientContext>> contexts_;  // by ClientRef::index

@@ -71,15 +71,15 @@ class Primary {
   }
 
   void order(const config::Name& name, const std::string& value) {
-    const config::Stamp stamp = record_.next_stamp(1);
-    record_.put(name, {value, stamp, stamp});
+    const config::RecordVersion record_version = record_.next_version(1);
+    record_.put(name, {value, record_version, record_version});
     local_->on_item(name);
     work();
   }
 
   void forget(const std::string& user) {
     forgotten_ =
-        config::with_forgotten(forgotten_, {{config::Kind::kUser, user}}, record_.next_stamp(1));
+        config::with_forgotten(forgotten_, {{config::Kind::kUser, user}}, record_.next_version(1));
     order({config::Kind::kForgotten, {}}, forgotten_);
   }
 

@@ -13,7 +13,7 @@ namespace {
 using config::Datagram;
 using config::Kind;
 using config::Note;
-using config::Stamp;
+using config::RecordVersion;
 
 config::Report report() {
   const Note note{Note::Kind::kSettings, "differs"};
@@ -89,12 +89,13 @@ void try_bytes(const std::string& bytes, Decode decode,
 TEST_CASE("a report and a notice about users come back as they were sent") {
   const auto got = std::get<config::Report>(config::decode_datagram(encode(report())).value());
   CHECK((got.epoch == 3 && got.asked_ms == 4000 && got.digest == 7 && got.present == 12));
-  CHECK((got.version == Stamp{5, 6} && got.saved == Stamp{8, 9} && got.applied == Stamp{10, 11}));
+  CHECK((got.version == RecordVersion{5, 6} && got.saved == RecordVersion{8, 9} &&
+         got.applied == RecordVersion{10, 11}));
   CHECK((std::ranges::equal(got.notes, report().notes, same) && got.informed));
   CHECK(got.lease_ms == 300);
   const auto told = std::get<config::Notice>(config::decode_datagram(encode(notice())).value());
   CHECK((told.epoch == 3 && told.asked_ms == 4000 && told.ready && !told.may_read));
-  CHECK((told.version == Stamp{5, 6} && told.digest == 7 &&
+  CHECK((told.version == RecordVersion{5, 6} && told.digest == 7 &&
          same(told.notes.at(0), notice().notes[0])));
   std::string older = encode(notice());
   older.pop_back();
@@ -103,7 +104,7 @@ TEST_CASE("a report and a notice about users come back as they were sent") {
 }
 
 TEST_CASE("a datagram about users leaves out the notes that do not fit") {
-  const Stamp last{UINT64_MAX, UINT64_MAX};
+  const RecordVersion last{UINT64_MAX, UINT64_MAX};
   config::Report large{UINT64_MAX, UINT64_MAX, last, UINT64_MAX, last, last, UINT64_MAX, {}};
   large.notes.assign(50, {Note::Kind::kUsers, std::string(200, 'x')});
   large.notes.push_back({Note::Kind::kLimit, "short"});
@@ -118,7 +119,7 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
   CHECK(config::is_question(encode(question())));
   CHECK_FALSE(config::is_question("clients"));
   const config::Question asked = config::decode_question(encode(question())).value();
-  CHECK((asked.kind == question().kind && asked.epoch == 3 && asked.since == Stamp{4, 5}));
+  CHECK((asked.kind == question().kind && asked.epoch == 3 && asked.since == RecordVersion{4, 5}));
   CHECK((asked.id == 6 && asked.request.generation == 7));
   CHECK((asked.request.files && asked.request.files->from == 8 && asked.request.files->to == 9));
   CHECK(asked.request.step == config::Request::Step::kCommit);
@@ -135,7 +136,7 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
   CHECK(record.find({Kind::kSetting, "save"})->value == "");
 
   const config::Survey seen = config::decode_survey(encode(survey())).value();
-  CHECK((seen.version == "7.0" && seen.has_users && seen.applied == Stamp{1, 2}));
+  CHECK((seen.version == "7.0" && seen.has_users && seen.applied == RecordVersion{1, 2}));
   CHECK((seen.present == survey().present && seen.startup == survey().startup));
   CHECK(seen.filed == survey().filed);
 

@@ -14,14 +14,14 @@ namespace {
 using config::Kind;
 using config::Name;
 using config::Record;
-using config::Stamp;
+using config::RecordVersion;
 using config::Store;
 
 Name user(std::string name) { return {Kind::kUser, std::move(name)}; }
 
 void put(Record& record, const Name& name, config::Value value, std::uint64_t epoch = 1) {
-  const Stamp stamp = record.next_stamp(epoch);
-  record.put(name, {std::move(value), stamp, stamp});
+  const RecordVersion record_version = record.next_version(epoch);
+  record.put(name, {std::move(value), record_version, record_version});
 }
 
 std::string bytes_of(const Record& record) {
@@ -96,8 +96,8 @@ TEST_CASE("a record with a change that the leader lacks takes only the whole rec
 TEST_CASE("stamps grow, also in a group that was founded anew at a lower epoch") {
   Record record;
   put(record, user("ann"), "on", 7);
-  CHECK(record.next_stamp(1) > record.version());
-  CHECK(record.next_stamp(8).epoch == 8);
+  CHECK(record.next_version(1) > record.version());
+  CHECK(record.next_version(8).epoch == 8);
 }
 
 TEST_CASE("a record counts scripts apart, and forgets what is replaced or erased") {
@@ -188,7 +188,7 @@ TEST_CASE("I12: after a failed save nothing counts as saved, and all is written 
   File file;
   put(store.record, user("ann"), "on");
   REQUIRE(file.save(store));
-  const Stamp saved = store.saved();
+  const RecordVersion saved = store.saved();
   put(store.record, user("bob"), "on");
   store.memory.set(user("bob"), {.applied = {1, 2}});
   file.full = true;
@@ -198,19 +198,19 @@ TEST_CASE("I12: after a failed save nothing counts as saved, and all is written 
   file.full = false;
   REQUIRE(file.save(store));
   CHECK(file.last.replaces);
-  CHECK(loaded(file.bytes).memory.get(user("bob")).applied == Stamp{1, 2});
+  CHECK(loaded(file.bytes).memory.get(user("bob")).applied == RecordVersion{1, 2});
 }
 
 TEST_CASE("I12: a change during a save does not count as saved, and the next save has it") {
   Store store;
   File file;
   put(store.record, user("ann"), "on");
-  const Stamp first = store.record.version();
+  const RecordVersion first = store.record.version();
   file.bytes = store.begin_save(cipher('k')).bytes;
   put(store.record, user("bob"), "on");
   const bool rewrites = GENERATE(false, true);
   if (rewrites) store.rewrite();
-  CHECK(store.saved() == Stamp{});
+  CHECK(store.saved() == RecordVersion{});
   store.end_save(true);
   CHECK(store.saved() == first);
   CHECK(store.changed());

@@ -480,15 +480,16 @@ TEST_CASE("follower: damaged replies of a Sentinel yield an error or a TCP addre
       bulk_array({"ip", "::1", "port", "6379", "config-epoch", "7", "runid", "r"});
   const std::vector<std::string> sound = {entry, bulk_array({"::1", "6379"}), "*1\r\n" + entry,
                                           "-NOPERM\r\n", "$2\r\nid\r\n"};
-  REQUIRE(read_sentinel_word(sound, {})->config_epoch == 7);
-  CHECK(!read_sentinel_word(std::vector{entry, bulk_array({"unix", "/run/redis.sock"})}, {}).ok());
+  REQUIRE(read_sentinel_report(sound, {})->config_epoch == 7);
+  CHECK(
+      !read_sentinel_report(std::vector{entry, bulk_array({"unix", "/run/redis.sock"})}, {}).ok());
   std::mt19937 random(1);
   for (unsigned i = 0; i < cases(5000); ++i) {
     std::vector<std::string> replies = sound;
     std::string& victim = replies[random() % replies.size()];
     victim[random() % victim.size()] = "*$-09\r\n:"[random() % 8];
     if (i % 3 == 0) victim.resize(random() % victim.size());
-    const Result<SentinelWord> word = read_sentinel_word(replies, {});
+    const Result<SentinelReport> word = read_sentinel_report(replies, {});
     REQUIRE(
         (word.ok() ? word->primary.address.port != 0 : word.error().code == ErrorCode::kInvalid));
   }

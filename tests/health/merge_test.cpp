@@ -22,9 +22,9 @@ using Stream = std::initializer_list<Words>;
 using Commands = std::vector<Command>;
 
 // Of the key "k" in database 0.
-Touch touch_of(Touches touches, Stream stream, Stamp stamp) {
+Touch touch_of(Touches touches, Stream stream, Timestamp timestamp) {
   touches.track(0, "k");
-  for (const Words& words : stream) touches.add(words, 1, stamp);
+  for (const Words& words : stream) touches.add(words, 1, timestamp);
   return touches.track(0, "k");
 }
 
@@ -370,7 +370,7 @@ void read_mark(Timeline& timeline, std::string_view requests) {
 }
 
 TEST_CASE("merge: marks give each write its time") {
-  MarkWriter writer(100);
+  ClockRecordWriter writer(100);
   Timeline timeline;
   writer.on_written(150, {}, 1000);
   writer.on_written(170, {}, 1000);
@@ -381,11 +381,11 @@ TEST_CASE("merge: marks give each write its time") {
   read_mark(timeline, writer.take(4001));
   timeline.add({"SET", kClockKey, "2000 99999999999999999999"});
   CHECK(timeline.at(100, 3) == 3);
-  CHECK(timeline.at(101, 3) == stamp_at(1000));
-  CHECK(timeline.at(170, 3) == stamp_at(1000));
-  CHECK(timeline.at(200, 3) == stamp_at(1007));
-  CHECK(timeline.at(201, 3) == stamp_at(5000));
-  CHECK(timeline.at(3000, 3) == stamp_at(5000));
+  CHECK(timeline.at(101, 3) == timestamp_at(1000));
+  CHECK(timeline.at(170, 3) == timestamp_at(1000));
+  CHECK(timeline.at(200, 3) == timestamp_at(1007));
+  CHECK(timeline.at(201, 3) == timestamp_at(5000));
+  CHECK(timeline.at(3000, 3) == timestamp_at(5000));
   CHECK(timeline.end() == 950);
 }
 
@@ -429,7 +429,7 @@ TEST_CASE("merge: the news fits a datagram, and names the superseded keys for a 
 
 TEST_CASE("merge: neither a mark nor a checkpoint calls for another mark") {
   std::uint64_t end = 100;
-  MarkWriter writer(end);
+  ClockRecordWriter writer(end);
   const auto is_news = [&](const std::string& bytes) {
     writer.on_written(end += bytes.size(), bytes, 1001);
     return writer.has_news();
@@ -445,10 +445,11 @@ TEST_CASE("merge: neither a mark nor a checkpoint calls for another mark") {
 }
 
 TEST_CASE("merge: a later expiry on the loser leaves a key that the winner has renewed") {
-  const Touch renewed = touch_of(Touches::of_winner("id"),
-                                 {{"SELECT", "0"}, {"SET", "k", "v", "PXAT", "9000"}}, stamp_at(1));
-  Change change = begin_change(0, "k", touch_of(Touches::of_loser(0), {{"DEL", "k"}}, stamp_at(2)),
-                               Kind::kNone);
+  const Touch renewed =
+      touch_of(Touches::of_winner("id"), {{"SELECT", "0"}, {"SET", "k", "v", "PXAT", "9000"}},
+               timestamp_at(1));
+  Change change = begin_change(
+      0, "k", touch_of(Touches::of_loser(0), {{"DEL", "k"}}, timestamp_at(2)), Kind::kNone);
   const Present present = present_as(Kind::kString);
   CHECK(plan_merge(change, renewed, present, "m").commands == Commands{{"UNLINK", "k"}});
   change.maybe_expired = true;
@@ -459,8 +460,8 @@ TEST_CASE("merge: a field that was removed is not taken for a set's member of th
   const auto after = [](Touches touches, Stream early, Stream late, std::int64_t ms) {
     touches.track(0, "k");
     touches.begin_in(0);
-    for (const Words& words : early) touches.add(words, 1, stamp_at(ms));
-    return touch_of(touches, late, stamp_at(9));
+    for (const Words& words : early) touches.add(words, 1, timestamp_at(ms));
+    return touch_of(touches, late, timestamp_at(9));
   };
   const Stream copied = {{"COPY", "other", "k"}}, emptied = {{"HDEL", "k", "a"}};
   const Reply members{{}, {{"a"}}};

@@ -71,9 +71,9 @@ TEST_CASE("after a leave, a file that still has the fence gets the cluster's use
   config::Record record;
   config::Memory memory;
   const auto put = [&](const config::Name& name, const config::Value& value) {
-    const config::Stamp stamp = record.next_stamp(1);
-    record.put(name, {value, stamp, stamp});
-    return stamp;
+    const config::RecordVersion record_version = record.next_version(1);
+    record.put(name, {value, record_version, record_version});
+    return record_version;
   };
   const auto user = [](const char* name) { return config::Name{config::Kind::kUser, name}; };
   memory.set_process("run", "6.0");

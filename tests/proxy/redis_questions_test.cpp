@@ -416,7 +416,7 @@ struct Waiting : Queued {
   void begin(const std::vector<std::string_view>& args, const std::string& version = "7.2.4") {
     wait.prepare(args, 3, 1000, tapped, true);
     wait.on_version("%2\r\n" + bulk("server") + bulk("redis") + bulk("version") + bulk(version));
-    wait.on_mark("-NOPERM\r\n");
+    wait.on_wait_publish("-NOPERM\r\n");
   }
   static std::string text_of(const std::optional<Reply>& reply) {
     return reply ? reply->text : "not yet";
@@ -437,7 +437,7 @@ TEST_CASE_METHOD(Waiting, "ClientWait trusts Redis up to 7.0, and later ones beh
     CHECK(send() == "*2\r\n" + bulk("hellO") + bulk("3") + "*3\r\n" + bulk("spublisH") +
                         bulk("azimuth") + bulk(""));
     CHECK(wait.trusted() == (version < "7.2"));
-    wait.on_mark(":0\r\n");
+    wait.on_wait_publish(":0\r\n");
     CHECK(wait.trusted());
   }
 }
@@ -486,7 +486,7 @@ TEST_CASE_METHOD(Waiting, "ClientWait gives Redis's answer to a probe that follo
   CHECK(role_says(100, {0, 1, 0, 99}, 1000) == "*2\r\n:1\r\n:2\r\n");
 
   wait.prepare(std::vector<std::string_view>{"WAIT", "0", "0"}, 3, 1000, false, false);
-  wait.on_mark(":0\r\n");
+  wait.on_wait_publish(":0\r\n");
   REQUIRE_FALSE(wait.trusted());
   wait.on_untrusted({request, ":0\r\n", ""});
   CHECK(role_says(100, {0, 99}, 1000) == ":2\r\n");

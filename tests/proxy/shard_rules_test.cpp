@@ -251,7 +251,7 @@ std::string replica_info(uint64_t offset, const std::string& replid = "a") {
 
 TEST_CASE("I4: a replica is proved up to the last mark that it has reached in the same history") {
   constexpr uint64_t kPatienceNs = 5;
-  const Mark first{10, 11, "a", 100}, second{20, 21, "a", 200}, third{30, 31, "a", 300};
+  const PrimaryOffset first{10, 11, "a", 100}, second{20, 21, "a", 200}, third{30, 31, "a", 300};
   Proof proof;
   CHECK_FALSE(proof.take(replica_info(999, "b"), first, 12, kPatienceNs));
   CHECK_FALSE(proof.take(replica_info(99), first, 13, kPatienceNs));

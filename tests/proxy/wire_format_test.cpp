@@ -39,7 +39,7 @@ struct Values {
   bool flag() { return (flags++ >> variant & 1U) == 0; }
   std::string text() { return {'t', static_cast<char>('a' + texts++ % 26)}; }
   Position position() { return {n(), n()}; }
-  config::Stamp stamp() { return {n(), n()}; }
+  config::RecordVersion record_version() { return {n(), n()}; }
   config::Name name() { return {config::Kind::kSetting, text()}; }
   Electorate electorate() { return {n(), n(), {text(), text()}, {text()}, text()}; }
 };
@@ -197,12 +197,13 @@ std::string saved(config::Store& store) {
 std::string store_file(Values v) {
   config::Store store;
   const config::Name first = v.name();  // compilers evaluate arguments in different orders
-  store.record.put(first, {v.text(), v.stamp(), v.stamp()});
-  store.record.put({config::Kind::kPassword, ""}, {v.text(), v.stamp(), v.stamp()});
+  store.record.put(first, {v.text(), v.record_version(), v.record_version()});
+  store.record.put({config::Kind::kPassword, ""},
+                   {v.text(), v.record_version(), v.record_version()});
   store.memory.set_process("id", "v7");
   store.memory.set_saves({v.n(), v.n()});
   const config::Name name = v.name();
-  store.memory.set(name, {v.stamp(), v.n(), v.n(), v.flag(), v.flag()});
+  store.memory.set(name, {v.record_version(), v.n(), v.n(), v.flag(), v.flag()});
   store.passwords = {v.text(), v.text()};
   return saved(store);
 }
@@ -317,7 +318,7 @@ TEST_CASE("a gossip record arrives with its impairment and its slow disk") {
     record.offset = record.begin = INT64_MAX;  // Redis's offsets are signed
     record.bootstrap_expect = kMembersMax;
     record.needs.format = UINT16_MAX;  // an RDB version
-    record.release = 0x0FFFFF;  // a kind, a major and a minor number
+    record.release = 0x0FFFFF;         // a kind, a major and a minor number
     record.lossless_from = GENERATE(as<std::uint64_t>{}, 0, UINT64_MAX);
     if (record.lossless_from != 0) record.zone.resize(kNameBytesMax - 10);
     record.answers_probes = true;
@@ -335,21 +336,31 @@ TEST_CASE("a gossip record arrives with its impairment and its slow disk") {
 TEST_CASE("the messages about users and settings keep their bytes") {
   using namespace config;
   const auto report = [](Values v) -> config::Datagram {
-    return Report{v.n(),     v.n(),
-                  v.stamp(), v.n(),
-                  v.stamp(), v.stamp(),
-                  v.n(),     {{Note::Kind::kUsers, v.text()}, {Note::Kind::kLimit, v.text()}},
-                  v.flag(),  v.n()};
+    return Report{v.n(),
+                  v.n(),
+                  v.record_version(),
+                  v.n(),
+                  v.record_version(),
+                  v.record_version(),
+                  v.n(),
+                  {{Note::Kind::kUsers, v.text()}, {Note::Kind::kLimit, v.text()}},
+                  v.flag(),
+                  v.n()};
   };
   const auto notice = [](Values v) -> config::Datagram {
-    return Notice{
-        v.n(),   v.n(), v.flag(), v.stamp(), v.n(), v.flag(), {{Note::Kind::kSettings, v.text()}},
-        v.flag()};
+    return Notice{v.n(),
+                  v.n(),
+                  v.flag(),
+                  v.record_version(),
+                  v.n(),
+                  v.flag(),
+                  {{Note::Kind::kSettings, v.text()}},
+                  v.flag()};
   };
   const auto question = [](Values v) {
     return config::Question{config::Question::Kind::kRequest,
                             v.n(),
-                            v.stamp(),
+                            v.record_version(),
                             v.n(),
                             {config::Request::Step::kCommit,
                              {{v.name(), v.name()},
@@ -364,16 +375,16 @@ TEST_CASE("the messages about users and settings keep their bytes") {
                              FilesChange{v.n(), v.n()}}};
   };
   const auto delta = [](Values v) {
-    return Delta{v.stamp(),
+    return Delta{v.record_version(),
                  v.n(),
                  v.flag(),
-                 {{v.name(), {v.text(), v.stamp(), v.stamp()}},
-                  {v.name(), {std::nullopt, v.stamp(), v.stamp()}}}};
+                 {{v.name(), {v.text(), v.record_version(), v.record_version()}},
+                  {v.name(), {std::nullopt, v.record_version(), v.record_version()}}}};
   };
   const auto survey = [](Values v) {
     return Survey{v.text(),
                   v.flag(),
-                  v.stamp(),
+                  v.record_version(),
                   {{v.name(), v.n()}, {v.name(), v.n()}},
                   {{v.text(), v.text()}},
                   std::set{v.name(), v.name()}};

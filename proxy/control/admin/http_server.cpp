@@ -25,14 +25,14 @@ constexpr size_t kRequestPieceBytes = 4096;
 HttpRequest request_of(const rest::HttpHead& head) {
   std::string_view target = head.target;
   target = target.substr(0, target.find('#'));
-  const size_t mark = std::min(target.find('?'), target.size());
-  std::string_view path = target.substr(0, mark);
+  const size_t query_at = std::min(target.find('?'), target.size());
+  std::string_view path = target.substr(0, query_at);
   if (const size_t scheme = path.find("://"); scheme != path.npos && !path.starts_with('/')) {
     path.remove_prefix(std::min(path.find('/', scheme + 3), path.size()));
   }
   return {.method = head.method,
           .path = std::string(path),
-          .query = std::string(target.substr(std::min(mark + 1, target.size()))),
+          .query = std::string(target.substr(std::min(query_at + 1, target.size()))),
           .from_page = head.has(rest::Header::kOrigin),
           .from_own_page = head.has(rest::Header::kAzimuthPage),
           .authorization = std::string(head[rest::Header::kAuthorization]),

@@ -128,17 +128,17 @@ LastSave last_save(std::string_view replies) {
   return asks ? LastSave::kOnRequest : LastSave::kNone;
 }
 
-DataStamps stamp_data(const RedisConf& conf) {
-  const auto stamp = [](std::uintmax_t bytes, fs::file_time_type written) {
+DataSignatures data_signatures(const RedisConf& conf) {
+  const auto signature = [](std::uintmax_t bytes, fs::file_time_type written) {
     return std::to_string(bytes) + " " + std::to_string(written.time_since_epoch().count()) + "\n";
   };
-  DataStamps stamps;
+  DataSignatures signatures;
   std::error_code error;
   const fs::path snapshot = data_paths(conf).snapshot;
   const std::uintmax_t bytes = fs::file_size(snapshot, error);
-  if (!error) stamps.snapshot = stamp(bytes, fs::last_write_time(snapshot, error));
-  if (const auto aof = find_aof(conf)) stamps.aof = stamp(aof->bytes, aof->appended);
-  return stamps;
+  if (!error) signatures.snapshot = signature(bytes, fs::last_write_time(snapshot, error));
+  if (const auto aof = find_aof(conf)) signatures.aof = signature(aof->bytes, aof->appended);
+  return signatures;
 }
 
 std::filesystem::path data_directory(const RedisConf& conf) {

@@ -47,10 +47,10 @@ LastSave last_save(std::string_view replies);
 
 // The signatures (size and modification time) of the data files. A missing file has an empty
 // signature.
-struct DataStamps {
+struct DataSignatures {
   std::string snapshot, aof;
 };
-DataStamps stamp_data(const RedisConf& conf);
+DataSignatures data_signatures(const RedisConf& conf);
 
 std::filesystem::path data_directory(const RedisConf& conf);
 

@@ -191,7 +191,7 @@ Outcome SupervisedRedis::write_conf() {
   // A member does not track unchanged users. It must restart with the users exactly as CONFIG
   // REWRITE wrote them, or it would mistake the difference for an edit by the operator.
   awaits_users_ = !plan_.member;
-  const DataStamps data = stamp_data(conf_);
+  const DataSignatures data = data_signatures(conf_);
   parked_ = plan_.member && !data.snapshot.empty() &&
             files_->read(kLastSaveFile) == data.snapshot + data.aof;
   AofUse last = before->empty() ? AofUse::kUnknown : AofUse::kOn;
@@ -493,7 +493,7 @@ bool SupervisedRedis::stop() {
   if (child_.pid() == 0) return true;
   const HeldSignals signals;
   const Instant since = clock_now();
-  const std::string snapshot_before = stamp_data(conf_).snapshot;
+  const std::string snapshot_before = data_signatures(conf_).snapshot;
   bool killed = false, ended_well = false;
   Instant save_by = kNever;
   for (Instant ask_at = since; child_.running() || (!killed && files_in_use());) {
@@ -523,7 +523,7 @@ bool SupervisedRedis::stop() {
     if (end) ended_well = end->exit_code == 0 && end->signal == 0;
   }
   pass_log_on();
-  const DataStamps now = stamp_data(conf_);
+  const DataSignatures now = data_signatures(conf_);
   if (last_save_ != LastSave::kNone && ended_well && now.snapshot != snapshot_before) {
     log_if_failed(files_->replace(kLastSaveFile, now.snapshot + now.aof));
   }

@@ -43,28 +43,31 @@ std::vector<WatchedSecret> secrets_of(const Settings& settings) {
 
 // Returns the signature of the secret's files. It uses ctime, which changes with the content, the
 // mode and the owner.
-std::string stamp_of(const WatchedSecret& secret) {
-  std::string stamp;
-  const auto add = [&stamp](auto... numbers) { ((stamp += std::to_string(numbers) + " "), ...); };
+std::string signature_of(const WatchedSecret& secret) {
+  std::string signature;
+  const auto add = [&signature](auto... numbers) {
+    ((signature += std::to_string(numbers) + " "), ...);
+  };
   for (const std::string& path : secret.paths) {
     struct stat info {};
     if (::stat(path.c_str(), &info) != 0) add(errno);
     add(info.st_dev, info.st_ino, info.st_size, info.st_ctim.tv_sec, info.st_ctim.tv_nsec);
   }
-  return stamp;
+  return signature;
 }
 
 }  // namespace
 
-FileStamps stamp_files(const Settings& settings) {
-  FileStamps stamps;
-  for (const WatchedSecret& secret : secrets_of(settings)) stamps[secret.name] = stamp_of(secret);
-  return stamps;
+FileSignatures file_signatures(const Settings& settings) {
+  FileSignatures signatures;
+  for (const WatchedSecret& secret : secrets_of(settings))
+    signatures[secret.name] = signature_of(secret);
+  return signatures;
 }
 
-void FileWatch::on_read(const FileStamps& read) {
+void FileWatch::on_read(const FileSignatures& read) {
   watched_.clear();
-  for (const auto& [name, stamp] : read) watched_[name] = {stamp, stamp, {}};
+  for (const auto& [name, signature] : read) watched_[name] = {signature, signature, {}};
 }
 
 std::vector<WatchedSecret> FileWatch::look(const Settings& settings) {
@@ -72,9 +75,9 @@ std::vector<WatchedSecret> FileWatch::look(const Settings& settings) {
   std::vector<WatchedSecret> due;
   for (WatchedSecret& secret : secrets_of(settings)) {
     Watched& known = watched_[secret.name];
-    const std::string stamp = stamp_of(secret);
-    if (std::exchange(known.seen, stamp) != stamp) continue;
-    const bool changed = std::exchange(known.read, stamp) != stamp;
+    const std::string signature = signature_of(secret);
+    if (std::exchange(known.seen, signature) != signature) continue;
+    const bool changed = std::exchange(known.read, signature) != signature;
     if (changed || (retry && !known.fault.empty())) due.push_back(std::move(secret));
   }
   return due;

@@ -27,15 +27,15 @@ struct WatchedSecret {
 
 // Maps each secret's name to the signature of its files. Take the signatures before reading the
 // files, so that a change during the read is noticed.
-using FileStamps = std::map<std::string, std::string>;
-FileStamps stamp_files(const Settings& settings);
+using FileSignatures = std::map<std::string, std::string>;
+FileSignatures file_signatures(const Settings& settings);
 
 class FileWatch {
  public:
-  explicit FileWatch(const FileStamps& read) { on_read(read); }
+  explicit FileWatch(const FileSignatures& read) { on_read(read); }
 
   // Records that all secrets were loaded successfully. `read` holds their signatures.
-  void on_read(const FileStamps& read);
+  void on_read(const FileSignatures& read);
   // Returns the secrets to reload because their files have changed. Every tenth call also returns
   // the refused secrets, because a certificate that was not yet valid may be valid now. Call once a
   // second.

@@ -57,7 +57,7 @@ inline constexpr SavedFile kDivergence{"redis.applied"};
 inline constexpr SavedFile kReign{"merge.reign"};
 inline constexpr SavedFile kPast{"merge.past"};
 inline constexpr SavedFile kFormerKeys{"former.keys"};
-inline constexpr SavedFile kSourceMark{"source"};
+inline constexpr SavedFile kTakeoverProgress{"source"};
 inline constexpr SavedFile kSourceUsers{"source.users", 64 * kMiB};
 inline constexpr SavedFile kFoundSettings{"redis.found"};
 inline constexpr SavedFile kLeft{"left"};

@@ -32,7 +32,7 @@ std::string trouble_of(const Follower& follower, const FollowedServer& server) {
 // second primary within the Sentinels' own group needs no warning, because they demote it.
 std::optional<Finding> doubt_about_primary(const Follower& follower) {
   const SentinelPanel& panel = follower.sentinels();
-  const std::optional<SentinelWord>& verdict = panel.verdict();
+  const std::optional<SentinelReport>& verdict = panel.verdict();
   for (const SentinelPanel::Seat& each : panel.seats()) {
     if (!verdict || !each.listed || !panel.is_foreign(each)) continue;
     return warning_of(
@@ -247,7 +247,7 @@ void Following::log_troubles() {
     note("server", each.address, trouble_of(follower_, each));
   }
 
-  const std::optional<SentinelWord>& verdict = panel.verdict();
+  const std::optional<SentinelReport>& verdict = panel.verdict();
   if (!verdict || verdict->down_after_ms + kSentinelFailoverMs <= hold_timeout_ms_) return;
   if (std::exchange(warned_of_hold_, true)) return;
   log_warning("follow_hold_short",

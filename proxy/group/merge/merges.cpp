@@ -109,7 +109,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       sides_go_on_(settings.cluster->partition == Partition::kMerge),
       pipe_(std::move(pipe)),
       keys_(settings.merge.keys),
-      marks_(loop),
+      clock_records_(loop),
       reign_{{directory_, saved::kReign, kReignNotSavedEvent}, load_reign(directory_)},
       custody_(membership.saved ? reign_.stored : merge::Reign{}),
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
@@ -162,7 +162,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
 
 Instant Merges::next_wakeup(Instant now) const {
   return earlier_of(reign_.file.next_wakeup(now),
-                    thread_.valid() ? now + kMergePoll : marks_.next_wakeup(now));
+                    thread_.valid() ? now + kMergePoll : clock_records_.next_wakeup(now));
 }
 
 void Merges::on_message(Instant now, std::string_view message) {
@@ -197,7 +197,7 @@ void Merges::add_findings(Findings& all) const {
 
 void Merges::close() {
   closed_ = true;
-  marks_.close();
+  clock_records_.close();
   stop_.request_stop();
   thread_ = {};
   if (!std::exchange(notes_.has_ended, false)) return;
@@ -263,7 +263,7 @@ void Merges::prepare_for_merge(const Sight& sight) {
   const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
   apart_since_ = apart ? earlier_of(apart_since_, sight.now) : kNever;
   sight.redis.pilot().stretch_backlog(apart && sight.now - apart_since_ >= kStretchAfter);
-  marks_.on_round(sight.now, apart, sight.view, sight.redis);
+  clock_records_.on_round(sight.now, apart, sight.view, sight.redis);
 }
 
 // --- when Redis may follow -----------------------------------------------------------------------

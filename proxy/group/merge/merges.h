@@ -32,7 +32,7 @@
 #include "health/operations/findings.h"
 #include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/membership.h"
-#include "proxy/group/merge/time_marks.h"
+#include "proxy/group/merge/clock_record_feed.h"
 #include "proxy/group/redis/redis_control.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/progress.h"
@@ -66,10 +66,10 @@ class Merges {
   RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
   // Call with each chunk of the local Redis's replication stream. `bytes` end at `offset`.
   void on_written(std::uint64_t offset, std::string_view bytes) {
-    marks_.on_written(offset, bytes);
+    clock_records_.on_written(offset, bytes);
   }
   // Whether the time of each on_written() is recorded.
-  bool times_writes() const { return marks_.wanted(); }
+  bool times_writes() const { return clock_records_.wanted(); }
   void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }
@@ -138,7 +138,7 @@ class Merges {
   const bool sides_go_on_;  // partition = "merge"
   const PipeToPrimary pipe_;
   std::vector<std::string> keys_;  // merge.keys; a reload changes it, so a job takes a copy
-  TimeMarks marks_;
+  ClockRecordFeed clock_records_;
   Instant apart_since_ = kNever;
   merge::Progress progress_;
   merge::News news_;

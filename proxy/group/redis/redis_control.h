@@ -4,8 +4,8 @@
 // Owned by the control thread, and never blocks. Commands and replies keep their order, and a
 // reply's size is limited. When a connection is lost, its unanswered commands are dropped, and the
 // pilot sends them again. Other components also change this Redis, over their own connections:
-// ConfigKeeper, Supervision, CheckpointWriter, TimeMarks, merges, restores, takeovers and `azimuth
-// leave`.
+// ConfigKeeper, Supervision, CheckpointWriter, ClockRecordFeed, merges, restores, takeovers and
+// `azimuth leave`.
 #pragma once
 
 #include <uv.h>

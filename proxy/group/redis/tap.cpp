@@ -209,10 +209,10 @@ void Tap::on_sync_reply(const std::string& line) {
 }
 
 void Tap::on_copy_head(const std::string& line) {
-  awaiting_start_ = line.starts_with(CopyMark::kPrefix);
+  awaiting_start_ = line.starts_with(EofDelimiter::kPrefix);
   if (awaiting_start_) {
-    mark_.begin(line);
-    if (line.size() != CopyMark::kPrefix.size() + CopyMark::kBytes) return end();
+    delimiter_.begin(line);
+    if (line.size() != EofDelimiter::kPrefix.size() + EofDelimiter::kBytes) return end();
   } else if (line.starts_with('$')) {
     copy_left_ = leading_number(std::string_view(line).substr(1));
   } else {
@@ -232,7 +232,7 @@ void Tap::skip_copy(std::string_view& bytes) {
     if (copy_left_ == 0) start_stream();
     return;
   }
-  if (mark_.feed(std::exchange(bytes, {}))) start_stream();
+  if (delimiter_.feed(std::exchange(bytes, {}))) start_stream();
 }
 
 void Tap::start_stream() {

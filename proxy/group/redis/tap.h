@@ -113,7 +113,7 @@ class Tap {
   std::string line_;   // the part of the current line that has arrived
   std::string replid_;
   std::uint64_t applied_ = 0;
-  CopyMark mark_;
+  EofDelimiter delimiter_;
   std::uint64_t copy_left_ = 0;
   // After a diskless sync, Redis starts the stream on an ACK, but only once it has noticed that the
   // transfer is over. So ACKs are repeated quickly until the first byte arrives.

@@ -17,40 +17,40 @@ using Weight = config::Difference::Weight;
 
 constexpr Duration kSourcePollEvery = milliseconds(200);
 constexpr Duration kSourceFencedWithin = seconds(2);
-constexpr const char* kSourceMarkOver = "over";
+constexpr const char* kTakeoverProgressOver = "over";
 
-SourceMark load_source_mark(const StateFile& file) {
-  const std::string text = file.read(saved::kSourceMark);
-  if (text == kSourceMarkOver) return {.over = true};
-  SourceMark mark;
+TakeoverProgress load_takeover_progress(const StateFile& file) {
+  const std::string text = file.read(saved::kTakeoverProgress);
+  if (text == kTakeoverProgressOver) return {.over = true};
+  TakeoverProgress progress;
   std::istringstream line(text);
-  line >> mark.address >> mark.members;
+  line >> progress.address >> progress.members;
   std::set<std::string> words;
   for (std::string word; line >> word;) words.insert(word);
   if (words.contains("committed")) {
-    mark.committed = TakeoverTerms{words.contains("force"), words.contains("without-source"),
-                                   words.contains("keep-source")};
+    progress.committed = TakeoverTerms{words.contains("force"), words.contains("without-source"),
+                                       words.contains("keep-source")};
   }
-  return mark;
+  return progress;
 }
 
-Outcome save_source_mark(const StateFile& file, const SourceMark& mark) {
-  if (mark.over) return file.replace(saved::kSourceMark, kSourceMarkOver);
-  std::string text = mark.address + " " + std::to_string(mark.members);
-  if (const std::optional<TakeoverTerms>& terms = mark.committed) {
+Outcome save_takeover_progress(const StateFile& file, const TakeoverProgress& progress) {
+  if (progress.over) return file.replace(saved::kTakeoverProgress, kTakeoverProgressOver);
+  std::string text = progress.address + " " + std::to_string(progress.members);
+  if (const std::optional<TakeoverTerms>& terms = progress.committed) {
     text += " committed";
     if (terms->force) text += " force";
     if (terms->without_source) text += " without-source";
     if (terms->keep_source) text += " keep-source";
   }
-  return file.replace(saved::kSourceMark, text);
+  return file.replace(saved::kTakeoverProgress, text);
 }
 
 }  // namespace
 
 std::uint32_t TakeoverDriver::founding_members(const Settings& settings, const StateFile& file) {
   const std::uint32_t written = settings.cluster->bootstrap_expect;
-  return written == 0 && settings.source ? load_source_mark(file).members : written;
+  return written == 0 && settings.source ? load_takeover_progress(file).members : written;
 }
 
 TakeoverDriver::TakeoverDriver(uv_loop_t* loop, const Settings& settings, const StateFile& file,
@@ -70,18 +70,18 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
   users_ = std::make_unique<SourceUsers>(loop, settings_, tls, file_, config_, on_news);
   if (users_->owes()) {
     // Drop the saved users if the migration was abandoned, so that no later cluster gets them.
-    const SourceMark mark = load_source_mark(file_);
+    const TakeoverProgress progress = load_takeover_progress(file_);
     const bool goes_on = settings_.source && votes(settings_) &&
-                         mark.address == to_string(settings_.source->address);
-    if (!mark.over && !mark.committed && !goes_on) users_->owe({});
+                         progress.address == to_string(settings_.source->address);
+    if (!progress.over && !progress.committed && !goes_on) users_->owe({});
   }
   if (!settings_.source || !votes(settings_)) return;
   const std::uint32_t expected = gossip_.self().bootstrap_expect;
   if (expected == 0) return;  // This node does not create a cluster.
   tls_ = tls;
   report_.address = to_string(settings_.source->address);
-  mark_ = load_source_mark(file_);
-  over_ = mark_.over;
+  progress_ = load_takeover_progress(file_);
+  over_ = progress_.over;
   // A sole founding member first waits to hear whether a cluster already exists.
   listen_until_ =
       now + milliseconds(expected == 1 ? std::max(settings_.cluster->lease_ms, 1000U) : 0);
@@ -128,13 +128,13 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
     return !watch_ || before != shown();
   }
   if (now >= poll_at_) watch_->compare(config_.startup());
-  if (!adopted_ && why_not_adopted(now).text.empty()) adopted_ = keep_mark();
+  if (!adopted_ && why_not_adopted(now).text.empty()) adopted_ = save_progress();
   const Hindrance hindrance = why_not_following(now);
   Takeover::Sight seen = sight(hindrance.text);
   seen.voted = state.promised > 0;
   if (seen.stage == TakeoverStage::kFollowing) synced_run_id_ = local_redis().run_id;
   takeover_.on_sight(now, seen);
-  if (takeover_.committed() || (adopted_ && mark_.committed)) keep_mark();
+  if (takeover_.committed() || (adopted_ && progress_.committed)) save_progress();
   if (takeover_.holds() && ports_.empty()) ports_ = watch_->own_ports();
   if (!takeover_.holds()) ports_.clear();
   steer_redis(abstains() && adopted_);
@@ -169,11 +169,11 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
   // Resume a takeover after a restart only if this member had both committed to it and voted
   // (`promised`). A vote alone proves nothing, since a member also votes in any start without
   // [source]. A member that had committed but not voted may go back to the source.
-  if (!adopted_ && mark_.committed && state.promised > 0) {
+  if (!adopted_ && progress_.committed && state.promised > 0) {
     voted_ = adopted_ = true;
-    TakeoverTerms terms = *mark_.committed;
+    TakeoverTerms terms = *progress_.committed;
     // If [source] now names another server, do not fence that server.
-    terms.keep_source = terms.keep_source || !marked();
+    terms.keep_source = terms.keep_source || !is_saved_source();
     takeover_.resume(terms);
   }
   over_ = over_ || state.electorate.version > 0 ||
@@ -183,16 +183,16 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
 // Saves the source's ACL users, if the source has listed them. Returns false if the write fails.
 bool TakeoverDriver::keep_users() { return !has_users() || users_->owe(watch_->users()); }
 
-// Saves the SourceMark, and returns true if its file is up to date. The source's users are saved
-// first, as they must be on disk before the file says `committed`. If the cluster already exists
-// and this member never committed to the takeover, the saved users are deleted instead.
-bool TakeoverDriver::keep_mark() {
-  SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
+// Saves the TakeoverProgress, and returns true if its file is up to date. The source's users are
+// saved first, as they must be on disk before the file says `committed`. If the cluster already
+// exists and this member never committed to the takeover, the saved users are deleted instead.
+bool TakeoverDriver::save_progress() {
+  TakeoverProgress wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
-  if (wanted.committed && !mark_.committed && !keep_users()) return false;
-  if (over_ && !wanted.committed && !mark_.committed && !users_->owe({})) return false;
-  if (wanted != mark_ && save_source_mark(file_, wanted).ok()) mark_ = wanted;
-  return wanted == mark_;
+  if (wanted.committed && !progress_.committed && !keep_users()) return false;
+  if (over_ && !wanted.committed && !progress_.committed && !users_->owe({})) return false;
+  if (wanted != progress_ && save_takeover_progress(file_, wanted).ok()) progress_ = wanted;
+  return wanted == progress_;
 }
 
 Instant TakeoverDriver::next_wakeup() const {
@@ -229,19 +229,20 @@ std::string TakeoverDriver::about_source(const std::string& what) const {
 std::string TakeoverDriver::why_not_begun(Instant now) const {
   std::size_t present = 1;
   for (const NodeRecord* each : gossip_.nodes()) present += each->member && each->lives();
-  const bool on = marked() || std::ranges::any_of(takeover_.notices(), [](const auto& entry) {
-                    return entry.second.stage != TakeoverStage::kWaiting;
-                  });
+  const bool on =
+      is_saved_source() || std::ranges::any_of(takeover_.notices(), [](const auto& entry) {
+        return entry.second.stage != TakeoverStage::kWaiting;
+      });
   const std::size_t expected = gossip_.self().bootstrap_expect;
   if (present < (on ? expected / 2 + 1 : expected)) return why_no_ballot();
   // With more members than expected, a takeover could succeed without a member that is cut off.
   // That member would keep forwarding writes to the source.
-  if (!marked() && present > expected) return why_no_ballot();
+  if (!is_saved_source() && present > expected) return why_no_ballot();
   return now < listen_until_ ? "waiting to hear from the other nodes" : "";
 }
 
 TakeoverDriver::Hindrance TakeoverDriver::why_not_adopted(Instant now) const {
-  if (marked()) return {why_not_begun(now)};
+  if (is_saved_source()) return {why_not_begun(now)};
   if (!watch_->trouble().empty()) return at_source(" cannot be asked: " + watch_->trouble());
   if (std::string why = why_not_begun(now); !why.empty()) return {why};
   if (watch_->fenced()) {
@@ -435,7 +436,7 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
 
 // Ends the takeover by making the source refuse writes. This waits until the cluster has a primary,
 // so that a failed takeover leaves the source unchanged. Every member that agreed to the takeover
-// runs this step, and repeats it after a restart unless SourceMark::over was saved.
+// runs this step, and repeats it after a restart unless TakeoverProgress::over was saved.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();
@@ -465,7 +466,7 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
             : " could not be made to refuse writes (" + why.substr(0, why.find(", with args")) +
                   "): stop it, since the cluster does not get its writes");
   }
-  if (!mark_.over && !keep_mark()) {
+  if (!progress_.over && !save_progress()) {
     log_warning("source_not_marked", {{"advice", "remove [source] from the settings"}});
   }
   log_info("source", {{"stage", report_.stage}, {"text", report_.text}});

@@ -35,14 +35,14 @@ namespace azimuth {
 //   ADDRESS MEMBERS [committed [force] [without-source] [keep-source]]
 //
 // Once the cluster has been created, the line is the single word "over".
-struct SourceMark {
+struct TakeoverProgress {
   std::string address = {};   // the source being copied; empty if none
   std::uint32_t members = 0;  // how many members are needed to create the cluster
   // The takeover's options. Set when this member commits to the takeover, which allows it to vote.
   std::optional<TakeoverTerms> committed = {};
   bool over = false;  // the cluster has been created
 
-  friend bool operator==(const SourceMark&, const SourceMark&) = default;
+  friend bool operator==(const TakeoverProgress&, const TakeoverProgress&) = default;
 };
 
 class TakeoverDriver {
@@ -51,7 +51,7 @@ class TakeoverDriver {
   using Reply = std::function<void(const std::string& why_not)>;
 
   // Returns how many members are needed to create the cluster, normally cluster.bootstrap_expect.
-  // If that is 0 and [source] is set, returns the number saved in the SourceMark.
+  // If that is 0 and [source] is set, returns the number saved in the TakeoverProgress.
   static std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
   // All references must outlive this object.
@@ -79,7 +79,9 @@ class TakeoverDriver {
 
   // Whether this member must stay out of the first election. It may take part only once its
   // commitment to the takeover is on disk.
-  bool abstains() const { return watch_ && !over_ && !(takeover_.committed() && mark_.committed); }
+  bool abstains() const {
+    return watch_ && !over_ && !(takeover_.committed() && progress_.committed);
+  }
   // Whether Leadership must still wait before it starts or joins the first election.
   bool delays_ballot() const {
     return abstains() || (watch_ && !over_ && takeover_.awaits_commits());
@@ -106,9 +108,9 @@ class TakeoverDriver {
   // Whether the source has listed its ACL users since this process began.
   bool has_users() const { return !watch_->users().empty(); }
   bool keep_users();
-  bool keep_mark();
+  bool save_progress();
   const LocalRedis& local_redis() const { return redis_.control().pilot().facts(); }
-  bool marked() const { return mark_.address == report_.address; }
+  bool is_saved_source() const { return progress_.address == report_.address; }
   std::string why_not_begun(Instant now) const;
   Hindrance why_not_adopted(Instant now) const;
   Hindrance why_not_following(Instant now) const;
@@ -138,8 +140,8 @@ class TakeoverDriver {
   std::unique_ptr<SourceUsers> users_;  // null when no user is left to copy or record
   Instant listen_until_{}, poll_at_{};
 
-  SourceMark mark_;       // the progress as saved on disk
-  bool adopted_ = false;  // this process has checked that it may copy from the source
+  TakeoverProgress progress_;  // the progress as saved on disk
+  bool adopted_ = false;       // this process has checked that it may copy from the source
   bool copies_ = false;
   std::string synced_run_id_;  // the local Redis's run id when last in sync with the source
   bool over_ = false;          // the cluster has been created

@@ -20,9 +20,9 @@
 
 namespace azimuth {
 
-class TimeMarks {
+class ClockRecordFeed {
  public:
-  explicit TimeMarks(uv_loop_t* loop);
+  explicit ClockRecordFeed(uv_loop_t* loop);
 
   // `apart` means that a member is missing, and may be the primary of another side.
   void on_round(Instant now, bool apart, const GroupView& view, const RedisControl& redis);
@@ -38,7 +38,7 @@ class TimeMarks {
   void on_replies(std::string_view bytes);
 
   RedisClient client_;
-  std::optional<merge::MarkWriter> writer_;
+  std::optional<merge::ClockRecordWriter> writer_;
   Instant lease_until_{}, send_at_{}, connect_at_{};
   Instant wanted_until_{};
   bool warned_ = false;
