@@ -1,6 +1,5 @@
 // Chooses a new member's Redis: either one that already runs on this machine, or one that azimuth
-// starts. Its start-up configuration, such as modules, must match that of the Redis from which it
-// will replicate. health/config/startup.h compares the two.
+// starts.
 //
 // Invariants: an existing Redis is only queried, never changed. A Redis at 127.0.0.1:6379 is chosen
 // unless the operator says otherwise or it is unused, as when Debian's package has just started it.
@@ -33,24 +32,5 @@ RedisChoice choose_copying_redis(const RedisOptions& options, const Url& source)
 // the cluster's replication ids.
 RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
                               const std::vector<std::string>& replids);
-
-// Reads a line from standard input. On a terminal, shows `prompt` and turns off echo.
-std::string read_secret(const std::string& prompt);
-
-// Fetches the start-up configuration of `source`. If the source is unreachable, that configuration
-// is empty, and the node reports the cause once it runs.
-Model source_model(const Url& source, const Settings& settings);
-// Fetches the start-up configuration of the primary's Redis. Throws if the primary does not answer,
-// unless `force` is set.
-Model primary_model(const Survey& survey, const Login& login, bool force);
-
-// Makes the local Redis match plan.model. If azimuth starts that Redis, adds the necessary
-// redis.conf lines to the plan. Throws if Redis still lacks something, such as a module. With
-// `force`, throws only if Redis could not load the data. Prints the remaining differences as
-// warnings, unless `warns_later` is set.
-void make_alike(Plan& plan, bool force, bool warns_later);
-// Prints a warning for each difference between the Redis at `address` and plan.model. Returns false
-// if that Redis does not answer yet.
-bool warn_of_differences(const Plan& plan, const Endpoint& address);
 
 }  // namespace azimuth::setup

@@ -22,6 +22,8 @@
 #include "proxy/control/run.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/setup/home.h"
+#include "proxy/setup/prompt.h"
+#include "proxy/setup/redis_match.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/setup/survey.h"
 #include "proxy/tools/status_client.h"

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "conf/pod_name.h"
+#include "proxy/control/admin/status_reader.h"
 #include "proxy/control/admin/status_table.h"
 #include "proxy/group/data_dir/state_file.h"
 #include "proxy/group/membership.h"

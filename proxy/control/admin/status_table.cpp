@@ -1,7 +1,6 @@
 #include "proxy/control/admin/status_table.h"
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 #include <cstdio>
 #include <vector>
@@ -10,7 +9,7 @@
 #include "health/replication/back_pressure.h"
 #include "health/replication/catch_up.h"
 #include "proxy/backup/conversation.h"
-#include "proxy/control/admin/status.h"
+#include "proxy/control/admin/status_reader.h"
 
 namespace azimuth {
 namespace {
@@ -277,75 +276,7 @@ std::string other_nodes(const Json& cluster) {
   return columns(rows);
 }
 
-// The HTML of GET /tables, around the same text as `azimuth status`.
-constexpr std::string_view kHead = R"(<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta http-equiv="refresh" content="5">
-<style>
-:root { color-scheme: light dark; }
-body { font: 15px/1.5 system-ui, sans-serif; margin: 2rem auto; max-width: 60rem; padding: 0 1rem; }
-pre { white-space: pre-wrap; overflow-wrap: anywhere; }
-</style>
-)";
-constexpr const char* kFoot =
-    R"(<footer><a href="./">overview</a>, <a href="status">status</a> as JSON,
-<a href="metrics">metrics</a> for Prometheus</footer>
-</body>
-</html>
-)";
-
-std::string escaped(std::string_view text) {
-  constexpr std::array kEntities = {"&amp;", "&lt;", "&gt;", "&quot;"};
-  return joined(text, "", [&](char c) {
-    const size_t at = std::string_view("&<>\"").find(c);
-    return at < kEntities.size() ? std::string(kEntities[at]) : std::string(1, c);
-  });
-}
-
 }  // namespace
-
-NodeReport report_in(const Json& status) {
-  NodeReport node;
-  node.id = text_of(status, "node");
-  node.role = text_of(status, "role");
-  if (member(status, "primary").is_string()) node.primary = text_of(status, "primary");
-  if (status.contains("why")) node.why = text_of(status, "why");
-  node.not_ready_reason = text_of(status, "not_ready_reason");
-  node.ready = is_true(status, "ready");
-  node.ready_for_reads = is_true(status, "ready_for_reads");
-  node.isolated = is_true(status, "isolated");
-  node.draining = is_true(status, "draining");
-  for (const Json& each : member(status, "findings")) {
-    const bool warning = says(each, "level", Finding::Level::kWarning);
-    node.findings.push_back({warning ? Finding::Level::kWarning : Finding::Level::kProblem,
-                             text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
-                             text_of(each, "advice")});
-  }
-  for (const Json& each : member(status, "members")) {
-    node.members.push_back(
-        {text_of(each, "id"), "", "", "", is_true(each, "alive"), is_true(each, "ready"), {}});
-  }
-  if (const Json& redis = member(status, "redis"); redis.is_object()) {
-    node.redis.emplace().status = text_of(redis, "status");
-    node.redis->loading = is_true(redis, "loading");
-  }
-  if (status.contains("follow")) node.follow.emplace();
-  if (status.contains("shards"))
-    node.shards.emplace().slots.resize(member(member(status, "shards"), "list").size());
-  const Json& cluster = member(status, "cluster");
-  if (!cluster.is_object()) return node;
-  node.cluster.emplace().voters = texts_of(cluster, "voters");
-  for (const Json& each : member(cluster, "witnesses")) {
-    node.cluster->witnesses.push_back({text_of(each, "id"), "", "", is_true(each, "alive")});
-  }
-  for (const std::string& each : texts_of(member(cluster, "config"), "differences")) {
-    node.cluster->config.push_back({config::Note::Kind::kSettings, each});
-  }
-  return node;
-}
 
 std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences) {
   Rows rows;
@@ -377,12 +308,6 @@ Result<std::string> status_table(std::string_view document, bool only_members) {
     if (!table.empty()) add_item(text, table, "\n");
   }
   return text;
-}
-
-std::string status_page(const NodeReport& node, WorkerMetricsView workers) {
-  const std::string title = "azimuth " + escaped(node.id);
-  return std::string(kHead) + "<title>" + title + "</title>\n</head>\n<body>\n<h1>" + title +
-         "</h1>\n<pre>" + escaped(*status_table(status_json(node, workers))) + "</pre>\n" + kFoot;
 }
 
 }  // namespace azimuth

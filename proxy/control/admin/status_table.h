@@ -15,9 +15,6 @@ namespace azimuth {
 // Fails if `document` is not the JSON of /status.
 Result<std::string> status_table(std::string_view document, bool only_members = false);
 
-// Converts /status JSON back to a NodeReport. Fills only the fields that live::diagnose() reads.
-NodeReport report_in(const Json& status);
-
 // Formats the diagnosis. Each finding is labelled with its level, such as "warning".
 // A "members_differ" finding is labelled with the text `of_differences` instead.
 std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences);

@@ -1,0 +1,13 @@
+// Converts a node's /status JSON back to a NodeReport, so that `azimuth status` and `doctor` can
+// diagnose the node. The node may be one release older or newer. Pure.
+#pragma once
+
+#include "proxy/control/admin/status_fields.h"
+#include "proxy/group/status/report.h"
+
+namespace azimuth {
+
+// Fills only the fields that live::diagnose() reads. Texts are free of control characters.
+NodeReport report_in(const Json& status);
+
+}  // namespace azimuth
