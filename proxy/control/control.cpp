@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "proxy/base/log.h"
+#include "proxy/control/system/file_limit.h"
 #include "proxy/data/worker.h"
 #include "proxy/group/follow/following.h"
 #include "proxy/group/follow/shard_watch.h"
@@ -128,6 +129,8 @@ void Control::on_tick() {
     reap_orphans(supervised_ != nullptr ? supervised_->pid() : 0);
   take_pulses();
   if (wiring_) wiring_->on_tick();
+  if (addresses_) addresses_->update();
+  watch_open_files(*settings_);
   if (!shutdown_.begun()) watch_secrets();
   if (!shutdown_.begun()) gather_findings();
   refresh_board();
@@ -252,6 +255,9 @@ void Control::make_group(Membership membership) {
   wiring_ = std::make_unique<GroupWiring>(&loop_, process_, *settings_, std::move(membership),
                                           std::move(hooks));
   group_ = &wiring_->group();
+  // Kubernetes soon gives a pod's address to another pod, and the pods find each other by name.
+  if (settings_->cluster->stateful_set.empty())
+    addresses_ = std::make_unique<SavedAddresses>(*group_, *settings_->cluster);
   process_.ask_group =
       process_.posted([this](Wish::Kind kind, const auto& node, const auto& answer) {
         ask({kind, 0, node}, [answer](const OperationResult& result) { answer(result.text); });
@@ -337,6 +343,7 @@ void Control::drain(int number) {
                           {"timeout_ms", settings_->limits.drain_timeout_ms}});
     refresh_board();  // withdraws the node from Sentinel and DNS
     if (group_) group_->prepare_to_stop();
+    if (addresses_) addresses_->update();
     // A primary hands over first, so that its clients continue at the successor without errors.
     if (group_ && group_->leading()) step_down();
     drain_tick_.start(kCheckDrainMs, kCheckDrainMs);

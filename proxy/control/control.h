@@ -36,6 +36,7 @@
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/control/reload/password_trial.h"
 #include "proxy/control/run.h"
+#include "proxy/control/saved_addresses.h"
 #include "proxy/control/shutdown.h"
 #include "proxy/control/system/memory.h"
 #include "proxy/control/worker_pulses.h"
@@ -161,11 +162,12 @@ class Control {
   SocketAddress redis_address_;          // as last sent to the workers
   // For /status: if Redis is down but its port is open on another local address, that address.
   std::string redis_listens_at_;
-  std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
-  Group* group_ = nullptr;                    // owned by wiring_
-  std::unique_ptr<Followed> following_;       // null without [follow] or [shards]
-  SupervisedRedis* supervised_ = nullptr;     // null without redis.command
-  std::unique_ptr<Supervision> supervision_;  // null if supervised_ is
+  std::unique_ptr<GroupWiring> wiring_;        // null without a cluster
+  Group* group_ = nullptr;                     // owned by wiring_
+  std::unique_ptr<SavedAddresses> addresses_;  // null if wiring_ is, and in a StatefulSet
+  std::unique_ptr<Followed> following_;        // null without [follow] or [shards]
+  SupervisedRedis* supervised_ = nullptr;      // null without redis.command
+  std::unique_ptr<Supervision> supervision_;   // null if supervised_ is
   CertificateWatch certificates_;
   FileWatch files_;
   std::string file_password_;                      // as last given to apply(), or at the start

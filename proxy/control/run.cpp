@@ -1,9 +1,7 @@
 #include "proxy/control/run.h"
 
-#include <fcntl.h>
 #include <malloc.h>
 #include <pthread.h>
-#include <sys/resource.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -19,6 +17,7 @@
 #include "proxy/base/log.h"
 #include "proxy/command/handlers.h"
 #include "proxy/control/control.h"
+#include "proxy/control/system/file_limit.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/control/system/memory.h"
 #include "proxy/data/worker.h"
@@ -43,32 +42,6 @@ void tune_memory(unsigned workers) {
   ::mallopt(M_ARENA_MAX, static_cast<int>(workers) + 1);
   ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(4 * kMiB));
   ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(1 * kMiB));
-}
-
-// Grows the file descriptor table before the threads start. Linux doubles the table on demand. In a
-// process with threads each doubling waits for an RCU grace period, which would stall the accepting
-// worker and its clients.
-void reserve_descriptors(rlim_t count) {
-  constexpr rlim_t kReservedMax = 65536;  // a table this large takes 512 KiB of kernel memory
-  const int last = static_cast<int>(std::min(count, kReservedMax)) - 1;
-  if (const int fd = ::fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, last); fd >= 0) ::close(fd);
-}
-
-// Raises the limit on open files to the hard limit, since each client takes a descriptor. The lower
-// soft limit exists only to protect programs that use select().
-void raise_open_files(const Settings& settings) {
-  rlimit limit{};
-  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
-  limit.rlim_cur = limit.rlim_max;
-  ::setrlimit(RLIMIT_NOFILE, &limit);
-  // The allowance for listeners, connections to Redis and other files.
-  constexpr rlim_t kOtherFiles = 256;
-  const rlim_t needed = settings.limits.clients_max + kOtherFiles;
-  reserve_descriptors(std::min(needed, limit.rlim_max));
-  if (limit.rlim_max < needed) {
-    log_warning("few_open_files", {{"limit", static_cast<uint64_t>(limit.rlim_max)},
-                                   {"clients_max", settings.limits.clients_max}});
-  }
 }
 
 // Resolves Redis's address. Returns an empty one if that fails; RedisWatch tries again later.

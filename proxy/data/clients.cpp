@@ -28,9 +28,10 @@ void Clients::admit(int fd, size_t listener, Front& front) {
   Process& process = worker_.process();
   const LimitSettings& limits = worker_.settings().limits;
   std::shared_ptr<const TlsContext> tls = process.tls.listener(listener);
-  if (process.clients.load(std::memory_order_relaxed) >= limits.clients_max) {
+  const bool at_clients_max = process.clients.load(std::memory_order_relaxed) >= limits.clients_max;
+  if (at_clients_max || !may_keep(fd, FileUse::kClient)) {
     if (tls) process.tls_refusals.add(fd, "max number of clients reached", worker_.now_ms());
-    log_warning("client_cut", {{"reason", "clients-max"}});
+    log_warning("client_cut", {{"reason", at_clients_max ? "clients-max" : "open-files"}});
     turn_away(fd, tls ? "" : front.full_reply());
     worker_.metrics().count_refusal(RefusalCause::kConnection);
     return worker_.metrics().count_cut(CutReason::kTooManyClients);

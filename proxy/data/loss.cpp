@@ -28,8 +28,9 @@ std::string why_unreachable(Canned canned, const Topology& topology, const Conne
   }
   if (connector.over_limit()) {
     return primary +
-           " has no connection left for this node (limits.peer_connections_max there; clients that "
-           "block or have a connection of their own take one each)";
+           " has no connection left for this node (limits.peer_connections_max or the limit "
+           "on open files there; clients that block or have a connection of their own take one "
+           "each)";
   }
   return (topology.primary == topology.local ? "Redis" : primary) +
          " has been out of reach for longer than hold_timeout_ms" +

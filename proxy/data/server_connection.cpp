@@ -1,7 +1,9 @@
 #include "proxy/data/server_connection.h"
 
+#include <cerrno>
 #include <cstring>
 
+#include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 #include "session/own_command.h"
 
@@ -9,9 +11,10 @@ namespace azimuth {
 
 // --- the socket or stream ----------------------------------------------------------------------
 
-int ServerIo::dial(EventLoop* loop, const TlsTarget& tls, Wire::Callback on_event, void* owner) {
+int ServerIo::dial(EventLoop* loop, const TlsTarget& tls, FileUse use, Wire::Callback on_event,
+                   void* owner) {
   on_event_ = on_event;
-  const int error = socket_.dial(loop, server.address, tls, owner);
+  const int error = socket_.dial(loop, server.address, tls, owner, use);
   if (error == 0) on_full();
   return error;
 }
@@ -105,11 +108,23 @@ void ServerConnection::dial_server(const SocketAddress& address, const Endpoint&
   connector_.set_over_limit(false);
   if (address.size == 0) return fail("the name " + endpoint.host + " does not resolve");
   io_.server = {address, endpoint};
-  const int error = io_.dial(worker_.loop(), worker_.process().tls.target(endpoint), on_poll, this);
+  const int error =
+      io_.dial(worker_.loop(), worker_.process().tls.target(endpoint), file_use(), on_poll, this);
+  if (error == -EMFILE) {
+    if (!connector_.down()) log_warning("open_files_full", {{"server", to_string(endpoint)}});
+    return on_no_descriptor(
+        "-ERR max number of clients reached (azimuth's limit on open files)\r\n");
+  }
   if (error != 0) return fail(std::strerror(-error));
   if (needs_small_sockets(worker_.process().memory_bytes))
     bound_unread_bytes(io_.wire()->fd(), address);
   start_deadline();
+}
+
+// The requests wait as they do at Redis's `maxclients`, but the outage is this connection's alone.
+void ServerConnection::on_no_descriptor(const std::string& reply) {
+  if (!connector_.down()) connector_.count_outage_from(worker_.now_ms());
+  on_greeting(Greeting::kUnavailable, reply);
 }
 
 void ServerConnection::take_connection(ServerConnection& from) {

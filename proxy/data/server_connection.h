@@ -28,7 +28,8 @@ class Worker;
 class ServerIo {
  public:
   // Starts to connect to `server`. Returns 0 or -errno. `on_event` first reports it writable.
-  int dial(EventLoop* loop, const TlsTarget& tls, Wire::Callback on_event, void* owner);
+  int dial(EventLoop* loop, const TlsTarget& tls, FileUse use, Wire::Callback on_event,
+           void* owner);
   void open(Stream* stream) { stream_ = stream; }
   // Takes the socket or stream of `from`. This one must be closed.
   void take(ServerIo& from, EventLoop* loop, void* owner);
@@ -170,6 +171,11 @@ class ServerConnection {
   std::pair<std::string, std::string> login_renewal();
 
   virtual void mark_dirty() = 0;
+  // How important this connection is when descriptors are scarce.
+  virtual FileUse file_use() const { return FileUse::kDedicated; }
+  // Ends an attempt for which no descriptor is left. The server must not count as unreachable for
+  // that. `reply` is the error for the clients.
+  virtual void on_no_descriptor(const std::string& reply);
   // Called when the socket or stream is open. The implementation calls shake_hands().
   virtual void start_handshake() = 0;
   virtual void check_proof(const RedisProof&) {}

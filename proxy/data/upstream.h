@@ -343,6 +343,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   void on_stream_quorum(uint16_t replicas) override;
 
   void fail(std::string_view why) final;
+  FileUse file_use() const final;
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
   void on_stream_open() final;
   void on_stream_writable() final;
@@ -384,7 +385,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool loading_ = false;  // it has said so on this socket, in a reply that no script has made up
   bool bulky_ = false;    // a large body has just passed, so the next reply may be large, too
   ExecCheck exec_check_;
-  WaitList waiting_;      // for room in the queue
+  WaitList waiting_;                                   // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1
   // Of the process at this socket. Nothing: it was not asked. 0: it has not told.
   std::optional<CursorMark> server_mark_;

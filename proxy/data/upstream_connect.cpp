@@ -56,6 +56,14 @@ void Upstream::dial() {
 
 void Upstream::dial_near() { dial_server(backend_.redis_address(), backend_.redis_endpoint()); }
 
+// Clients can make any number of identities. The connections of the default identity and the first
+// one for logins are few, and the node's readiness depends on them.
+FileUse Upstream::file_use() const {
+  if (!traits_.essential) return FileUse::kDedicated;
+  const bool is_basic = identity_ == nullptr || identity_ == &backend_.pool().default_identity();
+  return is_basic ? FileUse::kNode : FileUse::kShared;
+}
+
 void Upstream::dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
                         uint64_t epoch) {
   start_deadline();

@@ -128,7 +128,7 @@ void Group::start(const TlsContexts& tls) {
     start_redis(tls);
   }
   config_.start();
-  gossip_.set_seeds(seeds_.addresses());
+  pass_seeds();
   turns_.run();
 }
 
@@ -434,7 +434,7 @@ void Group::on_tick() {
     if (leads_steadily() || !published_.leading) share_facts(now);
     leadership_.on_tick(now, random());
   }
-  if (seeds_.on_tick(now, gossip_.nodes().empty())) gossip_.set_seeds(seeds_.addresses());
+  if (seeds_.on_tick(now, gossip_.nodes().empty())) pass_seeds();
   if (!is_only_pod()) gossip_log_.warn_if_alone(now, seeds_);
   if (!has_left()) proofs_.on_tick(now);
   takeover_.on_tick();

@@ -103,6 +103,8 @@ class Group {
   Outcome open();
   void start(const TlsContexts& tls);
   std::vector<PeerNode> peers() const { return living_peers(sight()); }
+  // Has gossip try these numeric addresses besides cluster.seeds. No advice or probe names them.
+  void set_further_seeds(std::vector<std::string> addresses);
   // Pings a node out of turn; see Hooks::on_pinged.
   void ping(const std::string& node);
   // Gossips this node's client addresses (`own`), and returns those of the other live nodes.
@@ -189,6 +191,7 @@ class Group {
   std::string announced() const;
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
   Messenger& messenger() { return messenger_; }
+  const StateFile& data_dir() const { return *membership_.file; }
   KeyChange& keys() { return keys_; }
   ConfigKeeper& config() { return config_; }
   // Null before start(), and on a node without a Redis.
@@ -266,6 +269,7 @@ class Group {
   void decide_batches(Instant now);
   void on_gossip_event(Instant now, const GossipOutbox::Event& event);
   void watch_ports(Instant now);
+  void pass_seeds();
 
   std::uint64_t random() { return random_(); }
 
@@ -294,6 +298,7 @@ class Group {
   MemberRedis redis_;
   Sidecar sidecar_;
   Seeds seeds_;
+  std::vector<std::string> further_seeds_;
   CheckpointWriter checkpoints_;
   Copies copies_;
   Proofs proofs_;

@@ -266,6 +266,20 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   turns_.request_round();
 }
 
+void Group::set_further_seeds(std::vector<std::string> addresses) {
+  if (addresses == further_seeds_) return;
+  further_seeds_ = std::move(addresses);
+  pass_seeds();
+}
+
+void Group::pass_seeds() {
+  std::vector<std::string> all = seeds_.addresses();
+  for (const std::string& each : further_seeds_) {
+    if (std::ranges::count(all, each) == 0) all.push_back(each);
+  }
+  gossip_.set_seeds(std::move(all));
+}
+
 void Group::ping(const std::string& node) {
   if (turns_.closing()) return;
   gossip_.ping(clock_now(), node);
@@ -377,6 +391,11 @@ std::string Group::why_not_ready() const {
   // A primary that serves is ready, whatever else there is to say of it.
   const bool serves = published_.leader_ready && !published_.leader.empty() && has_say();
   if (after_leave() || (published_.removed && has_say())) return published_.why;
+  // The primary's lease messages may arrive while gossip lacks the address that the workers need.
+  if (serves && topology_->vacant()) {
+    return "this node does not know the address of " + published_.leader +
+           ", the primary: if that lasts, add it to cluster.seeds, and restart this node";
+  }
   if (serves) return published_.leading ? "" : published_.why;
   if (!has_say() && !participation_.stopping()) return participation_.why_no_say();
   return published_.why.empty() ? "the cluster has no primary" : published_.why;

@@ -35,8 +35,9 @@ class PolledSocket {
   }
   // Starts connecting to `address` and calls open_dialed(). The socket becomes writable when the
   // attempt ends. Returns 0 or -errno.
-  int dial(uv_loop_t* loop, const SocketAddress& address, const TlsTarget& tls, void* owner) {
-    const int fd = connect_to(address);
+  int dial(uv_loop_t* loop, const SocketAddress& address, const TlsTarget& tls, void* owner,
+           FileUse use = FileUse::kNode) {
+    const int fd = connect_to(address, use);
     if (fd >= 0) open_dialed(loop, fd, tls, owner);
     return fd < 0 ? fd : 0;
   }

@@ -247,9 +247,13 @@ int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared) {
   return rc;
 }
 
-int connect_to(const SocketAddress& address) {
+int connect_to(const SocketAddress& address, FileUse use) {
   const int fd = ::socket(address.family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return -errno;
+  if (!may_keep(fd, use)) {
+    ::close(fd);
+    return -EMFILE;
+  }
   disable_pacing_on_loopback(fd, address);
   if (::connect(fd, address.get(), address.size) == 0 || errno == EINPROGRESS) return fd;
   const int rc = -errno;

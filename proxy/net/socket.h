@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "conf/endpoint.h"
+#include "proxy/net/open_files.h"
 
 namespace azimuth {
 
@@ -76,7 +77,8 @@ std::optional<std::vector<TcpListener>> tcp_listeners(std::uint16_t port);
 int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared = true);
 
 // Starts a non-blocking connect(), which may complete at once. Returns the socket or -errno.
-int connect_to(const SocketAddress& address);
+// The error is -EMFILE if no descriptor is left for `use`.
+int connect_to(const SocketAddress& address, FileUse use = FileUse::kNode);
 
 // Returns the result of connect_to() once its socket is writable: 0 or -errno.
 int connect_result(int fd);

@@ -177,7 +177,7 @@ void Links::listen(int listener) {
 void Links::accept(int fd) {
   AZIMUTH_CHECK(!closed_);
   make_room_for_handshake();
-  if (accepted_.size() >= kLinksMax) {
+  if (accepted_.size() >= kLinksMax || !may_keep(fd, FileUse::kLink)) {
     metrics_.links_crowded.add();
     return turn_away(fd, {});
   }

@@ -26,6 +26,19 @@ constexpr std::uint64_t kReaderIdleMs = 3 * kProofEveryMs;
 // owed: its opener may be far away, slow to answer HOLD, or of release 0.4.0.
 constexpr std::uint64_t kRelayInUseMs = 500;
 
+// Like connect_to(). If no descriptor is left, it also tells the stream's node that this one is
+// full.
+int connect_for(Stream& stream, const SocketAddress& redis) {
+  const FileUse of_clients = stream.shared() ? FileUse::kShared : FileUse::kDedicated;
+  const int fd =
+      connect_to(redis, stream.kind() == StreamKind::kTunnel ? FileUse::kNode : of_clients);
+  if (fd == -EMFILE) {
+    log_warning("open_files_full", {{"node", stream.peer_node()}});
+    stream.note(kTooManyNote);
+  }
+  return fd;
+}
+
 }  // namespace
 
 class Relays::Relay final : public Pipe, private StampListener {
@@ -51,7 +64,9 @@ class Relays::Relay final : public Pipe, private StampListener {
     owner_.connects_.waiting.push_back(this);
   }
   void take_turn() {
-    const int fd = connect_to(redis_);
+    // A stream that has ended may have left requests behind.
+    const int fd = stream() != nullptr ? connect_for(*stream(), redis_)
+                                       : connect_to(redis_, FileUse::kDedicated);
     if (fd < 0) return finish(StreamEnd::kRefused);
     has_turn_ = true;
     ++owner_.connects_.unanswered;
@@ -424,7 +439,7 @@ void Relays::on_stream_offered(Stream& stream) {
   const bool full = taken && is_full_for(stream);
   const bool waits = stream.kind() == StreamKind::kCommands && !stream.shared() &&
                      (!lease_.any_process() || stream.epoch() == kNextEpoch);
-  const int fd = taken && !full && !waits ? connect_to(redis_) : -1;
+  const int fd = taken && !full && !waits ? connect_for(stream, redis_) : -1;
   if (!taken || full || (!waits && fd < 0)) {
     metrics_.relays_refused.add();
     if (full) stream.note(kTooManyNote);

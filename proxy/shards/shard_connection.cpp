@@ -53,6 +53,13 @@ void ShardConnection::dial() {
   dial_server(peer_address(server_.address), server_.endpoint);
 }
 
+void ShardConnection::on_no_descriptor(const std::string& reply) {
+  worker_.metrics().upstream_connect_failures.add();
+  connector_.set_refusal(reply);
+  refused_only_here_ = true;  // the clients' login is still good
+  close();
+}
+
 bool ShardConnection::pass_to(const std::shared_ptr<Account>& account) {
   Identity& next = *account->identity;
   if (!ready() || !next.logged_in || next.listener_login != nullptr || listener_login() != nullptr)

@@ -130,6 +130,10 @@ class ShardConnection final : public ServerConnection {
   void finish_said(std::string_view reply);
   bool has_calls() const { return outstanding() != said_.asked - said_.answered; }
   void fail(std::string_view why) override;
+  FileUse file_use() const override {
+    return via_ == Via::kOwn ? FileUse::kDedicated : FileUse::kShared;
+  }
+  void on_no_descriptor(const std::string& reply) override;
 
   Shards& shards_;
   std::shared_ptr<Account> account_;

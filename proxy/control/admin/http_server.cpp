@@ -225,7 +225,9 @@ Outcome HttpServer::listen(const Endpoint& endpoint) {
 }
 
 void HttpServer::on_accept(int fd) {
-  if (!connections_.empty() && connections_.size() >= limits_.connections_max) {
+  const bool full =
+      connections_.size() >= limits_.connections_max || !may_keep(fd, FileUse::kAdmin);
+  if (full && !connections_.empty()) {
     connections_.erase(std::ranges::min_element(
         connections_, {}, [](const auto& each) { return each->waiting_since(); }));
   }

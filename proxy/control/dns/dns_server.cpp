@@ -108,7 +108,8 @@ bool DnsServer::answer_datagram() {
 
 void DnsServer::on_accept(int fd) {
   tune(fd, 0);
-  if (connections_.size() == kDnsConnectionsMax) connections_.pop_front();
+  const bool full = connections_.size() == kDnsConnectionsMax || !may_keep(fd, FileUse::kShared);
+  if (full && !connections_.empty()) connections_.pop_front();
   Connection& connection = connections_.emplace_back();
   connection.server = this;
   connection.sender = peer_address(fd);

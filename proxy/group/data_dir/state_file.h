@@ -44,6 +44,8 @@ inline constexpr SavedFile kState{
     "back that is known to be the latest; or, if there is none, move the file away: the node then "
     "joins as one that knows nothing"};
 inline constexpr SavedFile kMembers{"group.members"};
+// Holds the other members' last addresses (health/gossip/address_book.h).
+inline constexpr SavedFile kAddresses{"peer.addresses", 128 * kKiB};
 // Holds the cluster's users and settings (health/config/store.h). It also records which of them the
 // local Redis has applied. The size limit is high, because every change is appended to the file.
 inline constexpr SavedFile kConfig{
@@ -70,7 +72,7 @@ inline constexpr SavedFile kLeaveState{
 // an interrupted removal.
 inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
                                        kAofReached, kAofSize,     kDivergence, kReign,
-                                       kPast,       kSourceUsers, kLeaveState};
+                                       kPast,       kSourceUsers, kAddresses,  kLeaveState};
 
 }  // namespace saved
 

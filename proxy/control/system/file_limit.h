@@ -1,0 +1,15 @@
+// Raises and watches the process's limit on open files. proxy/net/open_files.h divides it.
+#pragma once
+
+#include "conf/settings.h"
+
+namespace azimuth {
+
+// Raises the limit to the hard limit, since each client takes a descriptor. The lower soft limit
+// exists only to protect programs that use select(). Call it before any thread starts.
+void raise_open_files(const Settings& settings);
+
+// Adopts a limit that has changed, as by prlimit(1). Warns if it is too low for limits.clients_max.
+void watch_open_files(const Settings& settings);
+
+}  // namespace azimuth

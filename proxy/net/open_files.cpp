@@ -1,0 +1,55 @@
+#include "proxy/net/open_files.h"
+
+#include <sys/resource.h>
+
+#include <algorithm>
+#include <atomic>
+#include <climits>
+
+namespace azimuth {
+namespace {
+
+// The size of one reserve. Each worker has its own links and its own connections to Redis.
+constexpr int kFileReserveOfNode = 20, kFileReserveOfWorker = 12;
+// How many connected clients can still begin to block or subscribe when new clients are refused.
+constexpr int kFileReserveOfDedicated = 32;
+
+std::atomic<int> open_files_limit{INT_MAX};
+std::atomic<unsigned> open_files_workers{1};
+
+}  // namespace
+
+int descriptor_ceiling(FileUse use, int limit, unsigned workers) {
+  const int most = limit / 8;  // so that even a low limit leaves most descriptors to clients
+  const int reserve =
+      std::min(most, kFileReserveOfNode + kFileReserveOfWorker * static_cast<int>(workers));
+  switch (use) {
+    case FileUse::kClient:
+      return limit - 2 * reserve - std::min(most, kFileReserveOfDedicated);
+    case FileUse::kDedicated:
+      return limit - 2 * reserve;
+    case FileUse::kShared:
+      return limit - reserve;
+    case FileUse::kAdmin:
+      return limit - reserve / 2;
+    case FileUse::kLink:
+      return limit - reserve / 4;
+    case FileUse::kNode:
+      break;
+  }
+  return INT_MAX;
+}
+
+int read_open_files_limit(unsigned workers) {
+  rlimit files{};
+  if (::getrlimit(RLIMIT_NOFILE, &files) != 0) return 0;
+  const auto limit = static_cast<int>(std::min<rlim_t>(files.rlim_cur, INT_MAX));
+  open_files_workers = workers;
+  return open_files_limit.exchange(limit) != limit ? limit : 0;
+}
+
+bool may_keep(int fd, FileUse use) {
+  return fd < descriptor_ceiling(use, open_files_limit, open_files_workers);
+}
+
+}  // namespace azimuth
