@@ -29,10 +29,10 @@ constexpr Unit kTimes[] = {{"us", 1},
                            {"second", 1'000'000},
                            {"minute", 60'000'000},
                            {"hour", 3'600'000'000}};
-constexpr Unit kSizes[] = {{"b", 1},     {"byte", 1},   {"k", 1000},
-                           {"kb", kKiB}, {"kib", kKiB}, {"m", 1'000'000},
-                           {"mb", kMiB}, {"mib", kMiB}, {"g", 1'000'000'000},
-                           {"gb", kGiB}, {"gib", kGiB}};
+constexpr Unit kSizes[] = {
+    {"b", 1},         {"byte", 1},  {"k", 1000},   {"kb", kKiB},         {"kib", kKiB},
+    {"m", 1'000'000}, {"mb", kMiB}, {"mib", kMiB}, {"g", 1'000'000'000}, {"gb", kGiB},
+    {"gib", kGiB},    {"ki", kKiB}, {"mi", kMiB},  {"gi", kGiB}};
 
 template <std::size_t N>
 std::uint64_t size_of(const Unit (&units)[N], std::string_view name) {

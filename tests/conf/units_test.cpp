@@ -24,6 +24,10 @@ TEST_CASE("a number with a unit is counted in the unit of its key") {
 TEST_CASE("sizes are counted as in redis.conf, and fractions exactly") {
   CHECK(count_of("hold_bytes_max", "1k") == 1000);
   CHECK(count_of("hold_bytes_max", "1kb") == 1024);
+  CHECK(count_of("hold_bytes_max", "4Ki") == 4096);
+  CHECK(count_of("hold_bytes_max", "512Mi") == 512 << 20);
+  CHECK(count_of("hold_bytes_max", "1Gi") == 1 << 30);
+  CHECK_FALSE(count_of("lag_ms_max", "1Mi"));
   CHECK(count_of("hold_bytes_max", "1.5\u00A0GiB") == 3 << 29);
   CHECK(count_of("lag_ms_max", "1.1s") == 1100);
   CHECK(count_of("lag_ms_max", "2 seconds") == 2000);
