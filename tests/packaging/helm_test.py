@@ -289,6 +289,13 @@ def a_long_name_fits_or_is_refused(_: Any) -> None:
 
 
 @test
+def a_name_with_a_dot_is_refused_with_advice_that_works(_: Any) -> None:
+    assert "set fullnameOverride=shop-v1-2" in helm_template({}, release="shop-v1.2").stderr
+    objects = render({"fullnameOverride": "shop-v1-2"}, release="shop-v1.2")
+    assert "StatefulSet/shop-v1-2" in objects and not any("." in name for name in objects)
+
+
+@test
 def redis_6_takes_the_arguments(_: Any) -> None:
     arguments = containers(render({}))[0]["args"]
     server = harness.RedisServer(*arguments[arguments.index("--min-replicas-to-write"):], start=False)

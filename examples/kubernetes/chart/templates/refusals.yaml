@@ -11,6 +11,9 @@
 {{- if and (gt (len $plan.name) 52) (not $plan.hasVolumes) ($plan.connected | ternary $plan.new (not .Release.IsUpgrade)) }}
 {{- fail (printf "the name %s has %d characters, and Kubernetes allows a StatefulSet 52: take a shorter release name, or set fullnameOverride" $plan.name (len $plan.name)) }}
 {{- end }}
+{{- if contains "." $plan.name }}
+{{- fail (printf "the name %s has a dot, which Kubernetes does not allow in a Service's name: set fullnameOverride=%s" $plan.name (replace "." "-" $plan.name)) }}
+{{- end }}
 {{- if and $plan.new (eq (mod $replicas 2) 0) }}
 {{- fail (printf "replicas is %d, which survives no more failures than %d: take an odd number" $replicas (sub $replicas 1)) }}
 {{- end }}
