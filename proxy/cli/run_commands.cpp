@@ -13,6 +13,7 @@
 #include "proxy/base/log.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/cli/wrap_folder.h"
 #include "proxy/control/redis/supervised_redis.h"
 #include "proxy/control/run.h"
 #include "proxy/tools/dev.h"
@@ -207,6 +208,10 @@ int wrap_server(const Command& command, SettingsArguments arguments,
     take("timeout", "limits.client_idle_timeout_s", kConfiguredSecondsMax);
   if (given.limits.clients_max == LimitSettings{}.clients_max)
     take("maxclients", "limits.clients_max", kClientsMax);
+  if (const Outcome chosen = choose_wrap_folder(server->conf, arguments); !chosen.ok()) {
+    std::fprintf(stderr, "azimuth wrap: %s\n", chosen.error().message.c_str());
+    return kExitFault;
+  }
   RunOptions options;
   options.stands_in = true;
   if (const int wrong = load_settings(arguments, false, options); wrong != 0) return wrong;
@@ -229,7 +234,8 @@ void add_wrap(Commands& commands) {
   wrap.examples = {"wrap -- redis-server redis.conf --port 6390  # clients connect to 6390"};
   wrap.notes =
       "The server's port, bind, tls-port and unixsocket become azimuth's listeners, and its data\n"
-      "stays where it would be without azimuth. Azimuth's own files go into node.data_dir.";
+      "stays where it would be without azimuth. Azimuth's own files go into node.data_dir: by\n"
+      "default /var/lib/azimuth, or if that is not writable, .azimuth-PORT beside the data.";
   auto& settings = wrap.keep<SettingsArguments>();
   auto& words = wrap.keep<std::vector<std::string>>();
   add_settings_options(wrap, settings);

@@ -132,10 +132,14 @@ Option& add_settings_options(Command& command, SettingsArguments& arguments) {
   return config;
 }
 
-Settings unchecked_settings(SettingsArguments arguments) {
+SettingsResult parse_unchecked(SettingsArguments arguments) {
   const Result<std::string> file = read_settings_file(arguments.config_file);
   const std::string text = file.ok() ? *file : "";
-  return parse_settings(text, {}, overrides_of(arguments, text), {}, std::getenv).settings;
+  return parse_settings(text, {}, overrides_of(arguments, text), {}, std::getenv);
+}
+
+Settings unchecked_settings(SettingsArguments arguments) {
+  return parse_unchecked(std::move(arguments)).settings;
 }
 
 Settings settings_as_written(const std::string& file) {

@@ -43,6 +43,8 @@ Option& add_settings_options(Command& command, SettingsArguments& arguments);
 // Parses the settings file and applies `arguments`. Ignores errors, which load_settings() reports
 // later.
 Settings unchecked_settings(SettingsArguments arguments);
+// Like unchecked_settings(), but also returns the errors, and where each path was given.
+SettingsResult parse_unchecked(SettingsArguments arguments);
 // Parses `file` without resolving "env:NAME" values or applying AZIMUTH_SET. Ignores errors.
 Settings settings_as_written(const std::string& file);
 // Makes later admin requests send the admin.password of `settings`. `file` is the file from which
