@@ -12,6 +12,7 @@ namespace {
 constexpr std::string_view kNobody = "9223372036854775807";  // A client id that no client has.
 constexpr std::string_view kNoOption = "-ERR syntax error";
 constexpr std::string_view kNoPort = "-ERR value is not an integer";
+constexpr std::string_view kNoName = "-ERR Client names cannot contain ";
 
 // A row has the client's command, the probe sent to Redis, and the reply prefixes that mean
 // "permitted".
@@ -26,7 +27,8 @@ constexpr Row kRows[] = {
     {"client", "getname", "", {"CLIENT", "GETNAME"}, {"$", "_"}},
     {"client", "info", "", {"CLIENT", "INFO"}, {"$", "="}},
     {"client", "list", "", {"CLIENT", "LIST", "TYPE", "master"}, {"$", "="}},
-    {"client", "setname", "", {"CLIENT", "SETNAME", "a b"}, {"-ERR Client names cannot contain "}},
+    // A server that allows blanks in names, such as Dragonfly, runs this probe and answers +OK.
+    {"client", "setname", "", {"CLIENT", "SETNAME", "a b"}, {kNoName, "+OK"}},
     {"client", "unblock", "", {"CLIENT", "UNBLOCK", "0"}, {":0\r"}},
     {"client", "reply", "", {"CLIENT", "REPLY", "?"}, {"-ERR syntax error"}},
     {"client", "no-evict", "", {"CLIENT", "NO-EVICT", "?"}, {"-ERR syntax error"}},

@@ -83,7 +83,10 @@ bool RedisProbe::take_answer(const RedisReply& reply) {
     round_error_ = reply.text.substr(0, kProbeReasonBytesMax);
     return true;
   }
-  if (kProbeCommands[answers_][0] == "ROLE") return apply_role(state_, reply);
+  if (kProbeCommands[answers_][0] == "ROLE") {
+    const bool is_sentinel = !reply.elements.empty() && reply.elements[0] == "sentinel";
+    return apply_role(state_, reply) || (accepts_any_role_ && !is_sentinel);
+  }
   if (reply.kind == RedisReply::Kind::kText) apply_info(state_, reply.text);
   return reply.kind == RedisReply::Kind::kText;
 }

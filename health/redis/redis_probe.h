@@ -70,6 +70,10 @@ class RedisProbe {
  public:
   explicit RedisProbe(Duration connect_timeout = seconds(2)) : connect_timeout_(connect_timeout) {}
 
+  // Accepts any reply to ROLE except a Sentinel's. This suits standalone mode, where no decision
+  // depends on the role, and the server may be another product that speaks Redis's protocol.
+  void accept_any_role() { accepts_any_role_ = true; }
+
   // `random`: any 64 random bits, for the jitter of the next try.
   void on_tick(Instant now, uint64_t random);
   void on_connected(Instant now);
@@ -109,6 +113,7 @@ class RedisProbe {
   void emit(RedisEventKind kind, std::string reason);
 
   Duration connect_timeout_;
+  bool accepts_any_role_ = false;
   Phase phase_ = Phase::kWaitToConnect;
   RedisStatus status_ = RedisStatus::kDown;
   // A status event has been emitted. Until then, even the initial kDown causes one.

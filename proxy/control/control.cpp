@@ -182,6 +182,7 @@ void Control::start_watch(const SocketAddress& redis) {
   }
   watch_ = std::make_unique<RedisWatch>(&loop_, *watched, redis, std::move(hooks),
                                         process_.tls.target(watched->address));
+  if (!settings_->cluster && !settings_->follow && !settings_->shards) watch_->accept_any_role();
   watch_->start();
 }
 

@@ -263,6 +263,23 @@ TEST_CASE("errors are answers: the process is alive") {
   }
 }
 
+TEST_CASE("only standalone mode accepts an unknown form of ROLE, and never a Sentinel's") {
+  const auto is_ready = [](bool standalone, const std::string& role, std::string_view info) {
+    Story s;
+    if (standalone) s.probe.accept_any_role();
+    s.tick();
+    s.connected();
+    for (size_t i = 1; i < kProbeCommands.size(); ++i) s.reply(RedisReply::Kind::kText, info);
+    s.probe.on_reply(s.now, RedisReply{RedisReply::Kind::kList, "", 0, {role}}, 0);
+    return s.probe.ready();
+  };
+  CHECK(is_ready(true, "master", ""));
+  CHECK(is_ready(true, "active-replica", ""));
+  CHECK_FALSE(is_ready(true, "master", "loading:1\r\n"));
+  CHECK_FALSE(is_ready(true, "sentinel", ""));
+  CHECK_FALSE(is_ready(false, "master", ""));
+}
+
 TEST_CASE("a peer that is no Redis is left") {
   using Kind = RedisReply::Kind;
   SECTION("by the kind of a reply") {

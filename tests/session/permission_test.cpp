@@ -1,4 +1,5 @@
 #include "session/permission.h"
+
 #include "tests/catch.h"
 
 namespace azimuth::permission_test {
@@ -29,6 +30,7 @@ TEST_CASE("only the answer of one who may is a yes") {
       {{"CLIENT", "SETNAME", "x"},
        "CLIENT SETNAME a b",
        "-ERR Client names cannot contain spaces, newlines or special characters.\r\n"},
+      {{"CLIENT", "SETNAME", "x"}, "CLIENT SETNAME a b", "+OK\r\n"},
       {{"CLIENT", "UNBLOCK", "5"}, "CLIENT UNBLOCK 0", ":0\r\n"},
       {{"CLIENT", "REPLY", "OFF"}, "CLIENT REPLY ?", "-ERR syntax error\r\n"},
       {{"CLIENT", "TRACKING", "ON", "REDIRECT", "5"}, "CLIENT TRACKING ?", "-ERR syntax error\r\n"},

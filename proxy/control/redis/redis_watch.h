@@ -65,6 +65,7 @@ class RedisWatch {
   void close();
 
   const RedisProbe& probe() const { return probe_; }
+  void accept_any_role() { probe_.accept_any_role(); }
   // Whether Redis has answered a probe on the current connection. If not, probe() may be stale.
   bool answered() const { return answered_; }
   // Redis's memory and key statistics from the last probe, or nullopt if it reported none.
