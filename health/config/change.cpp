@@ -16,7 +16,8 @@ constexpr std::string_view kManaged[] = {
     "slave-announce-*",         "replica-read-only", "slave-read-only",
     "*-ignore-maxmemory",       "repl-backlog-*",    "repl-diskless-sync",
     "repl-diskless-sync-delay", "repl-rdb-channel",  "dual-channel-replication-enabled",
-    "rdb-del-sync-files",       "shutdown-timeout",  "tls-replication"};
+    "rdb-del-sync-files",       "shutdown-timeout",  "tls-replication",
+    "repl-compression"};
 constexpr std::string_view kLogin[] = {"masterauth", "masteruser", "primaryauth", "primaryuser"};
 // The settings for the address at which azimuth reaches its Redis.
 constexpr std::string_view kAddresses[] = {"port", "tls-port", "bind"};

@@ -24,7 +24,8 @@ constexpr std::string_view kSupervisorsDirectives[] = {
 constexpr std::string_view kMembersDirectives[] = {
     "replicaof",       "slaveof",          "masterauth",          "masteruser",
     "primaryauth",     "primaryuser",      "min-replicas-*",      "min-slaves-*",
-    "tls-replication", "slave-announce-*", "replica-announce-ip", "replica-announce-port"};
+    "tls-replication", "slave-announce-*", "replica-announce-ip", "replica-announce-port",
+    "repl-compression"};
 // The default `maxmemory`, as a share of the memory limit. The remainder is for azimuth, Redis's
 // buffers, and copy-on-write during a save.
 constexpr std::uint64_t kMaxmemoryPercent = 60;

@@ -37,6 +37,7 @@ constexpr const char* kStopName = "stop-writes-on-bgsave-error";
 constexpr const char* kDatabasesName = "databases";
 constexpr const char* kFsyncName = "appendfsync";
 constexpr const char* kPriorityName = "replica-priority";
+constexpr const char* kReplCompressionName = "repl-compression";
 
 }  // namespace
 
@@ -249,7 +250,8 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
       if (!info_read_) return;
       round_orders_ = question.orders;
       round_asked_ = question.when;
-      return answer_info(reply);
+      answer_info(reply);
+      return need_plain_stream(now);
     case Question::kRole:
       role_read_ = succeeded("ROLE") && apply_role(known_, reply);
       return;
@@ -301,6 +303,16 @@ void RedisPilot::answer_info(const RedisReply& reply) {
   settings_.forget();
   has_served_ = copy_broken_ = lead_done_ = appends_ = false;
   fence_moved_ = fence_sent_.has_value();
+}
+
+// Compression would hide a copy's format from the SyncGate. The value that turns it off depends on
+// the server, so the setting is added after INFO. Another round reads it before any order is sent.
+void RedisPilot::need_plain_stream(Instant now) {
+  const std::string_view off = repl_compression_off(known_.release());
+  if (off.empty() || leaving_) return;
+  const bool is_new = std::ranges::count(settings_.names(), std::string(kReplCompressionName)) == 0;
+  settings_.need(kReplCompressionName, std::string(off));
+  if (is_new) ask_round(now, true);
 }
 
 void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) {

@@ -187,6 +187,7 @@ class RedisPilot {
   void end_script(Instant now);
   void answer(Instant now, const Asked& question, const RedisReply& reply);
   void answer_info(const RedisReply& reply);
+  void need_plain_stream(Instant now);
   void answer_setting(std::string_view name, const RedisReply& reply);
   void finish_round(Instant now);
   void update_facts(Instant now);

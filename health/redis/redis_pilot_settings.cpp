@@ -16,6 +16,7 @@ constexpr std::size_t kErrorBytesMax = 200;
 constexpr std::pair<std::string_view, const char*> kRemedies[] = {
     {"unknown command", "take the rename-command for it out of Redis's configuration"},
     {"protected config", "set enable-protected-configs, or the value itself, in its configuration"},
+    {"immutable config", "take that setting out of Redis's configuration, and restart Redis"},
     {"cluster mode", "set cluster-enabled no in its configuration"}};
 
 }  // namespace

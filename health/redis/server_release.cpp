@@ -75,6 +75,13 @@ bool has_reset(const ServerRelease& release) {
          std::pair(release.major, release.minor) >= std::pair(6U, 2U);
 }
 
+std::string_view repl_compression_off(const ServerRelease& release) {
+  const std::pair version(release.major, release.minor);
+  if (release.kind == ServerRelease::Kind::kRedis && version > std::pair(8U, 8U)) return "0";
+  if (release.kind == ServerRelease::Kind::kValkey && version > std::pair(9U, 1U)) return "no";
+  return {};
+}
+
 unsigned least_copy_format(const ServerRelease& release) {
   if (release.kind == ServerRelease::Kind::kRedis) return format_in(kOfRedis, release);
   return release.kind == ServerRelease::Kind::kValkey ? format_in(kOfValkey, release) : 0;

@@ -671,6 +671,25 @@ TEST_CASE("copies over two connections are turned off before the first one is as
   }
 }
 
+TEST_CASE("repl-compression is turned off, and an older server is not asked for it") {
+  const auto held_value = [](const std::string& version, const std::string& found) {
+    Story s;
+    s.redis.version = version;
+    s.redis.config["repl-compression"] = found;
+    s.pass(0);
+    std::string held = s.redis.config["repl-compression"];
+    s.lead(3);
+    s.pilot.leave(s.now);
+    s.settle();
+    CHECK(s.redis.config["repl-compression"] == found);
+    return held;
+  };
+  CHECK(held_value("8.10.0", "3") == "0");
+  CHECK(held_value("7.2.4\r\nvalkey_version:9.2.0", "lz4") == "no");
+  CHECK(held_value("8.8.0", "unread") == "unread");
+  CHECK(held_value("7.2.4\r\nvalkey_version:9.1.0", "unread") == "unread");
+}
+
 TEST_CASE("a restarted Redis gets back what it has read from its own configuration") {
   Story s;
   s.lead(3);
