@@ -213,4 +213,15 @@ void look_at_process(const std::string& pid, const std::string& folder,
       folder != without_links(own_folder) && !holds_only_redis_files(folder, log);
 }
 
+std::optional<int> overcommit_policy_for(const RedisSight& sight) {
+  // A port on loopback may be a tunnel to another machine. The size of the memory tells that from a
+  // container on this machine, which shares the kernel.
+  const std::uint64_t own_bytes = static_cast<std::uint64_t>(::sysconf(_SC_PHYS_PAGES)) *
+                                  static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+  if (!is_loopback_address(sight.address) || sight.machine_bytes != own_bytes) return std::nullopt;
+  std::ifstream file("/proc/sys/vm/overcommit_memory");
+  int policy = 0;
+  return file >> policy ? std::optional(policy) : std::nullopt;
+}
+
 }  // namespace azimuth

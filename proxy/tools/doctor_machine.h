@@ -45,4 +45,8 @@ Findings denied_files(const RunOptions& options, const Account& account);
 void look_at_process(const std::string& pid, const std::string& folder,
                      const std::string& own_folder, RedisSight& sight);
 
+// Returns this machine's vm.overcommit_memory, if it can be read and applies to the Redis of
+// `sight`.
+std::optional<int> overcommit_policy_for(const RedisSight& sight);
+
 }  // namespace azimuth

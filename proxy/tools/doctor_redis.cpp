@@ -13,6 +13,7 @@
 #include "health/base/numbers.h"
 #include "health/merge/timeline.h"
 #include "health/operations/fsync_finding.h"
+#include "health/operations/overcommit_finding.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/control/system/brief_question.h"
@@ -88,6 +89,10 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   exam.release = sight.state.release();
   exam.run_id = sight.state.run_id;
   append_findings(exam.findings, redis_findings(sight));
+  if (const std::optional<int> policy = overcommit_policy_for(sight)) {
+    if (const auto found = overcommit_finding(sight, member, *policy))
+      exam.findings.push_back(*found);
+  }
   if (is_open) exam.findings.push_back(redis_open(address, settings));
   if (!member) return;
   const auto fsync = fsync_finding(sight, setting_at(redis, "appendfsync").value_or(""),

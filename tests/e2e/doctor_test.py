@@ -78,6 +78,9 @@ def persistence_memory_and_login_of_one_redis(stage: Stage) -> None:
         at_redis(redis, "CONFIG", "SET", "save", "3600 1")
         at_redis(redis, "CONFIG", "SET", "maxmemory", "100mb")
         assert {each["level"] for each in doctor(stage, "--redis", redis.endpoint)} == {"ok"}
+        at_redis(redis, "CONFIG", "SET", "maxmemory", "100000gb")
+        overcommits = pathlib.Path("/proc/sys/vm/overcommit_memory").read_text() == "1\n"
+        assert "overcommit" in texts(doctor(stage, "--redis", redis.endpoint), "ok" if overcommits else "warning")
         at_redis(redis, "CONFIG", "SET", "maxmemory", "1")
         assert "reached maxmemory" in texts(doctor(stage, "--redis", redis.endpoint), "problem")
         at_redis(redis, "CONFIG", "SET", "requirepass", "secret")

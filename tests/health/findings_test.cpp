@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "health/operations/overcommit_finding.h"
 #include "health/replication/sync_gate.h"
 #include "tests/catch.h"
 
@@ -81,6 +82,23 @@ TEST_CASE("an old server, a node of a Redis Cluster and too high a maxmemory are
   sight.machine_bytes = 1000;
   CHECK(faults(redis_findings(sight)) ==
         Names{"problem version", "problem mode", "warning memory"});
+}
+
+TEST_CASE("overcommit is a warning only where a fork may fail") {
+  RedisSight sight{"127.0.0.1:6379"};
+  sight.machine_bytes = 1000;
+  const auto warns = [&](bool member, int policy) {
+    const std::optional<Finding> found = overcommit_finding(sight, member, policy);
+    return found && found->level == Finding::Level::kWarning;
+  };
+  CHECK_FALSE(warns(true, 0));
+  CHECK(warns(true, 2));
+  sight.state.memory_max = 600;
+  CHECK(warns(true, 0));
+  CHECK_FALSE(warns(true, 1));
+  CHECK_FALSE(warns(false, 0));
+  sight.appends = true;
+  CHECK(warns(false, 0));
 }
 
 TEST_CASE("the gate notes a refused login, but not the NOAUTH that answers the first PING") {
