@@ -164,9 +164,12 @@ groups:
           description: "Its replica answers no reads. Check NTP on both machines."
 
       - alert: AzimuthCertificateExpires
-        expr: azimuth_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
-        for: 10m
+        # The second operand is for nodes of a release that lacks the first metric.
+        expr: >-
+          (azimuth_tls_certificate_renew_by_timestamp_seconds
+          or azimuth_tls_certificate_expiry_timestamp_seconds - 14 * 86400) < time()
+        for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "A certificate of {{ $labels.instance }} expires within two weeks"
+          summary: "A certificate of {{ $labels.instance }} expires soon"
           description: "Renew it. Azimuth reads the new files within seconds."

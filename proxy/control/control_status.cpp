@@ -282,7 +282,10 @@ void Control::append_links(ClusterReport& report) const {
                   {"made", made},     {"accepted", accepted}, {"lost", lost},
                   {"failed", failed}, {"refused", refused},   {"corrupt", corrupt},
                   {"bytes_in", in},   {"bytes_out", out},     {"window_bytes", windows}};
-  if (auto own = certificates_.current()) report.certificate_ends_unix_s = own->ends_unix_s;
+  if (auto own = certificates_.current()) {
+    report.certificate_ends_unix_s = own->ends_unix_s;
+    report.certificate_renew_by_unix_s = own->renew_by_unix_s;
+  }
 }
 
 void Control::refresh_board() {

@@ -16,6 +16,7 @@
 #include "conf/limits.h"
 #include "conf/plain_text.h"
 #include "proxy/net/files.h"
+#include "proxy/net/mounted_secret.h"
 
 namespace azimuth {
 namespace {
@@ -71,10 +72,20 @@ Result<Key> key_in(const std::string& path) {
   return bad("holds no private key in PEM (-----BEGIN PRIVATE KEY-----): " + reason);
 }
 
-std::int64_t ends(const X509* certificate) {
+std::int64_t unix_seconds_of(const ASN1_TIME* time) {
   std::tm parts{};
-  if (ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &parts) != 1) return 0;
-  return ::timegm(&parts);
+  return ASN1_TIME_to_tm(time, &parts) == 1 ? ::timegm(&parts) : 0;
+}
+
+// Renewal is overdue in the last fifth of a certificate's life, but at most for two weeks. Tools
+// such as cert-manager renew when a third is left, so they cause no warning while they work.
+void add_dates_of(const X509* certificate, PemFiles::Verdict& verdict) {
+  constexpr std::int64_t kNoticeSecondsMax = std::int64_t{14} * 86'400;
+  const std::int64_t end = unix_seconds_of(X509_get0_notAfter(certificate));
+  const std::int64_t life = end - unix_seconds_of(X509_get0_notBefore(certificate));
+  const std::int64_t notice = std::clamp<std::int64_t>(life / 5, 0, kNoticeSecondsMax);
+  verdict.ends_unix_s = std::min(verdict.ends_unix_s, end);
+  verdict.renew_by_unix_s = std::min(verdict.renew_by_unix_s, end - notice);
 }
 
 }  // namespace
@@ -87,7 +98,7 @@ Result<std::string> read_small_file(const std::string& path, bool secret) {
   struct stat info {};
   if (::fstat(fd, &info) != 0) return fault("cannot be looked at: ");
   if (!S_ISREG(info.st_mode)) return bad("is no file");
-  if (secret && (info.st_mode & 07U) != 0) {
+  if (secret && (info.st_mode & 07U) != 0 && !is_mounted_secret(fd, info.st_dev)) {
     return bad("may be used by everybody on this machine: chmod 600 " + path);
   }
   std::string text;
@@ -159,9 +170,7 @@ PemFiles::Verdict PemFiles::check_dates() const {
     verdict.error = X509_V_ERR_CERT_NOT_YET_VALID;
   if (X509_cmp_current_time(X509_get0_notAfter(own)) < 0)
     verdict.error = X509_V_ERR_CERT_HAS_EXPIRED;
-  for (const X509Certificate& each : chain_) {
-    verdict.ends_unix_s = std::min(verdict.ends_unix_s, ends(each.get()));
-  }
+  for (const X509Certificate& each : chain_) add_dates_of(each.get(), verdict);
   return verdict;
 }
 
@@ -180,9 +189,7 @@ PemFiles::Verdict PemFiles::verify(const char* purpose) const {
   if (!sound) return {X509_STORE_CTX_get_error(check.get()), 0};
   Verdict verdict;
   const STACK_OF(X509)* chain = X509_STORE_CTX_get0_chain(check.get());
-  for (int i = 0; i < sk_X509_num(chain); ++i) {
-    verdict.ends_unix_s = std::min(verdict.ends_unix_s, ends(sk_X509_value(chain, i)));
-  }
+  for (int i = 0; i < sk_X509_num(chain); ++i) add_dates_of(sk_X509_value(chain, i), verdict);
   return verdict;
 }
 

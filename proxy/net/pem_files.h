@@ -13,8 +13,8 @@
 namespace azimuth {
 
 // Reads a file of at most kCertificateFileBytesMax bytes. An error's text is meant to follow the
-// file's name. A `secret` file is refused if all users have access. Group access is allowed,
-// because services are commonly given keys that way.
+// file's name. A `secret` file is refused if all users have access, unless it is a mounted secret.
+// Group access is allowed, because services are commonly given keys that way.
 Result<std::string> read_small_file(const std::string& path, bool secret);
 // Makes `context` trust every certificate in the file, whether it is a root or not. An error's text
 // is meant to follow the file's name.
@@ -36,7 +36,8 @@ class PemFiles {
   // The methods below require a successful present().
   struct Verdict {
     int error = X509_V_OK;
-    std::int64_t ends_unix_s = INT64_MAX;  // the first expiry in the chain
+    std::int64_t ends_unix_s = INT64_MAX;      // the first expiry in the chain
+    std::int64_t renew_by_unix_s = INT64_MAX;  // when the first renewal in the chain is overdue
   };
   // Checks only that the certificate is valid today.
   Verdict check_dates() const;

@@ -32,7 +32,7 @@ TlsContext::Contents new_contents(const SSL_METHOD* method) {
   SSL_CTX_set_read_ahead(context, 1);
   // Sessions resume by tickets, which take no memory here.
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
-  return {{context, SSL_CTX_free}, {}, {}, {}};
+  return {{context, SSL_CTX_free}, {}, 0, {}, {}};
 }
 
 // Ignores a session ticket whose client certificate has expired. A resumed handshake verifies
@@ -91,15 +91,16 @@ void trust_fingerprints(SSL_CTX* context, const std::vector<std::string>& writte
 }
 
 // Only the other side knows which CAs it trusts, so the dates are all that can be checked here.
-std::optional<std::int64_t> checked_expiry(PemFiles& files) {
-  if (!files.ok()) return std::nullopt;
+void take_checked_dates(PemFiles& files, TlsContext::Contents& contents) {
+  if (!files.ok()) return;
   const PemFiles::Verdict verdict = files.check_dates();
   if (verdict.error == X509_V_ERR_CERT_HAS_EXPIRED) {
     files.reject("holds a certificate that has expired: renew it");
   } else if (verdict.error != X509_V_OK) {
     files.reject("holds a certificate that is not valid yet: check this machine's clock");
   }
-  return verdict.ends_unix_s;
+  contents.ends_unix_s = verdict.ends_unix_s;
+  contents.renew_by_unix_s = verdict.renew_by_unix_s;
 }
 
 std::shared_ptr<TlsContext> read_listener(const SettingsResult& settings, size_t index,
@@ -110,7 +111,7 @@ std::shared_ptr<TlsContext> read_listener(const SettingsResult& settings, size_t
   SSL_CTX* const context = contents.openssl.get();
   PemFiles files(context, settings, "listen." + std::to_string(index), errors);
   files.present(listen.tls_cert_file, listen.tls_key_file);
-  contents.ends_unix_s = checked_expiry(files);
+  take_checked_dates(files, contents);
   if (!listen.tls_ca_file.empty()) {
     files.trust(listen.tls_ca_file);
     verify_peer(context, listen.tls_client_auth == TlsClientAuth::kRequired);
@@ -125,7 +126,7 @@ std::shared_ptr<TlsContext> read_redis(const SettingsResult& settings, const Red
   PemFiles files(context, settings, section, errors);
   if (!redis.tls_cert_file.empty()) {
     files.present(redis.tls_cert_file, redis.tls_key_file);
-    contents.ends_unix_s = checked_expiry(files);
+    take_checked_dates(files, contents);
   }
   if (!redis.tls_ca_file.empty()) {
     files.trust(redis.tls_ca_file);

@@ -54,6 +54,7 @@ class TlsContext {
   struct Contents {
     std::shared_ptr<SSL_CTX> openssl;
     std::optional<std::int64_t> ends_unix_s;  // when azimuth's certificate expires, if it has one
+    std::int64_t renew_by_unix_s = 0;         // when its renewal is overdue
     std::string server_name;                  // if set, this name is verified instead of the host
     std::shared_ptr<TlsTickets> tickets;      // null in a server's context
   };

@@ -47,19 +47,20 @@ CertificatesResult read_certificates(const SettingsResult& settings) {
   PemFiles files(context.get(), settings, "peer", result.errors);
   files.present(peer->tls_cert_file, peer->tls_key_file);
   files.trust(peer->tls_ca_file);
-  std::int64_t first_end = INT64_MAX;
+  std::int64_t first_end = INT64_MAX, renew_by = INT64_MAX;
   // A link's maker is TLS's client, and its other end the server: every node is both.
   for (const char* purpose : {"ssl_server", "ssl_client"}) {
     if (!files.ok()) break;
     const PemFiles::Verdict verdict = files.verify(purpose);
     if (verdict.error != X509_V_OK) files.reject(trust_fault(verdict.error, "holds one that"));
     first_end = std::min(first_end, verdict.ends_unix_s);
+    renew_by = std::min(renew_by, verdict.renew_by_unix_s);
   }
   if (!files.ok()) return result;
   SSL_CTX_set_verify(context.get(), SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
   SSL_CTX_set_max_cert_list(context.get(), static_cast<long>(kLinkCertificateBytesMax));
-  result.certificates =
-      std::make_shared<const LinkCertificates>(LinkCertificates{std::move(context), first_end});
+  result.certificates = std::make_shared<const LinkCertificates>(
+      LinkCertificates{std::move(context), first_end, renew_by});
   return result;
 }
 

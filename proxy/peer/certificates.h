@@ -28,6 +28,7 @@ struct LinkCertificates {
   SslContext context;  // for both sides of a link; nobody changes it any more
   // When this node's certificate ends, or one above it that ends before.
   std::int64_t ends_unix_s = 0;
+  std::int64_t renew_by_unix_s = 0;  // when the first renewal in the chain is overdue
 };
 
 struct [[nodiscard]] CertificatesResult {

@@ -1,7 +1,6 @@
 #include "proxy/peer/cluster_key.h"
 
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <openssl/core_names.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -9,21 +8,18 @@
 #include <openssl/kdf.h>
 #include <openssl/params.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
-#include <sys/sysmacros.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
-#include <fstream>
 #include <memory>
 
 #include "conf/letters.h"
 #include "conf/plain_text.h"
 #include "health/base/lookup.h"
 #include "proxy/net/files.h"
+#include "proxy/net/mounted_secret.h"
 #include "proxy/net/openssl.h"
 
 namespace azimuth {
@@ -36,29 +32,6 @@ constexpr std::string_view kMakeOne = "make one with \"azimuth keygen\" and copy
 
 Error bad_key(std::string message) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
-}
-
-// Older releases of gVisor leave a mount's flags out of statfs, but list them here.
-bool is_listed_read_only(dev_t device) {
-  const std::string wanted = std::to_string(major(device)) + ':' + std::to_string(minor(device));
-  std::ifstream mounts("/proc/self/mountinfo");
-  std::string other, number, options;
-  while (mounts >> other >> other >> number >> other >> other >> options) {
-    if (number == wanted) return options.starts_with("ro");
-    std::getline(mounts, other);
-  }
-  return false;
-}
-
-// A container's runtime mounts a secret read-only from memory, for that container alone. Its files
-// belong to root, so they have to be readable by others. Under gVisor every volume is of type 9p.
-// A read-only disk does not count, since systemd's ProtectSystem makes /etc one.
-bool is_mounted_secret(int fd, dev_t device) {
-  struct statfs mount {};
-  if (::fstatfs(fd, &mount) != 0) return false;
-  if (mount.f_type == V9FS_MAGIC) return is_listed_read_only(device);
-  return (mount.f_type == TMPFS_MAGIC || mount.f_type == RAMFS_MAGIC) &&
-         (static_cast<unsigned long>(mount.f_flags) & ST_RDONLY) != 0;
 }
 
 // The errors say how the text is shaped and never what it is.

@@ -15,10 +15,10 @@ class Authority(pki.Authority):
     def __init__(self, name):
         super().__init__(harness.directory(), name)
 
-    def give(self, node, days=90, trusts=None):
+    def give(self, node, days=90, trusts=None, age_days=0):
         """Puts a certificate, its key and the CAs that it trusts beside the node's settings, and names them there."""
         files = {name: os.path.join(node.dir, name) for name in ("node.crt", "node.key", "ca.crt")}
-        issued = self.issue(node.id, days)
+        issued = self.issue(node.id, days, age_days=age_days)
         shutil.copy(issued.cert, files["node.crt"])
         shutil.copy(issued.key, files["node.key"])
         with open(files["ca.crt"], "w") as file:
@@ -51,7 +51,9 @@ def three_members_link_by_certificates_and_a_stranger_does_not(stage):
     with Cluster(stage, start=False) as cluster:
         authority, foreign = Authority("orders"), Authority("elsewhere")
         for node in cluster.nodes:
-            authority.give(node, days=5 if node.name == "b1" else 90)
+            # Only the certificate of b1 is near the end of its life. The others are short-lived, but new.
+            days, age_days = (5, 85) if node.name == "b1" else (6, 0)
+            authority.give(node, days, age_days=age_days)
             node.start()
         primary = cluster.wait_whole()
         for node in cluster.nodes:

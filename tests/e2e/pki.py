@@ -60,12 +60,25 @@ class Authority:
                 "-addext", "keyUsage=critical,keyCertSign,cRLSign",  # Python 3.13 trusts no CA without it
                 "-out", self.file, *(("-CA", parent.file, "-CAkey", parent.key) if parent else ()))
 
+    def _sign_backdated(self, request: bytes, cert: str, age_days: int, days: int) -> None:
+        """Before OpenSSL 3.4, only `openssl ca` can set a certificate's start."""
+        with open(f"{self.dir}/ca.conf", "w") as conf, open(f"{self.dir}/index", "w"):
+            conf.write(f"[ca]\ndefault_ca=c\n[c]\ndatabase={self.dir}/index\nnew_certs_dir={self.dir}\n"
+                       "rand_serial=yes\ncopy_extensions=copy\ndefault_md=sha256\npolicy=p\nx509_extensions=x\n"
+                       "[p]\ncommonName=supplied\n[x]\nauthorityKeyIdentifier=keyid\n")
+        start = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() - 86400 * age_days))
+        openssl("ca", "-batch", "-notext", "-config", conf.name, "-cert", self.file, "-keyfile", self.key,
+                "-startdate", start, "-days", str(days), "-in", "/dev/stdin", "-out", cert, given=request)
+
     def issue(self, name="node", days=90, hosts="DNS:localhost,IP:127.0.0.1,IP:::1", usage="serverAuth,clientAuth",
-              kind=EC):
+              kind=EC, age_days=0):
         """Replaces the files of an earlier certificate of that name. With `days` -1 it has expired."""
         cert, key = (os.path.join(self.dir, name + ending) for ending in (".crt", ".key"))
         request = openssl("req", "-new", "-newkey", *kind, "-nodes", "-subj", f"/CN={name}", "-keyout", key,
                           "-addext", f"subjectAltName={hosts}", "-addext", f"extendedKeyUsage={usage}")
+        if age_days:
+            self._sign_backdated(request, cert, age_days, days)
+            return Identity(cert, key, self.file)
         openssl("x509", "-req", "-copy_extensions", "copy", *validity(days), "-CA", self.file, "-CAkey", self.key,
                 "-out", cert, given=request)
         return Identity(cert, key, self.file)

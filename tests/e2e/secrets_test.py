@@ -247,13 +247,16 @@ def a_key_that_is_mounted_as_a_secret_may_be_readable(stage: Stage) -> None:
         folder = os.path.join(node.dir, "secret")
         os.mkdir(folder)
         node.key = os.path.join(folder, "key")
+        own = pki.Authority(node.dir).issue()
+        node.peer_text = f'tls_cert_file = "{own.cert}"\ntls_key_file = "{folder}/tls.key"\ntls_ca_file = "{own.ca}"'
         node.write()
-        script = ('mount -t "$6" none "$1" && install -m 0644 "$2" "$1/key" && mount -o remount,bind,"$3" "$1" && '
-                  'exec "$4" check --config "$5"')
+        script = ('mount -t "$6" none "$1" && install -m "$8" "$2" "$1/key" && install -m "$9" "$7" "$1/tls.key" && '
+                  'mount -o remount,bind,"$3" "$1" && exec "$4" check --config "$5"')
         for kind, access, code in (("tmpfs", "ro", 0), ("tmpfs", "rw", 2), ("ramfs", "ro", 0), ("ramfs", "rw", 2)):
-            done = subprocess.run(["unshare", "--mount", "sh", "-c", script, "-", folder, cluster.key_file, access,
-                                   stage.binary, node.file, kind], capture_output=True, timeout=30)
-            assert done.returncode == code, done
+            for modes in (("0644", "0600"), ("0600", "0644")):  # of the cluster key, and of the TLS key
+                done = subprocess.run(["unshare", "--mount", "sh", "-c", script, "-", folder, cluster.key_file, access,
+                                       stage.binary, node.file, kind, own.key, *modes], capture_output=True, timeout=30)
+                assert done.returncode == code, done
 
 
 if __name__ == "__main__":

@@ -161,7 +161,7 @@ def check_names_the_file_and_its_fault(stage):
 def sighup_renews_both_sides_and_keeps_connections(stage):
     ca = authority()
     redis = stage.redis(identity=ca.issue("redis"))
-    own = redis.azimuth_identity = ca.issue(days=5)
+    own = redis.azimuth_identity = ca.issue(days=5, age_days=85)
     front, context = tls_front(stage, own, redis=redis, admin=True, workers=2), context_of(own)
 
     def presented():

@@ -62,6 +62,11 @@ HISTORIES = [
     ({"azimuth_clock_ahead_seconds": "2x20"}, ["ClockAhead"]),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "1e6x20"}, ["CertificateExpires"]),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "2e6x20"}, []),
+    # A short-lived certificate, before and after its renewal is overdue.
+    ({"azimuth_tls_certificate_expiry_timestamp_seconds": "3600x20",
+      "azimuth_tls_certificate_renew_by_timestamp_seconds": "2880x20"}, []),
+    ({"azimuth_tls_certificate_expiry_timestamp_seconds": "1500x20",
+      "azimuth_tls_certificate_renew_by_timestamp_seconds": "780x20"}, ["CertificateExpires"]),
     # An ordinary failover, which one scrape happens to see.
     ({"azimuth_vacant": "0 1 0x18", "azimuth_ready": "1 0 1x18", "up": "1 0 1x18", "azimuth_epoch": "1 1 2x18",
       "azimuth_member_ready": "1 0 0 0 1x16", "azimuth_errors_total": "0 50x19"}, []),

@@ -341,6 +341,12 @@ void append_certificates(Text& text, const NodeReport& node) {
   for (const CertificateExpiry& each : node.certificates) {
     text.sample(each.ends_unix_s, {{"use", each.use}});
   }
+  text.family("azimuth_tls_certificate_renew_by_timestamp_seconds",
+              "When the renewal of a certificate or its CA is overdue.");
+  if (of_links) text.sample(node.cluster->certificate_renew_by_unix_s);
+  for (const CertificateExpiry& each : node.certificates) {
+    text.sample(each.renew_by_unix_s, {{"use", each.use}});
+  }
 }
 
 // Commands that are not in the command table all get the label "(other)".

@@ -12,7 +12,6 @@ namespace azimuth {
 namespace {
 
 constexpr std::int64_t kDayS = 86'400;
-constexpr std::int64_t kWarnDays = 14;
 
 std::string date_text(std::int64_t unix_s) {
   const std::time_t time = unix_s;
@@ -76,7 +75,8 @@ std::vector<CertificateExpiry> CertificateWatch::expiries(const Settings& runnin
   const auto add = [&all](const std::shared_ptr<TlsContext>& context, const std::string& use,
                           const std::string& file) {
     if (!context) return;
-    if (const auto ends = context->contents().ends_unix_s) all.push_back({use, file, *ends});
+    const TlsContext::Contents own = context->contents();
+    if (own.ends_unix_s) all.push_back({use, file, *own.ends_unix_s, own.renew_by_unix_s});
   };
   for (size_t i = 0; i < running.listen.size(); ++i) {
     add(tls_.listener(i), "listen." + std::to_string(i), running.listen[i].tls_cert_file);
@@ -94,7 +94,8 @@ bool CertificateWatch::any() const {
 std::vector<CertificateExpiry> CertificateWatch::with_links(const Settings& running) const {
   std::vector<CertificateExpiry> all = expiries(running);
   if (certificates_ && running.peer) {
-    all.insert(all.begin(), {"peer", running.peer->tls_cert_file, certificates_->ends_unix_s});
+    all.insert(all.begin(), {"peer", running.peer->tls_cert_file, certificates_->ends_unix_s,
+                             certificates_->renew_by_unix_s});
   }
   return all;
 }
@@ -116,7 +117,8 @@ void CertificateWatch::warn_of_expiry(const Settings& running) {
     std::int64_t& warned_s = warned_unix_s_[each.file];
     // If the clock was set back to before the last warning, warn again.
     const bool warned_today = now_s >= warned_s && now_s < warned_s + kDayS;
-    if (left_s >= kWarnDays * kDayS || warned_today) continue;
+    const bool expired_since = left_s <= 0 && warned_s < each.ends_unix_s;
+    if (now_s < each.renew_by_unix_s || (warned_today && !expired_since)) continue;
     warned_s = now_s;
     log_event(left_s > 0 ? LogLevel::kWarn : LogLevel::kError,
               left_s > 0 ? "certificate_ends_soon" : "certificate_expired",

@@ -1,7 +1,7 @@
 // The certificates that this node presents: their renewal, and the warnings before they expire.
 //
-// Invariant: between two reloads a certificate is warned of at most once a day, starting two weeks
-// before it expires. Owned by the control thread.
+// Invariant: between two reloads, the log names a certificate once a day while its renewal is
+// overdue, and once more when it expires. Owned by the control thread.
 #pragma once
 
 #include <cstdint>

@@ -161,6 +161,7 @@ struct ClusterReport {
   std::optional<SyncsReport> syncs;                // set if this node has a Redis
   std::optional<merge::MergeReport> merges;        // set if this node has a Redis
   std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
+  int64_t certificate_renew_by_unix_s = 0;         // when its renewal is overdue
   // The ids of the cluster keys in the key file, and of the former keys that are still accepted.
   std::vector<std::string> keys, former_keys;
   // What moving the primary to its preferred place (cluster.prefer) is waiting for, if anything.
@@ -243,6 +244,7 @@ struct CertificateExpiry {
   std::string use;  // "listen.N" or "redis"
   std::string file;
   int64_t ends_unix_s = 0;
+  int64_t renew_by_unix_s = 0;  // when its renewal is overdue
 };
 
 struct NodeReport {
