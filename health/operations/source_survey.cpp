@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "conf/endpoint.h"
 #include "health/base/lookup.h"
 #include "health/base/numbers.h"
 #include "health/config/change.h"
@@ -59,7 +60,7 @@ std::string why_not_copied(const RedisState& source, const ServerRelease& own) {
     return "it runs in " + source.mode + " mode: source.address must name a plain primary";
   }
   if (source.role == RedisRole::kReplica) {
-    return "it is a replica of " + source.master_host + ":" + std::to_string(source.master_port) +
+    return "it is a replica of " + to_string(tcp_endpoint(source.master_host, source.master_port)) +
            ": source.address must name the primary";
   }
   if (source.loading) return "it is loading its data";

@@ -28,9 +28,8 @@ std::string ip_bytes(const SocketAddress& address) {
   return {reinterpret_cast<const char*>(&ip), sizeof(ip)};
 }
 
-// Resolves the endpoint's host to an IP address. Returns an empty endpoint on failure.
-Endpoint resolved(const Endpoint& endpoint) {
-  const Result<Endpoint> numeric = numeric_endpoint(endpoint, "address");
+// Logs a failed lookup, and returns an empty endpoint for it.
+Endpoint resolved(const Result<Endpoint>& numeric) {
   if (!numeric.ok()) log_warning("address_not_listed", {{"reason", numeric.error().message}});
   return numeric.value_or({});
 }
@@ -43,9 +42,12 @@ std::vector<ServiceAddress> listed_addresses(const Settings& settings,
   // application, and there may be thousands.
   const bool listed_by_role = settings.peer && (settings.redis || votes(settings));
   if (!listed_by_role && !settings.dns) return {};
-  const Endpoint dns = settings.dns ? resolved(settings.dns->address) : Endpoint{};
+  const Endpoint dns =
+      settings.dns ? resolved(bound_endpoint(settings.dns->address, "dns.address")) : Endpoint{};
   // The address at which others reach this machine. It replaces wildcard addresses such as 0.0.0.0.
-  Endpoint machine = settings.peer ? resolved(settings.peer->advertise) : dns;
+  Endpoint machine =
+      settings.peer ? resolved(announced_endpoint(settings.peer->advertise, settings.peer->address))
+                    : dns;
   std::vector<ServiceAddress> addresses;
   const auto list = [&](Service service, Endpoint endpoint, const Endpoint* advertised) {
     if (is_wildcard(endpoint) && is_ipv6(endpoint) == is_ipv6(machine))
@@ -63,7 +65,9 @@ std::vector<ServiceAddress> listed_addresses(const Settings& settings,
   };
   for (size_t i = 0; i < listeners.size(); ++i) {
     const std::optional<Endpoint>& advertise = settings.listen[i].advertise;
-    list(service_of(settings.listen[i]), advertise ? resolved(*advertise) : listeners[i],
+    list(service_of(settings.listen[i]),
+         advertise ? resolved(announced_endpoint(*advertise, listeners[i], "listen.advertise"))
+                   : listeners[i],
          advertise ? &*advertise : nullptr);
   }
   list(Service::kDns, dns, nullptr);

@@ -24,6 +24,7 @@
 #include "proxy/front/fronts.h"
 #include "proxy/front/resp.h"
 #include "proxy/net/files.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/net/socket.h"
 #include "proxy/shards/shards.h"
 
@@ -46,26 +47,11 @@ void tune_memory(unsigned workers) {
 
 // Resolves Redis's address. Returns an empty one if that fails; RedisWatch tries again later.
 SocketAddress redis_address(const RedisSettings& redis) {
-  std::string error;
-  if (auto address = resolve_address(redis.address, error)) return *address;
-  log_warning("redis_address_unknown", {{"address", to_string(redis.address)}, {"reason", error}});
+  const Result<SocketAddress> address = address_to_dial(redis.address);
+  if (address.ok()) return *address;
+  log_warning("redis_address_unknown",
+              {{"address", to_string(redis.address)}, {"reason", address.error().message}});
   return {};
-}
-
-// Opens the client endpoints in the order of the settings and then, in a cluster, the peer port.
-Result<std::vector<Listening>> open_listeners(const Settings& settings) {
-  std::vector<ListenSettings> wanted = settings.listen;
-  if (settings.peer) wanted.emplace_back().address = settings.peer->address;
-  std::vector<Listening> listening;
-  for (const ListenSettings& each : wanted) {
-    Result<Listening> opened = listen_for_workers(each, settings.node.workers);
-    if (!opened.ok()) {
-      close_all(listening);
-      return opened.error();
-    }
-    listening.push_back(std::move(*opened));
-  }
-  return listening;
 }
 
 std::unique_ptr<Front> make_front(Worker& worker, const ListenSettings& listener) {
@@ -178,7 +164,8 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
     Worker& worker = *process.workers.back();
     if (settings->shards) worker.set_shards(std::make_unique<shards::Shards>(worker, floors));
     for (size_t j = 0; j < endpoints.size(); ++j) {
-      worker.add_listener(listening[j].sockets[i], j, make_front(worker, settings->listen[j]));
+      for (size_t n = i; n < listening[j].sockets.size(); n += settings->node.workers)
+        worker.add_listener(listening[j].sockets[n], j, make_front(worker, settings->listen[j]));
     }
     if (settings->peer) worker.peers().links()->listen(listening.back().sockets[i]);
   }

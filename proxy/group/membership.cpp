@@ -6,22 +6,22 @@
 #include "proxy/base/random.h"
 #include "proxy/group/key/key_change.h"
 #include "proxy/group/leave/leave_driver.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"
 
 namespace azimuth {
+namespace {
 
-Result<Endpoint> numeric_endpoint(const Endpoint& endpoint, std::string_view key) {
-  std::string error;
-  const auto address = resolve_address(endpoint, error);
-  if (!address) {
-    return system_fault(std::string(key) + " = \"" + to_string(endpoint) + "\": " + error +
+Result<Endpoint> numeric_endpoint(const Result<SocketAddress>& address, const Endpoint& endpoint,
+                                  std::string_view key) {
+  if (!address.ok()) {
+    return system_fault(std::string(key) + " = \"" + to_string(endpoint) +
+                        "\": " + address.error().message +
                         "; write a numeric address, or a name that resolves");
   }
   return parse_endpoint(datagram_address_text(address->get()));
 }
-
-namespace {
 
 // The first TCP listener's port, at the host that other nodes use: the listener's own may be any,
 // or this machine's alone.
@@ -35,6 +35,15 @@ Endpoint client_endpoint(const Settings& settings, const Endpoint& advertise) {
 }
 
 }  // namespace
+
+Result<Endpoint> bound_endpoint(const Endpoint& listener, std::string_view key) {
+  return numeric_endpoint(address_to_bind(listener), listener, key);
+}
+
+Result<Endpoint> announced_endpoint(const Endpoint& advertise, const Endpoint& listener,
+                                    std::string_view key) {
+  return numeric_endpoint(address_to_announce(advertise, listener), advertise, key);
+}
 
 Result<Membership> prepare_membership(const Settings& settings, const KeyList& keys) {
   Membership membership;
@@ -50,7 +59,8 @@ Result<Membership> prepare_membership(const Settings& settings, const KeyList& k
       membership.file->load(settings.cluster->name, settings.node.id);
   if (!saved.ok()) return saved.error();
   membership.saved = std::move(*saved);
-  const Result<Endpoint> advertise = numeric_endpoint(settings.peer->advertise, "peer.advertise");
+  const Result<Endpoint> advertise =
+      announced_endpoint(settings.peer->advertise, settings.peer->address);
   if (!advertise.ok()) return advertise.error();
   membership.address = to_string(*advertise);
   membership.clients = client_endpoint(settings, *advertise);

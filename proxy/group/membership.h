@@ -30,8 +30,10 @@ struct Membership {
 // An error is one of start-up, and says what to do.
 Result<Membership> prepare_membership(const Settings& settings, const KeyList& keys);
 
-// The endpoint with a number for a host name, for the setting `key`. Waits for the name server: for
-// start-up only.
-Result<Endpoint> numeric_endpoint(const Endpoint& endpoint, std::string_view key);
+// The numeric address that the setting `key` binds or announces (proxy/net/host_addresses.h). Both
+// wait for the name server, so call them only at start-up.
+Result<Endpoint> bound_endpoint(const Endpoint& listener, std::string_view key);
+Result<Endpoint> announced_endpoint(const Endpoint& advertise, const Endpoint& listener,
+                                    std::string_view key = "peer.advertise");
 
 }  // namespace azimuth

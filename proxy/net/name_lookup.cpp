@@ -6,6 +6,8 @@
 #include <system_error>
 #include <thread>
 
+#include "health/base/lookup.h"
+
 namespace azimuth {
 namespace {
 
@@ -35,7 +37,7 @@ NameLookup::Answer look_up(const Endpoint& endpoint) {
     if (each->ai_addrlen > sizeof(address.storage)) continue;
     std::memcpy(&address.storage, each->ai_addr, each->ai_addrlen);
     address.size = each->ai_addrlen;
-    answer.addresses.push_back(address);
+    add_once(answer.addresses, address);
   }
   ::freeaddrinfo(list);
   return answer;

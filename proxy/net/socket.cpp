@@ -15,7 +15,6 @@
 #include <sstream>
 
 #include "proxy/net/files.h"
-#include "proxy/net/name_lookup.h"
 
 namespace azimuth {
 namespace {
@@ -110,16 +109,10 @@ SocketAddress peer_address(const std::string& peer) {
   return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress()) : SocketAddress();
 }
 
-std::optional<SocketAddress> resolve_address(const Endpoint& endpoint, std::string& error) {
-  if (auto address = numeric_address(endpoint)) return address;
-  if (endpoint.kind == Endpoint::Kind::kUnix) {
-    error = "the path of a UNIX socket may have at most 107 bytes";
-    return std::nullopt;
-  }
-  const NameLookup::Answer answer = look_up(endpoint);
-  if (!answer.addresses.empty()) return answer.addresses.front();
-  error = answer.error;
-  return std::nullopt;
+SocketAddress with_port(SocketAddress address, std::uint16_t port) {
+  if (address.family() != AF_UNIX)
+    reinterpret_cast<sockaddr_in*>(&address.storage)->sin_port = htons(port);
+  return address;
 }
 
 std::string address_text(const SocketAddress& address, bool redis_style) {
@@ -221,7 +214,12 @@ std::optional<std::vector<TcpListener>> tcp_listeners(std::uint16_t port) {
   return found;
 }
 
-int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared) {
+void set_dual_stack(int fd, bool dual_stack) {
+  const int only_ipv6 = dual_stack ? 0 : 1;
+  ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &only_ipv6, sizeof(only_ipv6));
+}
+
+int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared, bool dual_stack) {
   const bool is_unix = address.family() == AF_UNIX;
   const int fd = ::socket(address.family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return -errno;
@@ -231,9 +229,7 @@ int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared) {
   } else {
     ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
     if (shared) ::setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
-    if (address.family() == AF_INET6) {
-      ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
-    }
+    if (address.family() == AF_INET6) set_dual_stack(fd, dual_stack);
   }
   disable_pacing_on_loopback(fd, address);
   int rc = ::bind(fd, address.get(), address.size) != 0 ? -errno : 0;

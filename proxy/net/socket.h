@@ -37,9 +37,8 @@ std::optional<SocketAddress> numeric_address(const Endpoint& endpoint);
 // Parses a numeric "host:port". Returns an address of size 0 on failure.
 SocketAddress peer_address(const std::string& peer);
 
-// Like numeric_address(), but also resolves host names. It blocks, so use it only at start-up. On
-// failure `error` says why.
-std::optional<SocketAddress> resolve_address(const Endpoint& endpoint, std::string& error);
+// Returns `address` with another port. A UNIX address stays as it is.
+SocketAddress with_port(SocketAddress address, std::uint16_t port);
 
 // Formats an address as "1.2.3.4:5", "[::1]:5" or "unix:path". With `redis_style`, a UNIX socket is
 // "path:0", as redis-server prints it.
@@ -74,7 +73,12 @@ std::optional<std::vector<TcpListener>> tcp_listeners(std::uint16_t port);
 
 // Returns a listening socket or -errno. With `shared`, each worker can open its own socket on the
 // same TCP port (SO_REUSEPORT). A stale UNIX socket file is removed first.
-int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared = true);
+// With `dual_stack`, a socket at [::] accepts IPv4 connections too.
+int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared = true,
+              bool dual_stack = false);
+// Says whether an IPv6 socket takes IPv4 too, whatever net.ipv6.bindv6only is. Call it before
+// bind().
+void set_dual_stack(int fd, bool dual_stack);
 
 // Starts a non-blocking connect(), which may complete at once. Returns the socket or -errno.
 // The error is -EMFILE if no descriptor is left for `use`.

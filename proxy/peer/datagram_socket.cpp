@@ -127,7 +127,11 @@ Result<std::unique_ptr<DatagramSocket>> DatagramSocket::open(uv_loop_t* loop,
   made->on_datagram_ = std::move(on_datagram);
   made->ipv6_ = bound.ss_family == AF_INET6;
   const int fd = ::socket(bound.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-  if (fd >= 0) made->socket_.open(loop, fd, made.get());
+  if (fd >= 0) {
+    made->socket_.open(loop, fd, made.get());
+    if (made->ipv6_) set_dual_stack(fd, true);
+    ReturnPath::enable(fd, bound.ss_family);
+  }
   if (fd < 0 || ::bind(fd, plain(bound), size_of_address(bound)) != 0) {
     const std::string why = uv_strerror(-errno);
     return system_fault("cannot receive datagrams at " + to_string(address) + ": " + why);
@@ -141,11 +145,9 @@ void DatagramSocket::receive() {
   // Room for one byte more than is taken, so that what is longer shows.
   std::array<char, kLargeProbeBytesMax + 1> block;
   for (int i = 0; i < kDatagramsPerTurn; ++i) {
-    sockaddr_storage from{};
-    socklen_t from_size = sizeof from;
-    const ssize_t n = ::recvfrom(socket_.fd(), block.data(), block.size(), 0,
-                                 reinterpret_cast<sockaddr*>(&from), &from_size);
-    if (n < 0 && errno == EAGAIN) return;
+    const ssize_t n = return_path_.receive(socket_.fd(), block);
+    if (n == -EAGAIN) return;
+    if (n >= 0) last_sender_ = datagram_address_text(return_path_.sender().get());
     const auto size = static_cast<std::size_t>(n);
     if (n < 0 || size > kLargeProbeBytesMax) {
       ++counters_.receive_errors;
@@ -153,7 +155,7 @@ void DatagramSocket::receive() {
     }
     ++counters_.received;
     counters_.received_bytes += size;
-    on_datagram_(datagram_address_text(plain(from)), {block.data(), size});
+    on_datagram_(last_sender_, {block.data(), size});
   }
 }
 
@@ -164,8 +166,12 @@ bool DatagramSocket::send(std::string_view to, std::string_view datagram) {
       datagram.size() <= kLargeProbeBytesMax && endpoint && socket_address(*endpoint, address);
   if (ipv6_ && address.ss_family == AF_INET) map_to_ipv6(address);
   const bool reachable = valid && (ipv6_ || address.ss_family == AF_INET);
-  if (!reachable || ::sendto(socket_.fd(), datagram.data(), datagram.size(), 0, plain(address),
-                             size_of_address(address)) < 0) {
+  const auto transmit = [&] {
+    if (to == last_sender_) return return_path_.answer(socket_.fd(), datagram);
+    return ::sendto(socket_.fd(), datagram.data(), datagram.size(), 0, plain(address),
+                    size_of_address(address)) >= 0;
+  };
+  if (!reachable || !transmit()) {
     ++counters_.send_errors;
     return false;
   }

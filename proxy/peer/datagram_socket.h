@@ -18,6 +18,7 @@
 #include "conf/endpoint.h"
 #include "conf/result.h"
 #include "proxy/net/polled_socket.h"
+#include "proxy/net/return_path.h"
 
 namespace azimuth {
 
@@ -82,6 +83,9 @@ class DatagramSocket {
   OnDatagram on_datagram_;
   Counters counters_;
   bool ipv6_ = false;
+  // The sender of the last datagram. What is sent there leaves from the address that it asked.
+  std::string last_sender_;
+  ReturnPath return_path_;
 };
 
 }  // namespace azimuth

@@ -181,7 +181,8 @@ void Links::accept(int fd) {
     metrics_.links_crowded.add();
     return turn_away(fd, {});
   }
-  accepted_.push_back(std::make_unique<Link>(*this, peer_text(fd), false));
+  const std::string peer = address_text(unmapped(peer_address(fd)), true);
+  accepted_.push_back(std::make_unique<Link>(*this, peer, false));
   accepted_.back()->start(fd, now_ms());
   want_tick();
 }

@@ -59,6 +59,11 @@ std::string settings_text(const Plan& plan) {
   }
   if (!plan.sentinel.name.empty()) table("[sentinel]");
   put("name", plan.sentinel.name);
+  if (plan.dns) {
+    table("[dns]");
+    put("address", to_string(plan.dns->address), "as at the member that printed the token");
+    text += plan.dns->lines;
+  }
   table("[admin]");
   put("address", to_string(plan.admin), "the status page, and `azimuth status`");
   put("password", plan.admin_password);

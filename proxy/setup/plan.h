@@ -45,6 +45,7 @@ struct Plan : ClusterTerms {
   RedisChoice redis;
   Model model;
   Endpoint clients, peer, advertise, admin;
+  std::optional<Endpoint> announced;        // `advertise` as a number, if it resolves
   std::vector<Endpoint> seeds;              // empty for the cluster's first node
   std::map<std::string, Endpoint> seed_of;  // each seed's address, by node id
   bool founds = false;                      // true if this node is to create the cluster

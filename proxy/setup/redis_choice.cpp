@@ -16,6 +16,7 @@
 #include "proxy/control/reload/reload.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/redis.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/setup/prompt.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/tools/doctor_redis.h"
@@ -115,9 +116,8 @@ void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
 std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
                                    const Login& clusters) {
   std::string why;
-  const std::optional<SocketAddress> address = resolve_address(found.address, why);
-  if (!address) throw Refusal(found.name() + ": " + why);
-  const auto open = [&](RedisSocket& socket) { return socket.open(*address); };
+  const SocketAddress address = must(address_to_dial(found.address), found.name() + ": ");
+  const auto open = [&](RedisSocket& socket) { return socket.open(address); };
   try {
     merge::Redis redis(blocking_server(found.name(), {}, open, seconds(5)));
     found.closed = error_of(redis, {"PING"}).starts_with("NOAUTH");

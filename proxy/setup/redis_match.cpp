@@ -11,6 +11,7 @@
 #include "proxy/group/config/config_keeper.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/redis.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/setup/refusal.h"
 #include "session/own_command.h"
 
@@ -39,9 +40,9 @@ config::Startup startup_from(std::string_view bytes) {
 
 config::Startup startup_at(const Endpoint& endpoint, const Login& login,
                            const TlsTarget& tls = {}) {
-  std::string bytes, error;
-  const std::optional<SocketAddress> address = resolve_address(endpoint, error);
-  if (!address) return {};
+  std::string bytes;
+  const Result<SocketAddress> address = address_to_dial(endpoint);
+  if (!address.ok()) return {};
   const auto open = [&](RedisSocket& socket) { return socket.open(*address, tls); };
   try {
     BlockingSocket socket("Redis", {}, open, kProbePatience);

@@ -47,6 +47,20 @@ void say(const std::string& text) {
 
 // --- the plan ------------------------------------------------------------------------------------
 
+// Resolves plan.advertise. Debian gives a machine's own name the address 127.0.1.1, which other
+// machines cannot reach. Such a name gives way to `host`, this machine's likely address.
+void resolve_advertise(Plan& plan, const std::string& host) {
+  const Endpoint usual = tcp_endpoint(host, plan.advertise.port);
+  plan.announced = likely_address_of(plan.advertise, usual);
+  if (is_loopback(plan.advertise) || !plan.announced || !is_loopback(*plan.announced)) return;
+  const std::string found =
+      "Here, " + plan.advertise.host + " leads to the loopback address " + plan.announced->host;
+  if (is_loopback(usual)) return say(found + ", so other machines cannot join.");
+  say(found + ", so the node advertises " + host +
+      " instead.\nTo use the name, correct /etc/hosts, and then peer.advertise.");
+  plan.announced = plan.advertise = usual;
+}
+
 // Builds the part of the plan that `init` and `join` share. `host` is the address to advertise if
 // --advertise was not given.
 Plan plan_for(const Options& options, const Home& home, const std::string& host) {
@@ -72,9 +86,12 @@ Plan plan_for(const Options& options, const Home& home, const std::string& host)
       throw Mistake("--advertise: write the address at which other machines reach this one");
     }
   }
-  const std::string any = is_ipv6(plan.advertise) ? "::" : "0.0.0.0";
-  plan.peer = tcp_endpoint(is_loopback(plan.advertise) ? plan.advertise.host : any, port(1000));
-  plan.clients = tcp_endpoint(plan.peer.host, port(0));
+  resolve_advertise(plan, host);
+  const Endpoint numeric = plan.announced.value_or(plan.advertise);
+  const std::string any = is_ipv6(numeric) ? "::" : "0.0.0.0";
+  const bool stays_here = is_loopback(plan.advertise);
+  plan.peer = tcp_endpoint(stays_here ? numeric.host : any, port(1000));
+  plan.clients = tcp_endpoint(stays_here ? plan.advertise.host : any, port(0));
   plan.admin = tcp_endpoint("127.0.0.1", port(3000));
   check_free(plan.clients, false);
   check_free(plan.peer, true);
@@ -97,8 +114,7 @@ void keep_clients_local(Plan& plan) {
 
 // Adapts the listeners copied from the inviter (the member that printed the token) to this
 // machine's addresses. With --base-port, also shifts their ports.
-void move_listeners(Plan& plan, const Token& token, std::uint16_t base_port) {
-  const int shift = base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
+void move_listeners(Plan& plan, const Token& token, int shift) {
   for (Listener& each : plan.listeners) {
     Endpoint& address = each.address;
     // If the inviter bound a plaintext listener to an address that it does not advertise, use
@@ -110,6 +126,29 @@ void move_listeners(Plan& plan, const Token& token, std::uint16_t base_port) {
     address.port = static_cast<std::uint16_t>(address.port + shift);
     check_free(address, false);
   }
+}
+
+// Adapts the inviter's DNS listener in the same way. Returns why it cannot be copied, or "".
+std::string move_dns(Endpoint& address, const Plan& plan, const Token& token, int shift) {
+  constexpr std::uint16_t kFirstUnprivilegedPort = 1024;
+  const Endpoint& inviter = token.nodes.front();
+  if (address.host == inviter.host) {
+    address.host = plan.advertise.host;
+  } else if (!is_loopback(address) && !is_wildcard(address)) {
+    return "it listens on " + address.host + ", and this machine's counterpart is unknown";
+  }
+  if (address.port < kFirstUnprivilegedPort)
+    return "port " + std::to_string(address.port) + " needs CAP_NET_BIND_SERVICE";
+  address.port = static_cast<std::uint16_t>(address.port + shift);
+  return is_free(address) ? "" : "this machine cannot listen on " + to_string(address);
+}
+
+// Throws if the new node and `other` would gossip in different address families.
+void check_family(const Plan& plan, const Endpoint& other) {
+  if (!plan.announced || is_ipv6(*plan.announced) == is_ipv6(other)) return;
+  const std::string family = is_ipv6(other) ? "IPv6" : "IPv4";
+  throw Refusal("the cluster uses " + family + ", and " + plan.advertise.host +
+                " does not: name this machine's " + family + " address with --advertise HOST");
 }
 
 // Finishes and validates the plan, and returns the settings as the node will parse them. If Redis
@@ -227,11 +266,11 @@ std::string how_to_connect(const Plan& plan, const Home& home) {
            printable(plan.paths.settings()) + ", and restart azimuth.";
   }
   const std::string& user = plan.redis.login.username;
-  const bool is_usual_host = is_wildcard(plan.clients) || plan.clients.host == "127.0.0.1";
+  const std::string host = reached_locally(plan.clients).host;
   return "Clients connect to port " + port + " of any member, with Redis's password:\n\n" +
          "    REDISCLI_AUTH=$(" + (home.is_system ? "sudo " : "") + "cat " +
          printable(plan.paths.password()) + ") redis-cli -p " + port +
-         (is_usual_host ? "" : " -h " + plan.clients.host) +
+         (host == "127.0.0.1" ? "" : " -h " + host) +
          (user.empty() ? "" : " --user " + printable(user));
 }
 
@@ -327,7 +366,7 @@ void check_unique(const Plan& plan, const NodeRecord& other, bool named) {
                   ": choose another name with --name NAME" +
                   (lives ? "" : ". That node is down; to replace it, say --name " + plan.id));
   }
-  if (lives && other.address == to_string(plan.advertise)) {
+  if (lives && other.address == to_string(plan.announced.value_or(plan.advertise))) {
     throw Refusal(other.id + " has the address " + other.address +
                   " already: name this machine's with --advertise HOST");
   }
@@ -376,9 +415,19 @@ int run_join(const Options& options) {
   const Home home = find_home(options.folder);
   check_vacant(home);
   const Survey survey = survey_cluster(token);
-  Plan plan = plan_for(options, home, address_towards(survey.answered));
+  const Endpoint contact = parse_endpoint(survey.nodes.front().address).value_or(survey.answered);
+  Plan plan = plan_for(options, home, address_towards(contact));
+  check_family(plan, contact);
   static_cast<ClusterTerms&>(plan) = token;
-  move_listeners(plan, token, options.base_port);
+  const int shift =
+      options.base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
+  move_listeners(plan, token, shift);
+  const std::string no_dns = plan.dns ? move_dns(plan.dns->address, plan, token, shift) : "";
+  if (!no_dns.empty()) {
+    plan.dns.reset();
+    say("The other member's [dns] is not copied: " + no_dns +
+        ". Add it by hand if this node is to answer DNS.");
+  }
   plan.seeds = {survey.answered};
   std::vector<std::string> replids;
   for (const NodeRecord& node : survey.nodes) {

@@ -5,14 +5,18 @@
 #include <netinet/in.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
 #include <limits>
 #include <optional>
+#include <utility>
 
 #include "conf/quoted.h"
 #include "proxy/net/files.h"
+#include "proxy/net/host_addresses.h"
+#include "proxy/net/name_lookup.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/datagram_socket.h"
@@ -56,6 +60,12 @@ std::string obstacle_at(const NodeAnswer& answer, const Token& token) {
   if (std::ranges::any_of(answer.records, &NodeRecord::forwards)) {
     return "still copies from another Redis: run `azimuth takeover` there first";
   }
+  const std::string& announced = answer.records.front().address;
+  if (is_loopback_address(announced) && !is_local_address(peer_address(answer.address))) {
+    return "announces the loopback address " + announced +
+           ", which this machine cannot reach: correct peer.advertise or /etc/hosts there, and "
+           "restart that node";
+  }
   return primary_in(answer) != nullptr
              ? ""
              : "knows no primary: `azimuth status` there says why. Join when there is one";
@@ -82,6 +92,12 @@ std::string default_interface() {
     if (destination == "00000000") return name;
     routes.ignore(std::numeric_limits<std::streamsize>::max(), '\n');
   }
+  // A row begins with the destination and its prefix length, and ends with the interface.
+  std::ifstream ipv6_routes("/proc/net/ipv6_route");
+  for (std::string row; std::getline(ipv6_routes, row);) {
+    if (row.starts_with(std::string(32, '0') + " 00 ") && !row.ends_with(" lo"))
+      return row.substr(row.rfind(' ') + 1);
+  }
   return {};
 }
 
@@ -94,9 +110,8 @@ std::string host_of(const sockaddr* address) {
 
 // Tests whether `endpoint` can be bound. Returns 0 or an errno.
 int try_bind(const Endpoint& endpoint, int type) {
-  std::string error;
-  const std::optional<SocketAddress> address = resolve_address(endpoint, error);
-  if (!address) return EADDRNOTAVAIL;
+  const Result<SocketAddress> address = address_to_bind(endpoint);
+  if (!address.ok()) return EADDRNOTAVAIL;
   const OwnedFd socket(::socket(address->family(), type | SOCK_CLOEXEC, 0));
   const int on = 1;  // SO_REUSEADDR makes bind() ignore connections in TIME_WAIT
   if (type == SOCK_STREAM) ::setsockopt(socket.fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
@@ -150,14 +165,15 @@ std::string likely_address() {
   ifaddrs* all = nullptr;
   if (::getifaddrs(&all) != 0) return best;
   const std::string routed = default_interface();
-  int best_rank = 0;
+  std::optional<std::array<bool, 4>> best_rank;
   for (const ifaddrs* each = all; each != nullptr; each = each->ifa_next) {
     const int family = each->ifa_addr != nullptr ? each->ifa_addr->sa_family : AF_UNSPEC;
     if (family != AF_INET && family != AF_INET6) continue;
     if ((each->ifa_flags & IFF_UP) == 0 || (each->ifa_flags & IFF_LOOPBACK) != 0) continue;
-    const int rank = 1 + (routed == each->ifa_name ? 4 : 0) +
-                     ((each->ifa_flags & IFF_RUNNING) != 0 ? 2 : 0) + (family == AF_INET ? 1 : 0);
     const std::string host = host_of(each->ifa_addr);
+    // Some clouds give a machine with only IPv6 a link-local IPv4 address too.
+    const std::array rank = {routed == each->ifa_name, (each->ifa_flags & IFF_RUNNING) != 0,
+                             !host.starts_with("169.254."), family == AF_INET};
     if (host.empty() || rank <= best_rank) continue;
     best = host;
     best_rank = rank;
@@ -167,9 +183,8 @@ std::string likely_address() {
 }
 
 std::string address_towards(const Endpoint& peer) {
-  std::string error;
-  const std::optional<SocketAddress> address = resolve_address(peer, error);
-  if (!address) return likely_address();
+  const Result<SocketAddress> address = address_to_dial(peer);
+  if (!address.ok()) return likely_address();
   const OwnedFd socket(::socket(address->family(), SOCK_DGRAM | SOCK_CLOEXEC, 0));
   if (::connect(socket.fd, address->get(), address->size) != 0) return likely_address();
   const Result<Endpoint> local = parse_endpoint(local_text(socket.fd));
@@ -178,9 +193,21 @@ std::string address_towards(const Endpoint& peer) {
 
 bool is_this_machine(const Endpoint& endpoint) {
   if (is_loopback(endpoint)) return true;
-  std::string error;
-  const std::optional<SocketAddress> address = resolve_address(endpoint, error);
-  return !address || is_local_address(*address);
+  const Result<SocketAddress> address = address_to_bind(endpoint);
+  return !address.ok() || is_local_address(*address);
+}
+
+std::optional<Endpoint> likely_address_of(const Endpoint& name, const Endpoint& usual) {
+  const std::vector<SocketAddress> all = look_up(name).addresses;
+  if (all.empty()) return std::nullopt;
+  const auto best = std::ranges::max_element(all, {}, [&](const SocketAddress& each) {
+    return std::pair((each.family() == AF_INET6) == is_ipv6(usual), is_routable(each));
+  });
+  return parse_endpoint(datagram_address_text(best->get())).value_or(name);
+}
+
+bool is_free(const Endpoint& endpoint) {
+  return try_bind(endpoint, SOCK_STREAM) == 0 && try_bind(endpoint, SOCK_DGRAM) == 0;
 }
 
 void check_free(const Endpoint& endpoint, bool udp, const std::string& way_out) {

@@ -3,6 +3,7 @@
 // run on the main thread.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -39,6 +40,11 @@ std::string likely_address();
 std::string address_towards(const Endpoint& peer);
 // Whether `endpoint` is an address of this machine. Also true for a name that does not resolve.
 bool is_this_machine(const Endpoint& endpoint);
+// The numeric address of `name` that suits a network in which this machine has the address `usual`.
+// Returns nothing for a name that does not resolve.
+std::optional<Endpoint> likely_address_of(const Endpoint& name, const Endpoint& usual);
+// Whether `endpoint` can be bound for both TCP and UDP.
+bool is_free(const Endpoint& endpoint);
 // Throws a Refusal if `endpoint` cannot be bound for TCP and, if `udp` is set, for UDP. A non-empty
 // `way_out` replaces the default advice in the message.
 void check_free(const Endpoint& endpoint, bool udp, const std::string& way_out = {});

@@ -69,6 +69,17 @@ void add_listeners(const Settings& settings, Token& token) {
   }
 }
 
+void write_listener(WireWriter& out, const Listener& listener) {
+  out.text(to_string(listener.address));
+  out.text(listener.lines);
+}
+
+Listener read_listener(WireReader& in) {
+  const Result<Endpoint> address = parse_endpoint(in.text(kFieldBytesMax));
+  if (!address.ok()) in.fail();
+  return {address.value_or({}), std::string(in.text(kFieldBytesMax))};
+}
+
 }  // namespace
 
 Result<Token> token_of(const Settings& settings, const SecretKey& key,
@@ -95,6 +106,8 @@ Result<Token> token_of(const Settings& settings, const SecretKey& key,
   if (settings.admin) token.admin_password = settings.admin->password;
   token.links = *settings.peer;
   add_listeners(settings, token);
+  if (settings.dns)
+    token.dns = Listener{settings.dns->address, lines_of(settings, "dns", 0, {"address"})};
   return token;
 }
 
@@ -113,15 +126,14 @@ std::string to_text(const Token& token) {
   out.number(token.sentinel.port);
   out.text(token.admin_password);
   out.number(token.listeners.size());
-  for (const Listener& each : token.listeners) {
-    out.text(to_string(each.address));
-    out.text(each.lines);
-  }
+  for (const Listener& each : token.listeners) write_listener(out, each);
   const PeerSettings& links = token.links;
   out.boolean(links.plaintext);
   for (const auto* path : {&links.tls_cert_file, &links.tls_key_file, &links.tls_ca_file}) {
     out.text(*path);
   }
+  out.boolean(token.dns.has_value());
+  if (token.dns) write_listener(out, *token.dns);
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
   std::ranges::replace(text, '+', '-');
@@ -165,9 +177,7 @@ Result<Token> parse_token(std::string_view given) {
   if (!in.at_end()) token.admin_password = in.text(kFieldBytesMax);
   if (!in.at_end()) {
     for (std::uint64_t left = in.number(kTokenListenersMax); left > 0; --left) {
-      const Result<Endpoint> address = parse_endpoint(in.text(kFieldBytesMax));
-      if (!address.ok()) in.fail();
-      token.listeners.push_back({address.value_or({}), std::string(in.text(kFieldBytesMax))});
+      token.listeners.push_back(read_listener(in));
     }
     PeerSettings& links = token.links;
     links.plaintext = in.boolean();
@@ -175,6 +185,7 @@ Result<Token> parse_token(std::string_view given) {
       *path = in.text(kFieldBytesMax);
     }
   }
+  if (!in.at_end() && in.boolean()) token.dns = read_listener(in);
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);
   }

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -46,7 +47,8 @@ struct ClusterTerms {
   // password. These listeners then replace the default client port, Token::open and
   // `sentinel.port`.
   std::vector<Listener> listeners;
-  PeerSettings links;  // only `plaintext` and the certificates' paths are used
+  std::optional<Listener> dns;  // the inviting member's [dns] table
+  PeerSettings links;           // only `plaintext` and the certificates' paths are used
 };
 
 struct Token : ClusterTerms {

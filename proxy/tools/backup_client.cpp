@@ -22,6 +22,7 @@
 #include "proxy/backup/rdb_check.h"
 #include "proxy/base/clock.h"
 #include "proxy/net/files.h"
+#include "proxy/net/host_addresses.h"
 
 namespace azimuth {
 namespace {
@@ -94,9 +95,10 @@ class NodeJob {
   // and then release the port to the node.
   static Opener open(const char* what, const std::string& address, const BackupOptions& options) {
     const AskedNode node(what, address);
-    std::string why = why_withheld(options.origin, node.endpoint());
+    const SocketAddress expected = address_to_dial(reached_locally(node.endpoint())).value_or({});
+    std::string why = why_withheld(options.origin, expected);
     const int fd = node.open_transfer();
-    if (why.empty()) why = why_withheld(options.origin, node.endpoint());
+    if (why.empty()) why = why_withheld(options.origin, peer_address(fd));
     if (why.empty()) return adopter_of(fd);
     ::close(fd);
     throw Failure("the node's login is not sent to " + address + ": " + why +

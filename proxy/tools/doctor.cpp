@@ -16,6 +16,7 @@
 #include "proxy/group/membership.h"
 #include "proxy/group/network/reach_watch.h"
 #include "proxy/group/topology_of.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/net/name_lookup.h"
 #include "proxy/tools/doctor_redis.h"
 #include "proxy/tools/status_client.h"
@@ -59,6 +60,7 @@ class NetworkExam {
     keep_newest_records(own_);
     for (const NodeAnswer& each : sight_.others) keep_newest_records(each);
     Findings all = network_findings(sight_);
+    warn_of_loopback_name(all);
     for (const NodeRecord& each : sight_.records) add_record_findings(each, all);
     append_findings(all, differences(redis));
     return all;
@@ -70,7 +72,8 @@ class NetworkExam {
   void want(const Endpoint& endpoint, std::vector<Endpoint>& wanted) {
     const NameLookup::Answer found = look_up(endpoint);
     if (found.addresses.empty()) wanted.push_back(endpoint);
-    for (const SocketAddress& address : found.addresses) {
+    for (const SocketAddress& address :
+         addresses_to_gossip_with(found.addresses, peer_address(sight_.advertise))) {
       const std::string text = datagram_address_text(address.get());
       const Result<Endpoint> numeric = parse_endpoint(text);
       const bool room = tried_.size() < 2 * ReachWatch::kTargetsMax;
@@ -78,9 +81,21 @@ class NetworkExam {
     }
   }
 
+  void warn_of_loopback_name(Findings& all) const {
+    const Endpoint& name = settings_.peer->advertise;
+    if (is_loopback(name) || !is_loopback_address(sight_.advertise) || !sight_.others.empty())
+      return;
+    all.push_back(
+        warning_of("wrong_advertise", "peer.advertise",
+                   "peer.advertise leads to " + sight_.advertise + ", so no other machine can join",
+                   "give " + name.host +
+                       " this machine's address in /etc/hosts, or write that address in "
+                       "peer.advertise, and restart this node"));
+  }
+
   void try_self_and_seeds() {
     const PeerSettings& peer = *settings_.peer;
-    const Result<Endpoint> numeric = numeric_endpoint(peer.advertise, "peer.advertise");
+    const Result<Endpoint> numeric = announced_endpoint(peer.advertise, peer.address);
     const Endpoint advertise = numeric.ok() ? *numeric : peer.advertise;
     const std::optional<SocketAddress> address = numeric_address(advertise);
     sight_.advertise = to_string(advertise);

@@ -19,6 +19,7 @@
 #include "proxy/control/system/brief_question.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/group/redis/blocking_socket.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/tools/doctor_machine.h"
 #include "session/info_fields.h"
 #include "session/own_command.h"
@@ -108,8 +109,9 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
 void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& findings,
                   const std::function<void(merge::Redis&, const std::string& address)>& ask) {
   const std::string address = to_string(endpoint);
-  std::string error;
-  if (const std::optional<SocketAddress> resolved = resolve_address(endpoint, error)) {
+  const Result<SocketAddress> resolved = address_to_dial(endpoint);
+  std::string error = resolved.ok() ? "" : resolved.error().message;
+  if (resolved.ok()) {
     const auto open = [&](RedisSocket& socket) { return socket.open(*resolved, tls); };
     try {
       merge::Redis redis(blocking_server("it", {}, open, kProbePatience));

@@ -18,6 +18,7 @@
 #include "proxy/control/admin/status_table.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/group/status/report.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/net/socket.h"
 #include "proxy/tools/doctor_machine.h"
 
@@ -67,7 +68,7 @@ bool is_readable_by(uid_t user, const std::string& file) {
 
 // Returns the password in the environment variable `variable`, or null if it is unset or must not
 // be sent to `admin`.
-const char* password_for(const char* variable, const Endpoint& admin) {
+const char* password_for(const char* variable, const SocketAddress& admin) {
   PasswordOffer& offer = password_offers[variable];
   const std::string& why = offer.why_withheld = why_withheld(offer.origin, admin);
   if (why.empty()) return std::getenv(variable);
@@ -75,24 +76,20 @@ const char* password_for(const char* variable, const Endpoint& admin) {
   // that.
   static bool warned = false;
   if (why != kNoListener && !std::exchange(warned, true)) {
-    std::fprintf(stderr, "azimuth: sending no password to %s: %s\n", to_string(admin).c_str(),
-                 why.c_str());
+    std::fprintf(stderr, "azimuth: sending no password to %s: %s\n",
+                 address_text(admin, false).c_str(), why.c_str());
   }
   return nullptr;
 }
 
 }  // namespace
 
-std::string why_withheld(const std::optional<SecretOrigin>& origin, const Endpoint& admin) {
-  if (!origin || admin.kind != Endpoint::Kind::kTcp) return {};
-  std::string error;
-  const std::optional<SocketAddress> address = resolve_address(reached_locally(admin), error);
-  if (!address) return std::string(kNoListener);
-  const auto listeners = is_local_address(*address) ? tcp_listeners(admin.port) : std::nullopt;
+std::string why_withheld(const std::optional<SecretOrigin>& origin, const SocketAddress& admin) {
+  if (!origin || admin.family() == AF_UNIX) return {};
+  const auto listeners = is_local_address(admin) ? tcp_listeners(admin.port()) : std::nullopt;
   if (!listeners) return {};
-  const auto listener = std::ranges::find_if(*listeners, [&](const TcpListener& each) {
-    return takes_connections(each.address, *address);
-  });
+  const auto listener = std::ranges::find_if(
+      *listeners, [&](const TcpListener& each) { return takes_connections(each.address, admin); });
   if (listener == listeners->end()) return std::string(kNoListener);
   const uid_t user = listener->user;
   struct stat folder {};
@@ -112,12 +109,17 @@ void offer_password(const char* variable, const std::string& password, SecretOri
 
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
                                std::string_view target, uint32_t timeout_ms, int* kept) {
+  // Choose once, so that the password goes to the address whose owner was checked.
+  const Result<SocketAddress> address =
+      address_to_dial(reached_locally(endpoint), milliseconds(timeout_ms / 2));
+  if (!address.ok())
+    return make_error(ErrorCode::kUnavailable, Fault::kPeer, address.error().message);
   std::string request(method);
   request.append(" ").append(target).append(" HTTP/1.1\r\nHost: ");
   request.append(endpoint.kind == Endpoint::Kind::kTcp ? to_string(endpoint) : "localhost");
-  const char* password = password_for(kAdminPasswordVariable, endpoint);
+  const char* password = password_for(kAdminPasswordVariable, *address);
   if (password == nullptr && method == "POST" && kept == nullptr) {
-    password = password_for(kOperationsPasswordVariable, endpoint);
+    password = password_for(kOperationsPasswordVariable, *address);
   }
   if (password != nullptr) {
     request.append("\r\nAuthorization: ").append(basic_authorization(password));
@@ -126,7 +128,7 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   const auto is_handed_over = [kept](std::string_view bytes) {
     return kept != nullptr && bytes.starts_with("HTTP/1.1 200 ") && bytes.ends_with("\r\n\r\n");
   };
-  const BriefAnswer answer = ask_until(endpoint, request, is_handed_over, timeout_ms, kept);
+  const BriefAnswer answer = ask_until(*address, request, is_handed_over, timeout_ms, kept);
   if (!answer.error.empty()) return make_error(ErrorCode::kUnavailable, Fault::kPeer, answer.error);
   if (std::optional<HttpReply> reply = parse_http_reply(answer.bytes)) return std::move(*reply);
   return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there speaks no HTTP");
@@ -148,7 +150,8 @@ Result<Endpoint> admin_endpoint(const std::string& address) {
 }
 
 Endpoint reached_locally(Endpoint bind) {
-  if (is_wildcard(bind)) bind.host = is_ipv6(bind) ? "::1" : "127.0.0.1";
+  if (is_wildcard(bind))
+    bind.host = is_ipv6(bind) && can_bind(peer_address("[::1]:0")) ? "::1" : "127.0.0.1";
   return bind;
 }
 

@@ -17,6 +17,7 @@
 #include "conf/endpoint.h"
 #include "conf/result.h"
 #include "proxy/control/admin/status_fields.h"
+#include "proxy/net/socket.h"
 #include "proxy/rest/http_reply.h"
 
 namespace azimuth {
@@ -40,7 +41,7 @@ struct SecretOrigin {
 
 // Why a secret from `origin` must not be sent to `admin` now; empty if it may be. A secret
 // without an origin was given by the operator for this command, and is always sent.
-std::string why_withheld(const std::optional<SecretOrigin>& origin, const Endpoint& admin);
+std::string why_withheld(const std::optional<SecretOrigin>& origin, const SocketAddress& admin);
 
 // Sets the environment variable `variable` to a password from the node's settings, and remembers
 // its origin. Does nothing if the user or an earlier call has already set the variable.

@@ -9,6 +9,8 @@
 #include <exception>
 
 #include "proxy/base/log.h"
+#include "proxy/control/system/listening.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/net/socket.h"
 #include "proxy/rest/response.h"
 
@@ -210,17 +212,24 @@ HttpServer::~HttpServer() { close(); }
 
 Outcome HttpServer::listen(const Endpoint& endpoint) {
   const std::string what = "cannot listen on " + to_string(endpoint) + ": ";
-  std::string why;
-  const auto address = resolve_address(endpoint, why);
-  if (!address) return system_fault(what + why);
-  const int fd = listen_on(*address, 0660, false);
-  if (fd < 0) return system_fault(what + uv_strerror(fd));
+  const Result<std::vector<SocketAddress>> addresses = addresses_to_bind(endpoint);
+  if (!addresses.ok()) return system_fault(what + addresses.error().message);
   bound_ = endpoint;
-  if (endpoint.kind == Endpoint::Kind::kTcp) bound_.port = local_address(fd).port();
-  pause_.open(loop_, [this] { acceptor_.resume(); });
-  acceptor_.open(
-      loop_, fd, [this](int accepted) { on_accept(accepted); },
-      [this](int) { pause_.start(kAcceptPauseMs); });
+  for (const SocketAddress& each : *addresses) {
+    const SocketAddress address = with_port(each, bound_.port);
+    const int fd = listen_on(address, 0660, false);
+    if (fd < 0 && acceptors_.empty()) return system_fault(what + uv_strerror(fd));
+    if (fd < 0) {
+      warn_of_unbound_loopback("cannot listen on " + address_text(address, false) + ": " +
+                               uv_strerror(fd));
+      continue;
+    }
+    if (endpoint.kind == Endpoint::Kind::kTcp) bound_.port = local_address(fd).port();
+    acceptors_.emplace_back().open(
+        loop_, fd, [this](int accepted) { on_accept(accepted); },
+        [this](int) { pause_.start(kAcceptPauseMs); });
+  }
+  pause_.open(loop_, [this] { std::ranges::for_each(acceptors_, &Acceptor::resume); });
   return Done{};
 }
 
@@ -235,8 +244,8 @@ void HttpServer::on_accept(int fd) {
 }
 
 void HttpServer::close() {
-  if (acceptor_.is_open() && bound_.kind == Endpoint::Kind::kUnix) ::unlink(bound_.path.c_str());
-  acceptor_.close();
+  if (!acceptors_.empty() && bound_.kind == Endpoint::Kind::kUnix) ::unlink(bound_.path.c_str());
+  acceptors_.clear();
   pause_.close();
   connections_.clear();
 }

@@ -87,7 +87,7 @@ class HttpServer {
   Handler handler_;
   HttpLimits limits_;
   Endpoint bound_;
-  Acceptor acceptor_;
+  std::list<Acceptor> acceptors_;  // one per address
   Timer pause_;  // resumes accepting after the process ran out of file descriptors
   std::list<std::unique_ptr<Connection>> connections_;
 };

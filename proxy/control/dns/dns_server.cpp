@@ -10,6 +10,7 @@
 
 #include "conf/limits.h"
 #include "proxy/control/system/listening.h"
+#include "proxy/net/return_path.h"
 
 namespace azimuth {
 namespace {
@@ -23,19 +24,6 @@ size_t framed_size(const std::string& input) {
   if (input.size() < kDnsLengthBytes) return kDnsLengthBytes;
   return kDnsLengthBytes +
          (static_cast<unsigned char>(input[0]) << 8U | static_cast<unsigned char>(input[1]));
-}
-
-// Clears the interface index in the query's packet info (IP_PKTINFO), so that the routing table
-// picks the outgoing interface. The response reuses that packet info, so that it comes from the
-// address to which the query was sent.
-void forget_interface(msghdr& message) {
-  cmsghdr* const info = CMSG_FIRSTHDR(&message);
-  if (info == nullptr) return;
-  if (info->cmsg_level == IPPROTO_IP) {
-    reinterpret_cast<in_pktinfo*>(CMSG_DATA(info))->ipi_ifindex = 0;
-  } else {
-    reinterpret_cast<in6_pktinfo*>(CMSG_DATA(info))->ipi6_ifindex = 0;
-  }
 }
 
 }  // namespace
@@ -58,13 +46,8 @@ Outcome DnsServer::listen(const Endpoint& endpoint) {
   const int fd = ::socket(address.family(), SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return fault();
   udp_.open(loop_, fd, this);
-  const int on = 1;
-  if (address.family() == AF_INET6) {
-    ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
-    ::setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof(on));
-  } else {
-    ::setsockopt(fd, IPPROTO_IP, IP_PKTINFO, &on, sizeof(on));
-  }
+  if (address.family() == AF_INET6) set_dual_stack(fd, false);
+  ReturnPath::enable(fd, address.family());
   if (::bind(fd, address.get(), address.size) != 0) return fault();
   udp_.watch(Wire::kReadable, on_datagrams);
   return Done{};
@@ -84,25 +67,13 @@ void DnsServer::on_datagrams(void* owner, int, int) {
 
 bool DnsServer::answer_datagram() {
   std::array<char, kDnsDatagramBytesMax> query;
-  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(in6_pktinfo))> info{};
-  SocketAddress sender;
-  iovec bytes{query.data(), query.size()};
-  msghdr message{};
-  message.msg_name = &sender.storage;
-  message.msg_namelen = sizeof(sender.storage);
-  message.msg_iov = &bytes;
-  message.msg_iovlen = 1;
-  message.msg_control = info.data();
-  message.msg_controllen = info.size();
-  const ssize_t n = ::recvmsg(udp_.fd(), &message, 0);
+  ReturnPath path;
+  const ssize_t n = path.receive(udp_.fd(), query);
   if (n < 0) return false;
-  sender.size = message.msg_namelen;
-  std::string response =
-      handler_({query.data(), static_cast<size_t>(n)}, sender, DnsTransport::kUdp);
-  if (response.empty()) return true;
-  bytes = {response.data(), response.size()};
-  forget_interface(message);
-  ::sendmsg(udp_.fd(), &message, 0);  // errors are ignored, because the resolver will retry
+  const std::string response =
+      handler_({query.data(), static_cast<size_t>(n)}, path.sender(), DnsTransport::kUdp);
+  // A failure is ignored, because the resolver will retry.
+  if (!response.empty()) path.answer(udp_.fd(), response);
   return true;
 }
 

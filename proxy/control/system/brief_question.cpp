@@ -10,6 +10,7 @@
 #include "conf/limits.h"
 #include "proxy/base/clock.h"
 #include "proxy/net/files.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth {
@@ -48,13 +49,11 @@ int exchange_on(int fd, std::string_view request,
 
 }  // namespace
 
-BriefAnswer ask_until(const Endpoint& server, std::string_view request,
+BriefAnswer ask_until(const SocketAddress& server, std::string_view request,
                       const std::function<bool(std::string_view)>& enough, std::uint32_t wait_ms,
                       int* kept) {
   BriefAnswer answer;
-  const std::optional<SocketAddress> address = resolve_address(server, answer.error);
-  if (!address) return answer;
-  const OwnedFd socket(connect_to(*address));
+  const OwnedFd socket(connect_to(server));
   const Instant deadline = clock_now() + milliseconds(wait_ms);
   const int error =
       socket.fd < 0 ? socket.fd : exchange_on(socket.fd, request, enough, deadline, answer);
@@ -66,7 +65,9 @@ BriefAnswer ask_until(const Endpoint& server, std::string_view request,
 std::optional<std::string> ask_briefly(const Endpoint& server, std::string_view request,
                                        std::string_view wanted, std::uint32_t wait_ms) {
   const auto enough = [wanted](std::string_view got) { return got.find(wanted) != got.npos; };
-  const BriefAnswer answer = ask_until(server, request, enough, wait_ms);
+  const Result<SocketAddress> address = address_to_dial(server, milliseconds(wait_ms));
+  if (!address.ok()) return std::nullopt;
+  const BriefAnswer answer = ask_until(*address, request, enough, wait_ms);
   return answer.connected ? std::optional(answer.bytes) : std::nullopt;
 }
 

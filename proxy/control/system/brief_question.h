@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "conf/endpoint.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 
@@ -20,7 +21,7 @@ struct BriefAnswer {
 
 // Sends `request`, and reads until `enough` returns true for the bytes received, or `wait_ms` has
 // passed. If `enough` is satisfied and `kept` is not null, stores the open socket in `*kept`.
-BriefAnswer ask_until(const Endpoint& server, std::string_view request,
+BriefAnswer ask_until(const SocketAddress& server, std::string_view request,
                       const std::function<bool(std::string_view)>& enough, std::uint32_t wait_ms,
                       int* kept = nullptr);
 

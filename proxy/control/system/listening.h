@@ -16,13 +16,24 @@
 namespace azimuth {
 
 struct Listening {
-  std::string text;          // the bound address, including a port that the kernel chose
-  std::string socket_file;   // the path of a UNIX socket; empty for TCP
-  std::vector<int> sockets;  // one socket per worker, which that worker must close
+  std::string text;         // the bound address, including a port that the kernel chose
+  std::string socket_file;  // the path of a UNIX socket; empty for TCP
+  // One socket per worker and address. Socket n belongs to worker n % workers, which must close it.
+  std::vector<int> sockets;
 };
 
 // Opens one listening socket per worker. An error's message gives the cause and a remedy.
-Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned workers);
+// The sockets share one address. With `dual_stack`, [::] includes IPv4.
+Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned workers,
+                                     bool dual_stack = false);
+
+// Opens the client listeners in the order of the settings and then, in a cluster, the peer port. A
+// client listener named localhost gets both loopback addresses, except one that another listener
+// has.
+Result<std::vector<Listening>> open_listeners(const Settings& settings);
+
+// Logs that a listener named localhost serves without its second address.
+void warn_of_unbound_loopback(const std::string& reason);
 
 void remove_socket_files(const std::vector<Listening>& listening);
 // Closes the sockets and removes their files. Use this when start-up fails.

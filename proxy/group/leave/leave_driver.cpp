@@ -11,6 +11,7 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/redis/blocking_socket.h"
+#include "proxy/net/host_addresses.h"
 #include "session/checkpoint.h"
 
 namespace azimuth {
@@ -181,9 +182,8 @@ class LeaveJob {
 
   merge::Server server_at(const std::string& name, const Endpoint& at, const TlsTarget& tls) const {
     const auto open = [at, tls](RedisSocket& socket) {
-      std::string error;
-      const std::optional<SocketAddress> address = resolve_address(at, error);
-      if (!address) throw merge::Failure(to_string(at) + ": " + error);
+      const Result<SocketAddress> address = address_to_dial(at);
+      if (!address.ok()) throw merge::Failure(to_string(at) + ": " + address.error().message);
       return socket.open(*address, tls);
     };
     const RedisSettings& login = with_.redis;

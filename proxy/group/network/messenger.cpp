@@ -37,7 +37,7 @@ void Messenger::seal_and_send(std::string_view address, std::string_view envelop
 bool Messenger::hears_other_key() const { return clock_now() < other_key_until_; }
 
 Outcome Messenger::open(uv_loop_t* loop) {
-  const Result<Endpoint> address = numeric_endpoint(bind_, "peer.address");
+  const Result<Endpoint> address = bound_endpoint(bind_, "peer.address");
   if (!address.ok()) return address.error();
   auto opened = DatagramSocket::open(
       loop, *address,

@@ -10,6 +10,7 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/random.h"
 #include "proxy/group/redis/blocking_socket.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"
 #include "proxy/peer/sealed_datagram.h"
@@ -110,8 +111,11 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
   std::vector<NodeAnswer> answers;
   for (const Endpoint& node : nodes) {
     NodeAnswer& answer = answers.emplace_back(NodeAnswer{to_string(node)});
-    const std::optional<SocketAddress> address = resolve_address(node, answer.detail);
-    if (address) answer = {datagram_address_text(address->get())};
+    if (const Result<SocketAddress> address = address_to_dial(node); address.ok()) {
+      answer.address = datagram_address_text(address->get());
+    } else {
+      answer.detail = address.error().message;
+    }
   }
   std::vector<std::optional<LinkProbe>> links(nodes.size());
   std::vector<std::optional<DatagramProbe>> sockets(nodes.size());

@@ -19,6 +19,7 @@ bool has_say_or_data(const NodeRecord& record) { return record.member || record.
 
 bool listens_at(const Endpoint& bind, const Endpoint& advertise) {
   const std::optional<SocketAddress> address = numeric_address(advertise);
+  if (is_ipv6(advertise) && !is_ipv6(bind)) return false;
   return bind == advertise || (is_wildcard(bind) && bind.port == advertise.port && address &&
                                is_local_address(*address));
 }

@@ -6,6 +6,7 @@
 
 #include "conf/text.h"
 #include "proxy/base/log.h"
+#include "proxy/net/host_addresses.h"
 #include "proxy/peer/datagram_socket.h"
 
 namespace azimuth {
@@ -61,7 +62,7 @@ bool Seeds::take(const NameLookup::Answer& answer) {
   }
   seed.error.clear();
   seed.addresses.clear();
-  for (const SocketAddress& each : answer.addresses) {
+  for (const SocketAddress& each : addresses_to_gossip_with(answer.addresses, peer_address(own_))) {
     seed.addresses.push_back(datagram_address_text(each.get()));
   }
   return gather();

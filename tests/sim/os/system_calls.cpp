@@ -181,11 +181,15 @@ ssize_t __wrap_sendto(int fd, const char* bytes, size_t size, int, const sockadd
   return static_cast<ssize_t>(size);
 }
 
-ssize_t __wrap_recvfrom(int fd, char* to, size_t most, int, sockaddr* from, socklen_t* from_size) {
+// A simulated machine has one address, so a datagram comes without packet info.
+ssize_t __wrap_recvmsg(int fd, msghdr* message, int) {
   auto& waiting = caller().file<DatagramFile>(fd)->waiting;
   if (waiting.empty() || caller().killed()) return as_libc(-EAGAIN);
-  give_address(waiting.front().first, from, from_size);
-  const std::size_t size = waiting.front().second.copy(to, most);
+  give_address(waiting.front().first, static_cast<sockaddr*>(message->msg_name),
+               &message->msg_namelen);
+  message->msg_controllen = 0;
+  const iovec& to = *message->msg_iov;
+  const std::size_t size = waiting.front().second.copy(static_cast<char*>(to.iov_base), to.iov_len);
   waiting.pop_front();
   return static_cast<ssize_t>(size);
 }
