@@ -19,7 +19,8 @@ from sides import parted
 
 
 def goes_on(cluster: Cluster, ledger: Ledger, epoch: int) -> None:
-    """Those that run elect a primary after that epoch, which has every write and takes more."""
+    """Checks that the running members elect a primary in an epoch after `epoch`, and that it has every write and
+    accepts new ones."""
     wait_until(lambda: (cluster.agreed() or (0,))[0] > epoch, 30, "a new primary")
     primary = cluster.wait_primary()
     ledger.write(primary)
@@ -54,7 +55,7 @@ def one_is_still_copying(stage: Stage, fault: Callable[[ClusterNode], None]) -> 
         wait_until(lambda: a.redis_info("rdb_bgsave_in_progress") == "1", what="a full copy has begun")
         ledger.write(a)
         wait_behind(c, a)
-        heard = c.status()["cluster"]["datagrams"]["received"]  # the next renewals tell c
+        heard = c.status()["cluster"]["datagrams"]["received"]  # The next lease renewals tell c that it is behind.
         wait_until(lambda: c.status()["cluster"]["datagrams"]["received"] > heard + 60, what="some renewals")
         ledger.write(a)
         epoch = a.status()["epoch"]
@@ -103,7 +104,7 @@ def i3_the_advice_to_force_names_the_member_that_has_run_all_the_time(stage: Sta
         cut_power([a, c])
         put_back(flushed, a.redis.dir)
         boot([a])
-        # Until a has promised, b knows of nobody else.
+        # Until a has answered b's ballot with a promise, b knows of no other member to recommend.
         winner = wait_until(lambda: f"{a.id} has restarted" in why(b) and advised(b), 30, "an advice")
         force(b, cluster.by_id(winner))
         goes_on(cluster, ledger, epoch)
@@ -151,7 +152,7 @@ def i5_voters_that_restart_from_old_snapshots_wait_for_their_replica(stage: Stag
 
 @only_azimuth
 def i2_a_primary_with_a_longer_lease_stops_before_its_successor_begins(stage: Stage) -> None:
-    """As while `lease_ms` is changed node by node."""
+    """The members have different leases, as happens while `lease_ms` is changed node by node."""
     if lacking := netns.available():
         raise Skipped(f"no network namespaces here: {lacking}")
     with netns.PlacedCluster(stage) as cluster:

@@ -21,7 +21,8 @@ OPEN = ("--bind", "0.0.0.0", "--protected-mode", "no", "--enable-debug-command",
 
 
 class Machine(PlacedNode):
-    """With a Redis as an operator has it: without a fence, and open to other machines."""
+    """A node whose Redis is configured as before azimuth's arrival: it accepts writes, and is open to other
+    machines."""
 
     bootstrap: int | None
     seeds: list[str] | None
@@ -121,7 +122,8 @@ def writer_at(cluster: PlacedCluster, machine: Machine) -> Application:
 
 
 def copies_taken(nodes: list[Machine]) -> list[int]:
-    """By the replicas' logs: INFO's sync_full also counts the tap, on Redis 6."""
+    """Counts each node's full resyncs in its Redis log. INFO's sync_full will not do, because on Redis 6 it also counts
+    azimuth's own replication connection."""
     return [node.redis.log().count(b"Full resync from") for node in nodes]
 
 
@@ -187,7 +189,7 @@ def a_node_that_stops_leaves_redis_as_it_was_unless_another_could_lead(stage: St
 
 @only_azimuth
 def a_primary_with_replicas_is_elected_without_a_copy(stage: Stage) -> None:
-    """It has a min-replicas-to-write of its own."""
+    """The primary already has a min-replicas-to-write that its operator has set."""
     for _ in range(stage.options.rounds):
         with PlacedCluster(stage, members=0) as cluster:
             first, live, last = nodes = machines(cluster, "--repl-diskless-sync-delay", "0")

@@ -2,6 +2,9 @@
 
 An application yields a command to send it alone and get its reply, or a list of commands to run them as a transaction
 or a script. All values are numbers.
+
+A unit is a transaction or a script. The winner is the side of a split whose data stays, and the loser is the side whose
+writes are merged into it.
 """
 import collections
 import itertools
@@ -17,15 +20,18 @@ class Key(NamedTuple):
     name: str
 
 
-# The part is a field, a member, an element or the payload of an entry; "" in a string, and None for all of a key.
+# A key and a part of its value. The part is a field, a member, a list element or a stream entry's payload. It is "" for
+# a string, and None for the whole key.
 Cell = tuple[Key, str | None]
-Data = collections.Counter[Cell]  # what is absent is 0, and an element is the number of its copies
+Data = collections.Counter[Cell]  # An absent cell has the value 0. A list element's value is how often it occurs.
 Command = tuple[Any, ...]
 Play = Generator[Command | list[Command], Any, None]
 
 
 class Effect(NamedTuple):
-    how: str  # put; add, push, take or edit, which add the value; trim, expire or ttl
+    # One of put, add, push, take, edit, trim, expire and ttl. The kinds add, push, take and edit add `value` to the
+    # cell.
+    how: str
     key: Key
     part: str | None = None
     value: int = 0
@@ -46,7 +52,7 @@ def parts(data: Data, key: Key) -> collections.Counter[Any]:
 
 
 class Application:
-    """One history. Its `style` decides between the ways to write it."""
+    """Generates one history of writes. The random `style` selects a variant of the application."""
 
     def __init__(self, rng: random.Random, number: int) -> None:
         self.rng, self.number, self.style = rng, number, rng.randrange(60)
@@ -128,7 +134,8 @@ class Shop(Application):
 
 
 class Jobs(Application):
-    """Jobs wait in a list or a sorted set. Their ids are chosen, drawn in the unit, or drawn before it."""
+    """Jobs wait in a list or a sorted set. A job's id is chosen by the client, or taken from a counter inside or before
+    the unit that adds the job."""
 
     def act(self, side: str) -> Play:
         has_workers = side != "winner" or self.style % 5 > 1
@@ -296,7 +303,8 @@ class Applications:
         self.payloads: dict[tuple[Key, str], str] = {}  # by the entry's id
 
     def play(self, client: Any, side: str, length: int) -> None:
-        """Each application goes on. A unit also writes a key of its own, by which its fate can be told."""
+        """Continues each application's history. Every unit also writes a key of its own, which later shows whether the
+        unit was merged."""
         self.turn += 1
         plays = {each: each.play(side, length) for each in self.all}
         replies: dict[Application, Any] = dict.fromkeys(plays)
@@ -316,7 +324,7 @@ class Applications:
                 replies[each] = answers[0]
 
     def effects(self, command: Command, reply: Any) -> list[Effect]:
-        """What a command has done. Reads do nothing."""
+        """Returns the changes that a command has made, given its reply. A read has none."""
         assert not isinstance(reply, str) or reply == "OK", (command, reply)
         match command if reply or command[0].startswith(("INCR", "DECR", "HINCR", "HSET")) else None:
             case "SET", key, value, *_:
@@ -361,7 +369,7 @@ class Applications:
         return []
 
     def snapshot(self, client: Any) -> dict[int, Data]:
-        """The data of each application, by its number."""
+        """Returns the data of each application, by its number."""
         found: dict[int, Data] = collections.defaultdict(Data)
         for database in DATABASES:
             names = [name.decode() for name in client.pipeline(["SELECT", database], ["KEYS", "[0-9]*"])[1]]
@@ -390,7 +398,8 @@ def with_database(command: Command) -> list[list[str]]:
 
 
 def cells(kind: str, reply: Any, groups: Any = None, pending: Any = None) -> list[tuple[bytes, Any]]:
-    """Of a stream with a group, only the entries count that it has yet to acknowledge."""
+    """Converts a key's content into (part, value) pairs. For a stream with a consumer group, only entries that the
+    group has not acknowledged are included."""
     def number(entry: bytes) -> list[int]:
         return [int(half) for half in entry.split(b"-")]
 

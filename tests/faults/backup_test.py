@@ -64,7 +64,8 @@ def every_node_takes_it_from_a_replica_with_the_last_write(stage: Stage) -> None
 
 
 def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServer) -> None:
-    """`source` begins a snapshot for somebody else. Then a write at `node`, and a backup with the least rights."""
+    """Makes `source` start a snapshot for another client, then writes at `node` and takes a backup as a user with
+    minimal rights."""
     with node.client() as client, source.connect() as admin, source.connect() as other:
         assert client.cmd("SET", "before", "1") == "OK"
         wait_until(lambda: admin.cmd("EXISTS", "before"), what="a key that takes time")
@@ -118,7 +119,8 @@ def it_never_hides_that_the_replica_may_be_behind(stage: Stage) -> None:
 
 @only_azimuth
 def a_slow_reader_gets_the_end_of_another_nodes_copy(stage: Stage) -> None:
-    """Redis has closed its connection by then. How much is still on its way depends on the size."""
+    """Redis closes its connection before the reader has finished. How much data is still in flight then depends on the
+    snapshot's size."""
     with Cluster(stage, members=2) as cluster:
         primary = wait_seen_whole(cluster)
         with primary.client() as client:
@@ -320,7 +322,7 @@ def the_nodes_passwords_go_to_no_other_users_listener(stage: Stage) -> None:
         said = heard_by_listener(stage, listener, "switchover", "--config", settings, answer=b"403 Forbidden")[1]
         assert b"cluster key was not sent" in said, said
 
-        # Anybody can read this file. That tells a password only if the file holds it.
+        # This file is world-readable, which exposes a password only if the file itself contains it.
         with tempfile.NamedTemporaryFile("w", dir="/tmp") as public:
             os.chmod(public.name, 0o644)
             for password, is_sent in (("sesame", True), ("env:SECRET", False)):

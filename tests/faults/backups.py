@@ -53,7 +53,7 @@ def digest(redis: RedisServer) -> str:
 
 
 def digest_of_file(data: bytes) -> str:
-    """What a redis-server holds that has started from these bytes."""
+    """Starts a redis-server from the RDB content `data`, and returns the digest of its data set."""
     redis = RedisServer(*DEBUG, start=False)
     pathlib.Path(redis.dir, "dump.rdb").write_bytes(data)
     with redis.start():
@@ -61,7 +61,7 @@ def digest_of_file(data: bytes) -> str:
 
 
 def saved_file(count: int, *commands: Any, options: tuple[str, ...] = ()) -> tuple[pathlib.Path, str]:
-    """The dump.rdb of another Redis with so many keys, and its digest."""
+    """Saves `count` keys and the effects of `commands` in a temporary Redis. Returns its dump.rdb and its digest."""
     with RedisServer(*DEBUG, *options) as redis, redis.connect() as client:
         fill(client, "new", count)
         run_all(client, *commands, "SAVE")
@@ -82,7 +82,7 @@ def replica_of(cluster: Cluster) -> ClusterNode:
 
 
 def wait_seen_whole(cluster: Cluster) -> ClusterNode:
-    """Until every node has heard that all members are in sync; the primary."""
+    """Waits until every node reports all members as in sync. Returns the primary."""
     primary: ClusterNode = cluster.wait_whole(60)
     count = len(cluster.members())
     wait_until(lambda: all(sum(each["ready"] for each in node.status()["members"]) == count

@@ -29,7 +29,8 @@ def drop_lines(path: pathlib.Path, beginning: str, instead: str = "") -> None:
 
 
 def wait_noticed(cluster: Cluster, primary: ClusterNode) -> None:
-    """Until azimuth has read the primary's users anew: it then knows of a user that is made last."""
+    """Waits until azimuth has read the primary's users again, by creating a temporary user and waiting for azimuth to
+    report it."""
     direct(primary, "ACL SETUSER marker")
     wait_reported(primary, "differences", "marker")
     direct(primary, "ACL DELUSER marker")
@@ -40,7 +41,7 @@ def wait_noticed(cluster: Cluster, primary: ClusterNode) -> None:
 def changes_outlive_a_switchover_a_kill_and_restarts(stage: Stage) -> None:
     with reused(stage) as (cluster, primary, (one, other)):
         change(one, "ACL SETUSER lasting on >lasting ~* +@all")
-        change(one, "ACL DELUSER founder")  # whom the files still have
+        change(one, "ACL DELUSER founder")  # The configuration files still define this user.
         change(one, "CONFIG SET maxmemory 1gb")
         rules = users_at(primary)["lasting"]
 
@@ -86,11 +87,12 @@ def a_member_that_was_away_gets_the_change_before_it_reads(stage: Stage) -> None
 
 @only_azimuth
 def a_member_that_returns_judges_nobody_by_older_users(stage: Stage) -> None:
-    """It finds no primary at first. After two seconds it counts as cut off, and goes by its own record."""
+    """The returning member finds no primary at first. After two seconds it considers itself cut off, and uses its own
+    record of the users."""
     with reused(stage) as (cluster, primary, (away, other)):
         for name in ("stayer", "leaver"):
             change(primary, f"ACL SETUSER {name} on >{name} +@all")
-        change(primary, "CONFIG SET timeout 700")  # which Redis gets back only after an election
+        change(primary, "CONFIG SET timeout 700")  # A restarted Redis gets this setting back only after an election.
         away.kill(redis=True)
         change(primary, "ACL SETUSER leaver off")
         for node in (primary, other):
@@ -298,7 +300,7 @@ def acl_load_gives_every_member_the_primarys_file(stage: Stage) -> None:
         assert change(one, "ACL LOAD") == "OK"
         for restarted in (False, True):
             if restarted:
-                restart_redis(cluster, one)  # whose own file still has the veteran
+                restart_redis(cluster, one)  # This Redis's own file still defines the user `veteran`.
                 wait_serving(cluster)
             assert "~loaded:*" in user_everywhere(cluster.members(), "loaded")
             assert not user_everywhere(cluster.members(), "veteran") + user_everywhere(cluster.members(), "fleeting")
@@ -408,7 +410,8 @@ def a_witness_hands_a_change_on_and_a_new_member_gets_it(stage: Stage) -> None:
 
 @only_azimuth
 def nothing_is_changed_without_a_majority(stage: Stage) -> None:
-    """The errors say whether a change may hold. They come when the hold time is over, so it is short."""
+    """The error replies say whether a change may have taken effect. They come only after `hold_timeout_ms`, so the test
+    shortens that."""
     with Cluster(stage, errors=True, text="hold_timeout_ms = 1000") as cluster:
         primary = cluster.wait_whole()
         replicas = replicas_of(cluster, primary)

@@ -33,7 +33,8 @@ FIXTURES = {
     "tally": "TALLY.BUMP $",
 }
 
-# For each server that lists the command. DUMPED is a value for RESTORE, and ELSEWHERE another server's port.
+# Each sample runs on every server that lists its command. DUMPED stands for a RESTORE payload, and ELSEWHERE for
+# another server's port.
 SAMPLES = f"""
 SET $text v | SET $new v NX EX 9000 | SET $mortal v XX GET KEEPTTL | SETNX $new v | GETSET $text v | GETDEL $text
 SETEX $text 9000 v | PSETEX $text 9000000 v | MSET $text v $new w | MSETNX $new v $new2 w
@@ -105,7 +106,7 @@ def write_commands(client: Client) -> set[str]:
 
 
 def name_of(words: list[str]) -> str:
-    """As COMMAND has it."""
+    """Returns the command's name as COMMAND spells it, such as `xgroup|create`."""
     return "|".join(words[:2 if words[0] in ("XGROUP", "FUNCTION") else 1]).lower()
 
 

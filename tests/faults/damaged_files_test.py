@@ -53,7 +53,7 @@ def azimuth(stage: Stage, *words: str) -> str:
 
 @only_azimuth
 def a_torn_end_is_trimmed_and_later_writes_outlast_the_next_start(stage: Stage) -> None:
-    """The files are where an included file says."""
+    """The location of the append-only files is set in an included configuration file."""
     folder = pathlib.Path(RedisServer(start=False).dir)
     parts = "appenddirname parts" if harness.server_has((7, 0)) else ""
     (folder / "more.conf").write_text(f'dir {folder}\nappendfilename "my data.aof"\nappendfsync always\n{parts}')
@@ -113,7 +113,7 @@ def trim_aof_leaves_no_gap_between_files(stage: Stage) -> None:
 
 @only_azimuth
 def damaged_files_are_set_aside_beside_a_primary_but_not_again_at_once(stage: Stage) -> None:
-    """They are the former primary's, whose Redis logs to a file."""
+    """The damaged files belong to the former primary, whose Redis logs to a file."""
     with owning_cluster(stage, options=["--logfile", "redis.log", "--loglevel", "warning"]) as cluster:
         node, ledger = cluster.wait_whole(), Ledger()
         save(node)

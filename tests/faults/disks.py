@@ -20,23 +20,24 @@ from resp import Client, Closed, RespError  # noqa: E402
 
 AOF = ("--appendonly", "yes")
 UNBUFFERED_AOF = (*AOF, "--appendfsync", "no")  # each write is in the file before its reply: see wait_written()
-OLD_RDB = ("--save", "3600 1")  # of the last full copy, SAVE or orderly stop
+# With these options, the RDB file dates from the last full resync, SAVE or orderly stop.
+OLD_RDB = ("--save", "3600 1")
 
 
 class OwnRedis:
-    """Stands where a RedisServer would, for the Redis that a node runs by `redis.command`."""
+    """A stand-in for RedisServer that represents the Redis which a node starts through `redis.command`."""
 
     def __init__(self, data_dir: str, options: Sequence[str]) -> None:
         self.dir = os.path.join(data_dir, "redis")
         self.address = self.endpoint = os.path.join(self.dir, "redis.sock")
         self.command = ["redis-server", *options]
-        self.options = [*AOF, *options]  # with which a plain server loads the same files
+        self.options = [*AOF, *options]  # A plain server needs these options to load the same files.
 
     def connect(self, **options: Any) -> Client:
         return Client(self.address, **options)
 
     def pid(self) -> int | None:
-        """None unless it runs."""
+        """Returns the process id of Redis, or None if it is not running."""
         with contextlib.suppress(OSError, ValueError):
             pid = int(pathlib.Path(self.dir, "redis.pid").read_text())
             if os.path.samefile(f"/proc/{pid}/cwd", self.dir):
@@ -47,14 +48,14 @@ class OwnRedis:
         os.kill(wait_until(self.pid, what="its Redis runs"), signal.SIGSTOP)
 
     def kill(self) -> None:
-        """SIGKILL, also for a child that saves. A node that runs starts another one."""
+        """Sends SIGKILL to Redis and to any child that is saving. If the node is running, it starts a new Redis."""
         if pid := self.pid():
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(pid, signal.SIGKILL)
             wait_until(lambda: not harness.running(pid), what="its Redis is dead")
 
     def restart(self) -> None:
-        """Its node does that."""
+        """Does nothing, because the node restarts its own Redis."""
 
 
 class OwningNode(ClusterNode):
@@ -73,7 +74,7 @@ class OwningNode(ClusterNode):
 
 def owning_cluster(stage: Stage, members: int = 3, options: Sequence[str] = (), start: bool = True,
                    **others: Any) -> Cluster:
-    """Its members have `redis.command`, and come first among its nodes. `others` are for Cluster."""
+    """Returns a cluster whose members use `redis.command` and come first in `nodes`. `others` is passed to Cluster."""
     cluster = Cluster(stage, members=0, start=False, **others)
     cluster.bootstrap = members
     cluster.nodes[:0] = [OwningNode(cluster, f"{letter}1", options) for letter in "abcde"[:members]]
@@ -94,7 +95,7 @@ def start_with(cluster: Cluster, *persistences: Sequence[str]) -> None:
 
 
 def cut_power(members: Sequence[ClusterNode]) -> None:
-    """As near as a program comes to all at once: no Redis gets the time to save, and no azimuth to notice."""
+    """Kills the members almost simultaneously, so that no Redis has time to save and no azimuth has time to notice."""
     running = [node for node in members if node.runs()]
     for node in running:
         node.process.send_signal(signal.SIGSTOP)
@@ -108,7 +109,7 @@ def cut_power(members: Sequence[ClusterNode]) -> None:
 
 
 def shut_down(members: Sequence[ClusterNode]) -> None:
-    """One after the other, as the manual says: azimuth, and then Redis."""
+    """Stops the members one by one, in the manual's order: first azimuth, then Redis."""
     for node in members:
         node.end()
         if not isinstance(node.redis, OwnRedis):
@@ -127,7 +128,7 @@ def save(node: ClusterNode) -> None:
 
 
 def wait_appending(nodes: Sequence[ClusterNode]) -> None:
-    """Until their writes reach an append-only file that a start would load."""
+    """Waits until each node's Redis writes to an append-only file that a restart would load."""
     def appends(node: ClusterNode) -> bool:
         with node.redis.connect() as client:
             fields = set(client.cmd("INFO", "persistence").split())
@@ -137,7 +138,7 @@ def wait_appending(nodes: Sequence[ClusterNode]) -> None:
 
 
 def copy_of(folder: str) -> str:
-    """For put_back(). Nothing may write there meanwhile."""
+    """Copies `folder` for put_back(), and returns the copy's path. Nothing may write to `folder` meanwhile."""
     return shutil.copytree(folder, tempfile.mkdtemp(dir=harness.directory()), dirs_exist_ok=True,
                            ignore=shutil.ignore_patterns("*.sock"))
 
@@ -148,7 +149,7 @@ def put_back(copy: str, folder: str) -> None:
 
 
 def checkpoint_of(node: ClusterNode) -> tuple[int, int]:
-    """The epoch and the offset of the latest checkpoint in its Redis; zeros without one."""
+    """Returns the epoch and offset of the latest checkpoint in the node's Redis, or (0, 0) if there is none."""
     with node.redis.connect() as client:
         said = client.pipeline(["FUNCTION", "LIST"], ["SELECT", 15], ["GET", "azimuth:checkpoint"])
     return max([(int(epoch), int(offset)) for epoch, offset in re.findall(r"azimuth_\d+_(\d+)_(\d+)_", str(said))],
@@ -166,7 +167,7 @@ def wait_written(nodes: Sequence[ClusterNode]) -> None:
 
 
 def wait_checkpointed(nodes: Sequence[ClusterNode], primary: ClusterNode) -> None:
-    """Until the append-only files of these show that they hold all that the primary has now."""
+    """Waits until each node's append-only file has a checkpoint that covers the primary's current offset."""
     before = checkpoint_of(primary)
     with primary.redis.connect() as client:
         offset = client.pipeline(["PUBLISH", "nobody", ""], ["ROLE"])[1][1]  # an idle primary writes no checkpoint
@@ -180,18 +181,19 @@ def wait_checkpointed(nodes: Sequence[ClusterNode], primary: ClusterNode) -> Non
 
 
 def wait_behind(voter: ClusterNode, primary: ClusterNode) -> None:
-    """Until the primary has saved that it no longer counts this voter's copies."""
+    """Waits until the primary has recorded on disk that `voter` is behind, so that its copies of writes no longer
+    count."""
     wait_until(lambda: re.search(rf"^behind .* {voter.id}$", members_file(primary), re.M), what=f"{voter.id} is behind")
 
 
 def why(node: ClusterNode) -> str:
-    """Why it has no primary or stays out; empty if it gives no reason."""
+    """Returns the reason why the node has no primary or is not ready, or "" if its status gives none."""
     status = node.status() or {}
     return str(status.get("why") or status.get("not_ready_reason") or "")
 
 
 def advised(node: ClusterNode) -> str | None:
-    """The member whose forced election its status suggests."""
+    """Returns the member that the node's status suggests for ELECT FORCE, or None."""
     found = re.search(r"ELECT FORCE (\w+)", why(node))
     return found[1] if found else None
 
@@ -202,7 +204,8 @@ def force(node: ClusterNode, winner: ClusterNode) -> None:
 
 
 def with_quorum(node: ClusterNode, *commands: Sequence[Any]) -> list[Any]:
-    """The replies. The commands are sent again until none fails, so they must do no harm twice."""
+    """Runs the commands with `quorum` durability and returns the replies. All are retried until none fails, so they
+    must be idempotent."""
     def replies() -> list[Any] | None:
         with contextlib.suppress(OSError, Closed), node.client() as client:
             said = client.pipeline("AZIMUTH DURABILITY quorum".split(), "AZIMUTH CONSISTENCY strong".split(), *commands)
@@ -223,7 +226,7 @@ class Ledger:
         self.keys += keys
 
     def lacking_at(self, node: ClusterNode) -> int:
-        """How many of them its Redis lacks now."""
+        """Returns how many acknowledged keys are missing from the node's Redis."""
         with node.redis.connect() as client:
             count = wait_until(lambda: isinstance(n := client.cmd("EXISTS", *self.keys), int) and [n], what="loaded")
         return len(self.keys) - int(count[0])

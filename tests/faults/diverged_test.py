@@ -136,7 +136,8 @@ def i15_a_missing_module_counts_and_a_modules_own_error_does_not(stage: Stage) -
         wait_until(lambda: "lacks a module" in shown(replica), what="the cause is named")
         assert not healthy.events("redis_diverged")
 
-        # After a restart it would need a full copy, with a key of a type that it does not know.
+        # After a restart the replica would need a full resync, which would contain a key of a module type that it does
+        # not know.
         with primary.client() as client:
             assert client.cmd("TALLY.BUMP", "tally") == 1
         assert ask(replica.redis, "SAVE") == "OK"
@@ -156,7 +157,8 @@ def is_read(replica: RedisServer, client: Client) -> bool:
 
 
 def check_is_left_until_it_copies(front: Any, client: Client, primary: RedisServer, replica: RedisServer) -> None:
-    """For a `replica` without FLUSHALL, which does not belong to azimuth."""
+    """Checks that a diverged replica gets no reads until its next full resync. `replica` must lack FLUSHALL, and is not
+    managed by azimuth."""
     assert client.cmd("SET", "k", "old") == "OK"
     wait_until(lambda: is_read(replica, client), what="a read at the replica")
     assert client.cmd("FLUSHALL") == "OK"

@@ -16,7 +16,8 @@ IDLE_MAX = 16  # dedicated connections that a worker keeps for long
 
 
 def connections(primary: PlacedNode, flags: str = "") -> set[str]:
-    """The addresses of the connections at that node's Redis; of all, or of those with these flags."""
+    """Returns the client addresses at the node's Redis. With `flags`, only clients with exactly those flags are
+    included."""
     with primary.redis.connect() as redis:
         lines = [line.split() for line in redis.cmd("CLIENT", "LIST").decode().splitlines()]
     return {fields[1].removeprefix("addr=") for fields in lines if not flags or f"flags={flags}" in fields}

@@ -21,7 +21,7 @@ MNT_DETACH = 2
 
 @contextlib.contextmanager
 def small_disk(node: ClusterNode) -> Iterator[None]:
-    """For the node's data_dir, in a mount namespace that only this thread enters."""
+    """Mounts a 256 kB tmpfs as the node's data_dir, in a mount namespace that only this thread enters."""
     os.mkdir(node.data_dir)
     if (LIBC.unshare(CLONE_NEWNS) != 0 or LIBC.mount(None, b"/", None, MS_REC | MS_PRIVATE, None) != 0
             or LIBC.mount(b"none", node.data_dir.encode(), b"tmpfs", 0, b"size=256k,mode=700") != 0):
@@ -83,7 +83,7 @@ def a_primary_stays_until_a_majority_can_save(stage: Stage) -> None:
         for obstacle in obstacles:
             wait_until(lambda at=obstacle: blocks(at), what="no save is under way")
         fail_snapshots(primary)
-        time.sleep(2)  # nothing comes
+        time.sleep(2)  # Leave time for a switchover, which must not happen.
         cluster.check_lease()
         assert not primary.events("disk_trouble")
         assert all(reads(node) for node in cluster.nodes)

@@ -30,7 +30,7 @@ Habit = Callable[["Seat"], Play]
 class Move:
     """What became of the primary."""
     replaced: bool  # another Redis is the primary now
-    demoted: bool  # the old one has ended its blocked commands itself, so they have popped nothing
+    demoted: bool  # The old primary has ended the blocked commands itself, so they have popped nothing.
     seamless: bool = True  # no message can have been missed
 
 
@@ -65,7 +65,7 @@ class Broadcast(Loop):
 
 
 class Seat:
-    """One habit at one node. Its keys and channels begin with `key`."""
+    """One client scenario (a habit) that runs at one node. Its keys and channels begin with `key`."""
 
     def __init__(self, crowd: "Crowd", node: Any, resp: int, habit: Habit) -> None:
         self.crowd, self.node, self.resp, self.habit = crowd, node, resp, habit
@@ -79,7 +79,7 @@ class Seat:
         return client
 
     def ask(self, *command: Any) -> Any:
-        """At the primary's Redis itself."""
+        """Runs a command directly at the primary's Redis, and returns the reply, which must not be an error."""
         reply = self.crowd.direct.cmd(*command)
         assert not isinstance(reply, RespError), (command, reply)
         return reply
@@ -93,7 +93,8 @@ class Seat:
 
 
 class Crowd:
-    """When it is made, all habits have begun. The nodes take turns at RESP2 and RESP3, and swap in the next crowd."""
+    """Runs habits at several nodes. The constructor starts all of them. The nodes alternate between RESP2 and RESP3,
+    and the next Crowd swaps the two."""
 
     serials = itertools.count()
 
@@ -131,7 +132,7 @@ class Crowd:
 
     def act_meanwhile(self) -> None:
         while self.meanwhile:
-            with contextlib.suppress(*GONE):  # its habit will notice
+            with contextlib.suppress(*GONE):  # The habit notices the disconnect later.
                 self.meanwhile.pop()()
 
     def arrive_at(self, primary: RedisServer) -> None:
@@ -172,7 +173,7 @@ def expect(got: Any, wanted: Any) -> None:
 
 
 def flat(reply: Any) -> list[Any]:
-    """All that a reply holds, which is the same in RESP2 and RESP3."""
+    """Flattens a reply into a list of its values, so that RESP2 and RESP3 replies compare equal."""
     if isinstance(reply, dict):
         reply = list(reply.items())
     return [leaf for each in reply for leaf in flat(each)] if isinstance(reply, (list, tuple)) else [reply]
@@ -187,7 +188,7 @@ def pop_once(seat: Seat, command: Sequence[Any], add: Callable[[str], Any], left
     yield
     add("first")
     add("second")
-    if seat.crowd.move == FAILOVER:  # it may have popped
+    if seat.crowd.move == FAILOVER:  # The old primary may have run the pop, so the client must be disconnected.
         expect(client.read_to_end(), b"")
         expect((left(), seat.ask("GET", f"{seat.key}:behind")), (2, None))
         return
@@ -197,7 +198,7 @@ def pop_once(seat: Seat, command: Sequence[Any], add: Callable[[str], Any], left
 
 
 def pops_a_list(seat: Seat) -> Play:
-    """The seats take turns at the commands."""
+    """Blocks on a list. Successive clients use different blocking commands."""
     key = seat.key
     commands = [["BLPOP", f"{key}:empty", key, 0], ["BLMOVE", key, f"{key}:taken", "LEFT", "LEFT", 1000],
                 ["blpop", key, 999.5], *[["BLMPOP", 1000, 1, key, "LEFT"]] * server_has((7, 0))]
@@ -244,11 +245,12 @@ def reads_a_stream_from_an_id(seat: Seat) -> Play:
 
 
 class Listener:
-    """A subscriber. `subscriptions`: commands for one name each. A pattern ends with its only `*`."""
+    """A subscriber. Each of `subscriptions` is a command and one channel or pattern. A pattern may have `*` only at its
+    end."""
 
     def __init__(self, seat: Seat, *subscriptions: tuple[str, str]) -> None:
         self.seat, self.subscriptions, self.client = seat, subscriptions, seat.client()
-        self.confirmations: list[list[Any]] = []  # that are still due
+        self.confirmations: list[list[Any]] = []  # The confirmations that have not arrived yet.
         for command, name in subscriptions:
             self.client.send(command, name)
             expect(self.client.read()[:2], [command.lower().encode(), name.encode()])
@@ -262,11 +264,12 @@ class Listener:
 
     def change(self, command: str, channel: str, count: int) -> None:
         self.confirmations.append([command.lower().encode(), channel.encode(), count])
-        with contextlib.suppress(*GONE):  # it will notice when it reads
+        with contextlib.suppress(*GONE):  # The next read notices the disconnect.
             self.client.send(command, channel)
 
     def hear_all(self) -> None:
-        """Each message of the broadcast once and in order. Up to a disconnect, too, there is no gap."""
+        """Checks that each broadcast message arrives once and in order. If the client is disconnected, the messages
+        before that must have no gap."""
         broadcast = self.seat.crowd.broadcast
         wanted = [frame for message in broadcast.sent for frame in self.frames_of(*message)]
         expiries = [frame for key in broadcast.keys
@@ -283,7 +286,7 @@ class Listener:
         expect(expiries, [])
 
     def hear_again(self) -> None:
-        """It is subscribed at the primary, or soon will be."""
+        """Waits until a newly published message arrives, which shows that the client is subscribed at the primary."""
         command, name = self.subscriptions[0]
         channel = name.replace("*", "any").encode()
 
@@ -316,7 +319,7 @@ def subscribes_in_every_way(seat: Seat) -> Play:
 
 
 def changes_its_subscriptions(seat: Seat) -> Play:
-    """All the time, and without waiting for the confirmations."""
+    """The client changes its subscriptions continuously, without waiting for the confirmations."""
     listener = Listener(seat, ("SUBSCRIBE", f"{seat.key}:0"), ("SUBSCRIBE", f"{seat.crowd.prefix}:news"))
     numbers = [0]
 
@@ -333,7 +336,7 @@ def changes_its_subscriptions(seat: Seat) -> Play:
 
 
 def subscribes_and_changes_its_session(seat: Seat) -> Play:
-    """All the time, on one RESP3 connection. Each database has a counter of its own."""
+    """A subscribed RESP3 client changes its session state continuously. Each database has its own counter."""
     client = seat.client(resp=3)
     client.raw("SUBSCRIBE", seat.key)
     counts: list[int] = []
@@ -341,7 +344,7 @@ def subscribes_and_changes_its_session(seat: Seat) -> Play:
     def change() -> None:
         commands = [["SELECT", len(counts) % 2], ["CLIENT", "SETNAME", len(counts)], ["INCR", seat.key]]
         counts.append(len(counts) // 2 + 1)
-        with contextlib.suppress(*GONE):  # it will notice when it reads
+        with contextlib.suppress(*GONE):  # The next read notices the disconnect.
             client.send_raw(b"".join(map(encode, commands)))
     seat.crowd.broadcast.each_step.append(change)
     yield
@@ -360,7 +363,8 @@ def begin(client: Client, *commands: Sequence[Any]) -> Client:
 
 
 def is_inside_multi(seat: Seat) -> Play:
-    """With nearly as much as is kept. It queues one more command during the move, and one after it."""
+    """The client queues nearly as many bytes as azimuth keeps for a replay. It queues one more command during the move,
+    and one after it."""
     filler = [["SET", f"{seat.key}:filler", "v" * 3900]] * 15
     client = seat.client()
     expect(client.cmd("SELECT", seat.resp), "OK")
@@ -402,7 +406,8 @@ def discards(seat: Seat) -> Play:
 
 
 def keep_a_cache(seat: Seat, *options: str, redirects: bool = False) -> Play:
-    """The client is told to drop all. From then on, whatever it has read and is then changed, it is told to drop."""
+    """After the move, the client must be told to flush its cache. From then on, it must get an invalidation whenever a
+    key that it has read changes."""
     client = hearer = seat.client(resp=seat.resp if redirects else 3)
     if redirects:
         hearer = seat.client()

@@ -47,7 +47,7 @@ def repeat(stage: Stage, play: Callable[[], list[Seat]]) -> None:
 
 
 def wait_all_gone(servers: Iterable[RedisServer]) -> None:
-    """Nothing blocks, listens or tracks for a client that has left."""
+    """Waits until the servers have no blocked command, subscription or tracking left over from closed clients."""
     def is_clear(server: RedisServer) -> bool:
         counts = info(server, "clients")
         return (counts["blocked_clients"] == counts["tracking_clients"] == "0" and ask(server, "PUBSUB", "NUMPAT") == 0
@@ -71,7 +71,7 @@ def once_in_a_cluster(stage: Stage, play: ClusterPlay) -> list[Seat]:
             return cut
         except Exception as error:
             trouble = error
-        # A machine that stalls for a second makes a failover of any move.
+        # If the machine stalls for a second, the lease expires and a planned move becomes a failover.
         in_time(lapses == [len(node.events("lease_lost")) for node in cluster.nodes],
                 f"a lease was lost, and then: {trouble!r}")
         raise trouble
@@ -121,7 +121,7 @@ def switch_slowly(primary: ClusterNode, successor: ClusterNode, meanwhile: Calla
 
 
 def switch_around(primary: ClusterNode, successor: ClusterNode, meanwhile: Callable[[], Any]) -> None:
-    """The same, and the successor leads in the end."""
+    """Like switch_slowly(), but makes sure that `successor` ends up as the primary."""
     if switch_slowly(primary, successor, meanwhile) != "OK":
         primary.cluster.lead_by(successor.id)
 
@@ -171,7 +171,7 @@ def no_race_hides_behind_second_tries(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def nobody_notices_two_in_a_row(stage: Stage) -> None:
-    """The second goes back, or on to the third member."""
+    """The second switchover goes back to the first primary, or on to the third member."""
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
         last = stage.random.choice(replicas_of(cluster, successor))
         with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
@@ -185,7 +185,7 @@ def nobody_notices_two_in_a_row(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def all_go_on_after_a_switchover_that_is_abandoned(stage: Stage) -> None:
-    """Except the target of a REDIRECT: Redis knows it by another id afterwards, so it is disconnected."""
+    """Only the target of a tracking REDIRECT is disconnected, because its client id at Redis changes."""
     redirecting = (habits.caches_by_prefix, habits.caches_with_a_second_connection)
 
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
@@ -251,7 +251,8 @@ def the_new_primary_is_sent_the_rest_of_each_timeout(stage: Stage) -> None:
     names = [command.split()[0] for command in commands]
 
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
-        timeouts: dict[str, tuple[int, float]] = {}  # by key: its place among the words, and its latest value
+        # Maps a key to the index of the timeout argument in its command, and the latest timeout.
+        timeouts: dict[str, tuple[int, float]] = {}
 
         def blocks(seat: Seat) -> Play:
             for number, (command, timeout) in enumerate(commands.items()):
@@ -287,7 +288,7 @@ def the_new_primary_is_sent_the_rest_of_each_timeout(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def a_node_that_stands_still_keeps_nobody_waiting_and_misses_nothing_unseen(stage: Stage) -> None:
-    """Its clients come to the new primary only after the messages and the streams' entries."""
+    """The frozen node's clients reach the new primary only after the messages and stream entries were written."""
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
         sidecar = cluster.by_id("s1")
         with Crowd([sidecar] * 2, primary.redis, ALL) as crowd:
@@ -303,8 +304,8 @@ def a_node_that_stands_still_keeps_nobody_waiting_and_misses_nothing_unseen(stag
 @only_azimuth
 @needs((6, 2))
 def a_user_needs_only_the_rights_for_its_own_commands(stage: Stage) -> None:
-    """It has no PING, ROLE or XREVRANGE, and only its own keys and channels. Without XREVRANGE, nobody knows what `$`
-    stood for, so such a reader may be disconnected."""
+    """The user may not run PING, ROLE or XREVRANGE, and has only its own keys and channels. Without XREVRANGE, azimuth
+    cannot resolve the id `$`, so a stream reader that uses it may be disconnected."""
     rights = ("+blpop +blmove +incr +set +get +exists +select +xread +xreadgroup +bzpopmin +@transaction +subscribe "
               "+unsubscribe +client" + " +blmpop" * harness.server_has((7, 0)))
     chosen = [habit for habit in ALL if habit is not habits.subscribes_in_every_way]
@@ -320,7 +321,8 @@ def a_user_needs_only_the_rights_for_its_own_commands(stage: Stage) -> None:
 
 
 def is_refused(client: Client, *command: str) -> None:
-    """An error or a disconnect is the answer to `command`, or without one to what the client has sent before."""
+    """Checks that `command` gets an error or a disconnect. Without `command`, checks the request that the client has
+    already sent."""
     with contextlib.suppress(*GONE):
         reply = client.cmd(*command) if command else client.reply()
         held(isinstance(reply, RespError), f"{command}: {reply}")
@@ -339,7 +341,7 @@ def loses_its_rights(seat: Seat) -> Play:
     for client in blocked:
         is_refused(client)
     is_refused(queuing, "EXEC")
-    is_refused(cache, "GET", "open")  # it would keep the value for ever
+    is_refused(cache, "GET", "open")  # Otherwise the client would cache the value for ever.
     expect(listener.client.read_to_end(), b"")
     expect(seat.ask("LRANGE", key, 0, -1), [b"secret"])
 
@@ -390,13 +392,13 @@ def a_failover_in_the_middle_of_a_switchover_leaves_nobody_deaf(stage: Stage) ->
 
 @only_azimuth
 def i6_a_transaction_does_not_go_on_without_a_lost_command(stage: Stage) -> None:
-    """No copy is kept of a command of that size."""
+    """The lost command is too large for azimuth to keep a copy for a replay."""
     with reused(stage) as (cluster, primary, others), others[0].client(timeout=30) as client:
         expect(client.cmd("AZIMUTH", "ERRORS", "on"), "OK")
         begin(client, ["SET", "gap:first", 1])
         harness.freeze(primary.redis.process)
         client.send("SET", "gap:second", "x" * 5000)
-        client.silent(0.05)  # if it has not left by now, it may run at the new primary
+        client.silent(0.05)  # If azimuth has not forwarded the command by now, it may run at the new primary.
         primary.redis.kill()
         client.read()
         client.cmd("EXEC")
@@ -410,7 +412,8 @@ def i6_a_transaction_does_not_go_on_without_a_lost_command(stage: Stage) -> None
 @only_azimuth
 @needs((6, 2))
 def the_same_when_following(stage: Stage) -> None:
-    """A pop goes on only if its Redis has ended it. Subscribers may miss messages, so they are disconnected."""
+    """A blocked pop moves to the new primary only if the old Redis has unblocked it. Subscribers may miss messages, so
+    they are disconnected."""
     servers = group(stage, 2)
     node = Follower(stage, servers)
 

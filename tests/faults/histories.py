@@ -2,6 +2,9 @@
 
 The judge shares nothing with azimuth. It never sees a replication stream: it goes by what the generator meant each
 command to do, by Redis's replies, and by snapshots at the fork, of both sides, and of the result.
+
+The fork is the last state that both sides share. The loser's later writes are merged into the winner's data. A value
+that the merge gives up is "filed" in the conflict log, the file of losers. A unit is a transaction or a script.
 """
 import collections
 import itertools
@@ -24,8 +27,8 @@ return replies"""
 
 
 class Step(NamedTuple):
-    """A command, and what it does to its key if it takes effect. `sure`: it does unless it fails; otherwise an empty or
-    zero reply means that it did not."""
+    """A command and its effect on its key. If `sure` is set, every reply but an error means that the command took
+    effect. Otherwise an empty or zero reply means that it did not."""
     words: tuple
     how: str
     part: Any = None
@@ -55,7 +58,7 @@ class Case(NamedTuple):
     ours: list
     theirs: list
     filed: set  # (field, value) in the file of losers
-    displaced: set  # the same, of the winner's values
+    displaced: set  # The (field, value) pairs of the winner that are in the file of losers.
 
 
 class Histories:
@@ -147,7 +150,7 @@ class Histories:
 
 
 def atomically(rng, commands):
-    """As a transaction or as a script. The last reply holds those of the commands."""
+    """Wraps the commands in a transaction or a script, at random. The last reply then contains their replies."""
     return rng.choice(([["MULTI"], *commands, ["EXEC"]], [["EVAL", RUN_ALL, 0, *map(" ".join, commands)]]))
 
 
@@ -175,7 +178,7 @@ def value_of(kind, reply):
 
 
 def registers(sketch):
-    """The registers that are set in a sparse HyperLogLog."""
+    """Returns the registers that are set in a sparse HyperLogLog."""
     found, index, codes = set(), 0, iter(sketch[16:])
     for code in codes:
         run = (code & 3 if code & 0x80 else (code & 0x3F) << 8 | next(codes) if code & 0x40 else code) + 1
@@ -325,7 +328,7 @@ def judge_parts(case):
 
 
 def may_be_refilled(case):
-    """The winner's list may be another one than that to which the loser gave a deadline."""
+    """Returns whether the winner may have replaced the list on which the loser set a TTL."""
     old = case.fork.value if case.fork.type == "list" else []
     is_new = case.winner.type == "list" and set(old).isdisjoint(case.winner.value)
     return is_new and case.loser.expires and last(case.theirs) > changed_ttl(case.ours)
@@ -343,7 +346,7 @@ def judge_ttl(case, rule):
         changed = last(since_replaced(case.ours), {"ttl"})
         ours_is_later = changed > max(changed_ttl(case.theirs), last(case.theirs) if rule == "later" else 0)
         if changed == last(case.ours, WHOLE) and case.result.expires == case.winner.expires:
-            return None  # at the same time as a write that was given up, it counts as part of that
+            return None  # A TTL set in the same turn as a discarded write counts as part of that write.
     if may_be_refilled(case) and case.result.expires == case.winner.expires:
         return None
     expected = case.loser if ours_is_later else case.winner
@@ -356,7 +359,7 @@ def _value(make):
     return lambda case: case._replace(result=case.result._replace(value=make(case)))
 
 
-# name -> (the rule that it gets wrong, what it makes of a case)
+# Maps a mistake's name to the rule that it breaks and a function that applies the mistake to a case.
 MISTAKES = {
     "nothing is merged": ("loser", lambda case: case._replace(result=case.winner)),
     "the older write wins": ("later", lambda case: case._replace(result=case.loser)),

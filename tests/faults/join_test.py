@@ -33,7 +33,7 @@ def refuses(machine: Machine, *words: str, saying: str, code: int = 1, **named: 
 
 
 def http_status(machine: Machine, method: str, target: str, host: str = "127.0.0.1:9380") -> int:
-    """At the admin port, without any secret."""
+    """Sends a request without credentials to the admin port, and returns the HTTP status."""
     with machine.client(9380) as client:
         client.sock.sendall(f"{method} {target} HTTP/1.1\r\nHost: {host}\r\nContent-Length: 0\r\n\r\n".encode())
         return int(client.sock.makefile("rb").readline().split()[1])

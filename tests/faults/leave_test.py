@@ -32,7 +32,8 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 
 class ConfiguredRedis(PlacedRedis):
-    """Reachable by other machines, and with a redis.conf that has the fence and FOUND."""
+    """A Redis that other machines can reach. Its redis.conf has the settings in FOUND and the fence
+    (min-replicas-to-write)."""
 
     def argv(self) -> list[str]:
         file = pathlib.Path(self.dir, "redis.conf")
@@ -83,12 +84,13 @@ def wait_why(node: Any, text: str) -> None:
 
 
 def wait_told(stage: Stage, node: Any, text: str = "Dissolve the cluster", **more: Any) -> None:
-    """Until the command, which nobody confirms, says so. A member that is just catching up is refused first."""
+    """Repeats `azimuth leave`, without confirming it, until it prints `text`. At first it may refuse because a member
+    is still catching up."""
     wait_until(lambda: text.encode() in leave(stage, node, **more).stderr, 40, f"leave says: {text}")
 
 
 def block(node: Any, file: str) -> Callable[[], None]:
-    """Makes writing that file of the node's fail, until the result is called."""
+    """Makes the node's writes to `file` fail. Returns a function that undoes this."""
     obstacle = pathlib.Path(node.data_dir, file + ".new")
     obstacle.mkdir()
     return obstacle.rmdir
@@ -316,7 +318,7 @@ def the_former_login_outlives_a_change_of_the_cluster_key(stage: Stage) -> None:
         node.start()
         wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, "its return")
         node.end()
-        give_key(node, "3" * 64)  # nothing opens the file now
+        give_key(node, "3" * 64)  # No configured key can decrypt the file now.
         node.start()
         wait_told(stage, node, env={"REDISCLI_AUTH": "sesame"})
         succeeds(leave(stage, node, "--yes", env={"REDISCLI_AUTH": "sesame"}), "primary at")
@@ -353,7 +355,7 @@ def ask_own_redis(node: Any, words: list[str], login: dict[str, str] | None = No
 
 
 def users_at(node: Any, login: dict[str, str] | None = None) -> list[str]:
-    """The applications' users at the node's own Redis."""
+    """Returns the applications' users at the node's own Redis."""
     if node.redis:
         names = [each.decode() for each in ask(node.redis, "ACL", "USERS")]
     else:

@@ -13,7 +13,8 @@ FOREIGN = ("10.77.0.9", "10.79.0.1", "[::ffff:10.77.0.9]", "[fd77::9]", "[fd79::
 
 
 def is_called_foreign(stage: Stage, host: str) -> bool:
-    """`init` refuses in either case: nothing listens on the port."""
+    """Returns whether `azimuth init` says that `host` is another machine. The command fails either way, since nothing
+    listens on the port."""
     done = subprocess.run([stage.binary, "init", "--no-start", "--dir", os.path.join(directory(), "node"),
                            "--redis", f"{host}:7001"], capture_output=True, text=True, timeout=30)
     assert done.returncode != 0, done

@@ -37,7 +37,8 @@ def attach(image: int) -> int:
 
 
 def enter_mount_namespace() -> None:
-    """For this thread, and for the threads and processes that it starts later."""
+    """Enters a private mount namespace, which applies to this thread and to the threads and processes that it starts
+    later."""
     if LIBC.unshare(CLONE_NEWNS) != 0 or LIBC.mount(None, b"/", None, MS_REC | MS_PRIVATE, None) != 0:
         raise Skipped("mounting a disk needs root")
 
@@ -71,7 +72,8 @@ class LoopDisk:
         with contextlib.ExitStack() as stack:
             root = os.open(self.folder, os.O_RDONLY | os.O_DIRECTORY)
             stack.callback(os.close, root)
-            if os.fstat(root).st_dev != os.fstat(self.device).st_rdev:  # it would stop a disk of the machine
+            # Never shut down one of the real machine's file systems.
+            if os.fstat(root).st_dev != os.fstat(self.device).st_rdev:
                 raise RuntimeError(f"{self.folder} is not on {self.path}")
             fcntl.ioctl(root, EXT4_IOC_SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
 

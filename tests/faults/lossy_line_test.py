@@ -25,7 +25,7 @@ def round_trip_ms(node: PlacedNode, to: str) -> int:
 
 
 def dead_at(node: PlacedNode) -> set[str]:
-    """The nodes that it has ever declared dead."""
+    """Returns the nodes that `node` has ever declared dead."""
     return set(re.findall(r"event=node_dead node=(\w+)", node.log()))
 
 
@@ -51,7 +51,7 @@ def read_onward() -> Callable[[Client, str, int], None]:
 
 
 def replicate(client: Client, _key: str, turn: int) -> None:
-    """Random bytes, so that compression leaves the line something to lose."""
+    """Writes random bytes, so that even compressed replication sends enough packets for some to be lost."""
     assert client.pipeline(["INCR", "clock"], ["SET", "bulk", os.urandom(1000)]) == [turn, "OK"]
 
 

@@ -146,7 +146,7 @@ class Machine:
         return self.journal()
 
     def switch_over(self, to: str) -> None:
-        """Asks again as long as it is refused for what passes."""
+        """Runs `azimuth switchover`, and retries while it is refused for a temporary reason."""
         def done() -> bool:
             program = self.start("azimuth", "switchover", to)
             moved = program.exit_code() == 0
@@ -155,7 +155,7 @@ class Machine:
         wait_until(done, 60, "switched over")
 
     def files(self) -> dict[pathlib.Path, tuple[int, int, str]]:
-        """What is where a node keeps its files: owner, mode and content."""
+        """Returns the owner, mode and content hash of each path in the folders where a node keeps files."""
         paths = [path for top in ("etc", "lib", "run/home") for path in (self.root / top).rglob("*")]
         return {path: (path.stat().st_uid, path.stat().st_mode,
                        hashlib.sha256(path.read_bytes()).hexdigest() if path.is_file() else "") for path in paths}
@@ -167,7 +167,7 @@ class Machine:
         return client
 
     def ask(self, *command: Any, **named: Any) -> Any:
-        """The reply; None while nobody serves."""
+        """Runs a command and returns its reply, or None if no server answers."""
         try:
             password = named.pop("password", "")
             with self.client(**named) as client:

@@ -19,7 +19,7 @@ FIELD_TTLS = ((7, 4), (9, 0))
 
 
 def winners_redis(split: Split) -> Client:
-    """Azimuth would not pass on all that is sent there, such as MIGRATE."""
+    """Connects directly to the winner's Redis, because azimuth does not forward some commands, such as MIGRATE."""
     ask(split.winner, "DEL nothing")  # waits until it takes writes
     return split.winner.redis.connect()
 
@@ -44,7 +44,8 @@ def pairs(reply: list[Any]) -> dict[bytes, Any]:
 
 
 def stream_of(client: Client, key: str) -> object:
-    """Without times and statistics, in which even a replica differs."""
+    """Returns a stream's state without timestamps and statistics, which differ even between a primary and its
+    replica."""
     stream = pairs(client.cmd("XINFO", "STREAM", key, "FULL"))
     groups = [(group[b"name"], group[b"last-delivered-id"], [pairs(each)[b"name"] for each in group[b"consumers"]],
                [(entry, consumer, count) for entry, consumer, _, count in group[b"pending"]])
@@ -85,7 +86,7 @@ def state_of(client: Client, key: str) -> State:
 
 def data_of(client: Client) -> Data:
     data = {}
-    for database in reversed(DATABASES):  # so that it ends in the first
+    for database in reversed(DATABASES):  # The reverse order leaves the client in the first database.
         _, keys = run_all(client, ["SELECT", database], "KEYS *")
         data.update({(database, key): state_of(client, key) for key in map(bytes.decode, keys)})
     return data
@@ -105,7 +106,7 @@ def play(client: Client, samples: list[Sample], values: dict[str, object]) -> No
 
 
 def after_both(fork: State, loser: State, winner: State) -> State:
-    """Of a key that the loser has set, and that the winner may have written later."""
+    """Returns the expected merged state of a key that the loser has set and the winner may have written later."""
     only_its_ttl = winner._replace(deadline=fork.deadline) == fork
     return loser._replace(deadline=winner.deadline) if only_its_ttl else winner
 
@@ -176,8 +177,8 @@ class Case(NamedTuple):
     winner: str
     read: str
     result: str
-    unknown: str = ""  # the keys that are filed as `unknown-command`
-    not_carried: str = ""  # ... and as `not-carried`
+    unknown: str = ""  # The keys that are logged as conflicts with the reason `unknown-command`.
+    not_carried: str = ""  # The keys that are logged as conflicts with the reason `not-carried`.
 
 
 ENTRIES = "XRANGE $stream - +; XPENDING $stream g"
@@ -278,7 +279,7 @@ def check_file(node: ClusterNode, cases: dict[Case, Keys]) -> None:
 
 
 def check_restored_tallies(node: ClusterNode, client: Client) -> None:
-    """The loser has added one to each."""
+    """Restores the module's keys from the conflict log, and checks that each has the loser's one increment."""
     restore(node, "--reason", "unknown-command")
     tallies = {line["key"]: client.cmd("TALLY.GET", line["key"]) for line in filed_as(node, "unknown-command")}
     assert tallies == {key: 1 if key.endswith("new") else 2 for key in tallies}, tallies

@@ -27,7 +27,7 @@ SWITCH = """#include <cstdlib>
 
 
 class Defect(NamedTuple):
-    """While it is on, the expression `right` in `file` has the value `wrong`."""
+    """A deliberate bug. While it is enabled, the expression `right` in `file` is replaced by `wrong`."""
     file: str
     right: str
     wrong: str

@@ -36,7 +36,7 @@ def assert_nothing_kept(cluster: Cluster) -> None:
 
 
 def in_snapshot(node: ClusterNode, command: str) -> object:
-    """The reply of a server that has loaded the file which status names."""
+    """Returns the reply of a server that has loaded the file which status names."""
     redis = RedisServer(start=False)
     shutil.copy(wait_until(lambda: finding(node, "data_kept"), 60, "a snapshot")["subject"], f"{redis.dir}/dump.rdb")
     with redis.start(), redis.connect() as client:
@@ -141,7 +141,7 @@ def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
 
 @only_azimuth
 def a_replica_that_is_ahead_after_an_orderly_stop_keeps_a_snapshot(stage: Stage) -> None:
-    """It has no backlog, and loses its position when it is asked for the snapshot."""
+    """The restarted replica has no backlog, and loses its replication offset when it is asked for the snapshot."""
     with owning_cluster(stage, options=("--rdb-key-save-delay", "300000")) as cluster:
         primary = cluster.wait_whole()
         behind, ahead = others(cluster, primary)
@@ -256,7 +256,7 @@ def a_primary_whose_file_lost_its_end_and_an_orderly_stop_leave_nothing(stage: S
 
 @only_azimuth
 def a_redis_that_outlives_all_voters_with_the_same_data_leaves_nothing(stage: Stage) -> None:
-    """Its offset lies beyond the checkpoint from which they go on."""
+    """The surviving Redis has an offset beyond the checkpoint from which the voters resume."""
     with Cluster(stage, redis=AOF) as cluster:
         cluster.wait_whole()
         reader = cluster.add("r1", voter=False).start()

@@ -48,9 +48,9 @@ def deaf(stage, cluster, primary):
 def flapping(stage, cluster, primary):
     for _ in range(3):
         cluster.unplug(primary)
-        time.sleep(stage.random.uniform(0.3, 1.6))  # the fault itself
+        time.sleep(stage.random.uniform(0.3, 1.6))  # This is the duration of the partition.
         cluster.plug_in(primary)
-        time.sleep(stage.random.uniform(0.0, 0.4))  # the fault itself
+        time.sleep(stage.random.uniform(0.0, 0.4))  # The network stays up only for this short time.
 
 
 def frozen(stage, cluster, primary):
@@ -135,7 +135,8 @@ def a_tail_is_merged_from_an_append_only_file(stage):
 
 
 def writes_behind_fence(node, *commands):
-    """As a client or azimuth would have in the last moment of the lease."""
+    """Writes to a fenced Redis by briefly lifting min-replicas-to-write, to simulate writes in the last moment of the
+    lease. Returns whether all succeeded."""
     with node.redis.connect() as client:
         fence = ["CONFIG", "SET", "min-replicas-to-write"]
         return not refusals_in(client.pipeline([*fence, 0], *commands, [*fence, 999999]))

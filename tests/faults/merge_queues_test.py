@@ -28,7 +28,8 @@ from queues import BullMq, Celery, JobQueue, Sidekiq
 KINDS = {"BullMq": ("default", "removed", "chosen", "delayed"), "Celery": ("default",),
          "Sidekiq": ("default", "scheduled")}
 NUMBER = re.compile(rb'(?:"number":|"args":\[|"argsrepr": "\[)(\d+)')  # in a job's data, for each library
-EMPTY, ALL = -1, 1 << 20  # what a job without data notes; a gate that is open
+# A job without data records EMPTY as its number. ALL is a limit that lets the workers run every job.
+EMPTY, ALL = -1, 1 << 20
 ROUNDS, JOBS_A_ROUND = 5, sum(map(len, KINDS.values()))
 
 
@@ -51,7 +52,7 @@ def numbers_in(values: Iterable[bytes | None]) -> Counter[int]:
 
 
 def unfinished(node: PlacedNode) -> Counter[int]:
-    """The jobs that its Redis would still deliver."""
+    """Counts, by job number, the jobs that the node's Redis would still deliver."""
     found = at_redis(node, "MULTI", f"SELECT {Celery.database}", "LRANGE celery 0 -1", "HVALS unacked",
                      f"SELECT {Sidekiq.database}", "LRANGE queue:default 0 -1", "ZRANGE schedule 0 -1", "EXEC")[-1]
     data = [job for jobs in found if jobs != "OK" for job in jobs]
@@ -141,7 +142,8 @@ class Side(contextlib.ExitStack):
 
 
 def play(sides: dict[str, Side], pauses: bool = False) -> None:
-    """Jobs that are worked off, and then jobs that stay. If a side `pauses`, only until it is fenced."""
+    """Adds jobs that the workers finish, and then jobs that stay queued. With `pauses`, a side is waited for only until
+    its Redis refuses writes."""
     def wait(condition: Callable[[Side], bool], what: str) -> None:
         wait_until(lambda: all(condition(side) or pauses and side.is_fenced() for side in sides.values()), 90, what)
 
@@ -213,7 +215,8 @@ class Cut:
                    "replicated")
 
     def diverge(self) -> None:
-        """In some cuts the workers get only through a part of the common jobs, each side's through another."""
+        """Lets the two sides diverge. In some runs, each side's workers stop at a different point among the jobs that
+        both sides have."""
         random, common = self.stage.random, len(self.jobs)
         stuck = common > JOBS_A_ROUND and random.random() < 0.5
         self.minority.stuck_at, stuck_at = (random.randrange(JOBS_A_ROUND, common) if stuck else ALL for _ in range(2))
@@ -245,7 +248,8 @@ class Cut:
 
     def runs_allowed(self, number: int) -> int:
         job = self.jobs[number]
-        if job.origin == "minority":  # one that has run there runs again if its end was not recorded any more
+        # A job that ran on the minority side runs again if its completion was not recorded there.
+        if job.origin == "minority":
             return self.left[number] if number in self.minority.read("done") else max(self.left[number], 1)
         if self.mode == "merge" and (number >= self.healed_from or job.library == "Celery") and job.kind != "chosen":
             # The election that ends a split disconnects clients. Each records the jobs that it sends or takes again.
@@ -320,4 +324,5 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 
 if __name__ == "__main__":
-    (netns if netns.available() else node_modules).run(__doc__, options)  # each skips for what it lacks
+    # Each module's run() skips the tests if its own prerequisites are missing.
+    (netns if netns.available() else node_modules).run(__doc__, options)

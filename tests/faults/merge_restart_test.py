@@ -1,4 +1,7 @@
-"""A former primary's Redis returns from a file: only what is surely past the fork is merged (I5, I10)."""
+"""A former primary's Redis returns from a file: only what is surely past the fork is merged (I5, I10).
+
+The fork is the replication offset at which the histories of the former and the new primary diverge.
+"""
 # load: 20 s, 25 % of a core
 import os
 import pathlib

@@ -1,4 +1,5 @@
-"""A former primary's tail is merged: by the rules, once, and with a record of the rest (I10)."""
+"""A former primary's unreplicated writes (its tail) are merged once and by the rules (I10). Writes that are not merged
+are "filed" in the conflict log. The former primary is called the loser, and its successor the winner."""
 # load: 80 s, 40 % of a core
 # checks: dev
 # checks: tsan --only without_pause rejoins_first
@@ -33,7 +34,7 @@ def cluster_with_small_backlogs(stage):
 
 
 def read_snapshot(node, *commands):
-    """The replies of a server that has loaded the snapshot which the node's log names."""
+    """Returns the replies of a server that has loaded the snapshot which the node's log names."""
     (line,) = wait_until(lambda: node.events("merge_failed"), 60, "logged")
     (snapshot,) = pathlib.Path(node.data_dir).glob("merge-*.rdb")
     assert str(snapshot) in line and snapshot.stat().st_mode & 0o077 == 0, line
@@ -114,7 +115,7 @@ def a_third_side_is_ordered_by_its_epoch(stage):
 
 @only_azimuth
 def what_no_quorum_client_was_promised_is_only_filed(stage):
-    """Its client has repeated it."""
+    """The write was never acknowledged, so its client has repeated it at the new primary."""
     with Cluster(stage, listen='durability = "quorum"') as cluster:
         split = Split(cluster).write(loser=["INCR n"], winner=["INCR n"])
         split.heal()
@@ -150,7 +151,7 @@ STEPS = ("saving", "saved", "reading", "merging", "confirming")
 @only_azimuth
 def a_merge_counts_once_whichever_process_is_killed(stage):
     kills = list(itertools.product(STEPS, ("loser", "winner"), ("azimuth", "redis")))
-    kills.remove(("saving", "loser", "redis"))  # it has the only copy, and keeps nothing on disk
+    kills.remove(("saving", "loser", "redis"))  # That Redis has the only copy of the writes, and keeps nothing on disk.
     kills = kills * stage.options.rounds if stage.options.rounds else stage.random.sample(kills, 3)
     with Cluster(stage) as cluster:
         for turn, (step, side, process) in enumerate(kills):
@@ -184,7 +185,8 @@ def steps_begun(node):
 
 
 def is_over(node):
-    """A member that has rejoined may have been elected since."""
+    """Returns whether the node has rejoined and finished its merge. It may have been elected primary since it
+    rejoined."""
     rejoined = node.redis_role() == "slave" or (node.status() or {}).get("role") == "primary"
     return rejoined and not glob.glob(f"{node.data_dir}/*.tail")
 
@@ -203,7 +205,7 @@ def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
         wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "it says why it waits")
         cluster.wait_whole()
         (saved,) = glob.glob(f"{loser.data_dir}/*.tail")
-        # Its own backlog begins with its full copy, so only the spool still tells what the winner wrote.
+        # The loser's backlog begins at its full resync, so only the spool file still has the winner's earlier writes.
         missed = int(loser.redis_info("repl_backlog_first_byte_offset")) - 1 - int(merge_of(loser)["id"].split("-")[1])
         wait_until(lambda: os.path.getsize(saved.replace(".tail", ".spool")) - 512 >= missed, 60, "spooled")
         with open(saved, "rb") as file, open(f"{loser.data_dir}/copy", "wb") as copy:
@@ -277,7 +279,8 @@ def data_that_is_too_much_to_compare_is_kept_as_a_snapshot(stage):
 
 @only_azimuth
 def a_tail_that_is_not_saved_in_time_is_kept_as_a_snapshot(stage):
-    """The member is needed, so its time is short. Its record of what it led is damaged, too."""
+    """The cluster needs the member back, so it has little time to save its tail. Its record of its time as primary is
+    damaged, too."""
     with Cluster(stage, members=2, witnesses=1) as cluster:
         wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
         split = Split(cluster).write(loser=["SET k loser"])

@@ -53,7 +53,7 @@ def an_idle_side_comes_to_rest_and_its_checkpoints_are_no_conflict(stage):
 
             def rests():
                 offsets.append([side.redis_info("master_repl_offset") for side in (loser, winner)])
-                time.sleep(0.3)  # several periods of both time marks and checkpoints
+                time.sleep(0.3)  # This covers several of the intervals at which timestamps and checkpoints are written.
                 return offsets.count(offsets[-1]) > 1
             wait_until(rests, 60, "the streams stand still")
         assert ask(loser, "GET n") == [b"2"]
@@ -103,7 +103,7 @@ def a_tail_that_waits_through_another_split_is_not_filed_as_well(stage):
         cluster.unplug(loser)
         for node in majority:
             at_redis(node, "CONFIG SET maxmemory 0")
-        if loser.redis_role() == "master":  # else it has rejoined meanwhile
+        if loser.redis_role() == "master":  # Otherwise the loser has already rejoined as a replica.
             write(primary_of(cluster, [loser]), "PING")
         cluster.plug_in(loser)
         assert ask(wait_settled(cluster), "GET n") == [b"1"] and not losers_of(loser)
@@ -111,7 +111,7 @@ def a_tail_that_waits_through_another_split_is_not_filed_as_well(stage):
 
 @only_azimuth
 def a_restart_between_healing_and_saving_loses_nothing(stage):
-    """By then the node's state has the winner's history, which does not know the loser's."""
+    """At the restart, the node's saved state already has the winner's history, which does not mention the loser's."""
     with PlacedCluster(stage, text=MERGE) as cluster:
         loser = cast(cluster)[1]
         cluster.unplug(loser)

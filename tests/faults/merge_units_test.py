@@ -140,7 +140,7 @@ def units_are_merged_by_their_rules(stage: Stage) -> None:
 
 @only_azimuth
 def a_filed_unit_is_restored_whole_and_nothing_that_was_merged(stage: Stage) -> None:
-    """An increment that overflows is all that is filed of its key."""
+    """If an increment overflows, only that increment goes to the conflict log. The key's other writes are merged."""
     with Cluster(stage) as cluster:
         ask(cluster.wait_whole(), "HSET h big 9223372036854775800")
         split = Split(cluster).write(
@@ -176,7 +176,7 @@ def what_one_attempt_has_filed_is_not_merged_by_the_next(stage: Stage) -> None:
 
 @only_azimuth
 def an_eviction_takes_no_key_from_a_winner_that_has_room(stage: Stage) -> None:
-    """If both evict, the data is a cache, and its invalidations count for more."""
+    """If both sides evict, the data is treated as a cache, where keeping a deletion matters more than keeping a key."""
     evict = ["CONFIG SET maxmemory-policy volatile-random", "CONFIG SET maxmemory 1", "PING", "CONFIG SET maxmemory 0"]
     with Cluster(stage) as cluster:
         for winner_evicts in (False, True):

@@ -30,7 +30,7 @@ def start_command(node: PlacedNode, command: str) -> "subprocess.Popen[str]":
 
 
 def wait_named(command: str, expected: list[tuple[PlacedNode, str]]) -> None:
-    """Until `command` at each node prints a finding that matches, with advice below it."""
+    """Waits until `command` at each node prints a finding that matches the node's pattern, followed by advice."""
     said: dict[str, str] = {}
 
     def all_named() -> bool:
@@ -50,7 +50,7 @@ def wait_named(command: str, expected: list[tuple[PlacedNode, str]]) -> None:
 
 
 def drop_incoming(node: PlacedNode, protocol: str) -> None:
-    """Like a firewall: silently, and only what comes from other machines."""
+    """Silently drops packets from other machines to the node's peer port, as a firewall would."""
     with node.place.net.inside():
         netns.ip("rule", "add", "pref", "2", "lookup", "local")
         netns.ip("rule", "add", "pref", "1", "iif", "eth", "ipproto", protocol, "dport", str(node.peer_port),
@@ -75,7 +75,7 @@ def each_of_eight_mistakes_is_named_at_its_node(stage: Stage) -> None:
     with PlacedCluster(stage, members=1) as cluster:
         first = cluster.wait_whole()
         seeds = cluster.seeds()
-        # Without votes, so that the first node stays the primary whatever becomes of them.
+        # These nodes do not vote, so the first node stays the primary whatever happens to them.
         login, odd, key, udp, tcp, bind, advertise, older = (
             add_node(cluster, name, voter=False, seeds=seeds)
             for name in ("login", "odd", "key", "udp", "tcp", "bind", "advertise", "older"))

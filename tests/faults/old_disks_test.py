@@ -93,7 +93,7 @@ def i5_the_last_primary_loses_if_its_file_is_from_before_its_full_copy(stage: St
 
 
 @only_azimuth
-@needs(redis=(7, 0))  # before, a primary does not take its offset from its RDB file
+@needs(redis=(7, 0))  # Before Redis 7.0, a primary does not restore its offset from its RDB file.
 def i5_a_primary_whose_redis_did_not_save_at_the_stop_loses_to_append_only_files(stage: Stage) -> None:
     with Cluster(stage, start=False) as cluster:
         start_with(cluster, OLD_RDB, AOF, AOF)
@@ -182,7 +182,8 @@ def i5_the_last_primary_loses_if_its_file_was_replaced_by_an_older_one(stage: St
 
 
 def grow(cluster: Cluster, ledger: Ledger) -> Callable[[], None]:
-    """Adds two voters to a cluster of one. Returns what puts the founder's disk back to the time before."""
+    """Adds two voters to a cluster of one. Returns a function that restores the founder's disk to its state before
+    that."""
     founder = cluster.wait_whole()
     ledger.write(founder)
     harness.freeze(founder.process)
@@ -201,7 +202,7 @@ def grow(cluster: Cluster, ledger: Ledger) -> Callable[[], None]:
 
 
 def outbid(cluster: Cluster, founder: ClusterNode, epoch: int) -> None:
-    """Restarts its Redis until it leads a later epoch, all alone."""
+    """Restarts the founder's Redis until the founder has elected itself in an epoch above `epoch`."""
     while (own := wait_until(lambda: cluster.agreed([founder]), what="it elects itself")[0]) <= epoch:
         founder.redis.kill()
         founder.redis.restart()
@@ -211,7 +212,7 @@ def outbid(cluster: Cluster, founder: ClusterNode, epoch: int) -> None:
 
 @only_azimuth
 def i5_a_founder_from_an_old_disk_that_starts_first_does_not_overwrite_the_others(stage: Stage) -> None:
-    """They may wait for a person, since the disk that they would ask is lost."""
+    """The other members may wait for an operator, because the founder's current disk is lost."""
     with Cluster(stage, members=1, redis=AOF) as cluster:
         ledger = Ledger()
         roll_back = grow(cluster, ledger)
@@ -232,7 +233,7 @@ def i5_a_founder_from_an_old_disk_that_starts_first_does_not_overwrite_the_other
 
 @only_azimuth
 def i5_a_founder_from_an_old_disk_follows_a_cluster_that_runs(stage: Stage) -> None:
-    """It reaches the replica before the primary."""
+    """The founder reaches the replica before it reaches the primary."""
     if lacking := netns.available():
         raise Skipped(f"no network namespaces here: {lacking}")
     with netns.PlacedCluster(stage, members=1, redis=AOF) as cluster:

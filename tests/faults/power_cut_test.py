@@ -26,7 +26,7 @@ def rounds_option(parser):
 
 
 def on_disk(writers, redis):
-    """What a redis-server loads that starts with a copy of this one's disk."""
+    """Returns the writes that a new redis-server loads from a copy of the files of `redis`."""
     copy = RedisServer(*redis.options, start=False)
     shutil.copytree(redis.dir, copy.dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("temp-*", "log", "redis.*"))
     with copy.start():
@@ -34,7 +34,7 @@ def on_disk(writers, redis):
 
 
 def lose(node):
-    """A machine and its disk."""
+    """Simulates the loss of the node's machine together with its disk."""
     node.kill(redis=True)
     shutil.rmtree(node.data_dir)
     shutil.rmtree(node.redis.dir)
@@ -42,11 +42,11 @@ def lose(node):
 
 
 def serve_again(stage, cluster, writers):
-    """One power cut; how long after the start of the last member all were served again."""
+    """Cuts the power once. Returns the time from the start of the last member until all writers were served again."""
     primary = cluster.wait_whole()
     members = cluster.members()
     writers.progress(20)
-    # What a replica lacks that hangs at that moment is old, and it may be the first to come back.
+    # Freeze one replica, so that it lacks even writes from well before the cut. It may be the first to come back.
     late = stage.random.choice([node for node in members if node is not primary])
     late.redis.freeze()
     writers.progress(20)
@@ -112,7 +112,7 @@ def i3_all_come_back_with_redis_command_and_every_quorum_write(stage):
 
 @only_azimuth
 def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
-    """Nor does a member without a vote that has one, too, keep it from leading."""
+    """A non-voting member that also has an append-only file must not keep the last primary from leading either."""
     with Cluster(stage, members=4, start=False) as cluster:
         cluster.bootstrap = 3
         cluster.nodes[3].voter = False
@@ -127,7 +127,8 @@ def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
 
 
 def survives_in_a_mix(stage, *persistences, saved_last=False):
-    """The first leads. Its last write is in the append-only files alone or, with `saved_last`, in its RDB file."""
+    """The first member is the primary. Its last write is only in the append-only files or, with `saved_last`, in its
+    RDB file."""
     with Cluster(stage, start=False) as cluster:
         start_with(cluster, *persistences)
         primary = cluster.lead_by("a1")
@@ -151,7 +152,7 @@ def survives_in_a_mix(stage, *persistences, saved_last=False):
 
 
 @only_azimuth
-@needs(redis=(7, 0))  # before, a primary does not take its offset from its RDB file
+@needs(redis=(7, 0))  # Before Redis 7.0, a primary does not restore its offset from its RDB file.
 def i5_mixed_two_append_only_files_beat_the_older_rdb_file_of_the_primary(stage):
     survives_in_a_mix(stage, OLD_RDB, AOF, AOF)
 
@@ -200,7 +201,7 @@ def the_append_only_file_of_a_primary_that_stopped_in_order_wins_beside_one_inta
 
 @only_azimuth
 def a_majority_that_is_lost_for_good_is_replaced(stage):
-    """Empty nodes under the old names, then an operator's word: /status leads there."""
+    """Empty nodes start under the old names, and an operator then follows the advice in /status."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         cluster.write(primary, "key", "value")

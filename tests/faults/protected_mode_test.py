@@ -78,7 +78,8 @@ def a_cluster_keeps_its_password_at_every_primary(stage: Stage) -> None:
         primary = cluster.wait_whole()
         other = next(node for node in cluster.nodes if node is not primary)
         cluster.write(other, "k", "v")
-        for line in ("ACL SETUSER default nopass", "ACL LOAD"):  # it is open already, and may stay so
+        # The default user already has no password, so these commands are allowed.
+        for line in ("ACL SETUSER default nopass", "ACL LOAD"):
             with contextlib.suppress(Closed):  # newer servers disconnect clients whose user is loaded anew
                 change(other, line)
         change(other, "CONFIG SET protected-mode no")

@@ -23,7 +23,8 @@ def all_write(cluster: PlacedCluster) -> None:
 def it_is_not_elected_nor_switched_to_until_the_port_opens(stage: Stage) -> None:
     with PlacedCluster(stage, members=0) as cluster:
         cluster.bootstrap = 3
-        first = [cluster.add(name) for name in ("a1", "b1", "c1")][0]  # which would win the tie
+        # Without the firewall, a1 would win the tie in the election.
+        first = [cluster.add(name) for name in ("a1", "b1", "c1")][0]
         close_tcp(cluster, first)
         for node in cluster.nodes:
             node.start()

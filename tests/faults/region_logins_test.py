@@ -22,7 +22,7 @@ def calls(member: PlacedNode, command: str) -> int:
 
 
 def is_answered_by(member: PlacedNode, node: PlacedNode, *command: str) -> bool:
-    """Whether `member`'s Redis runs the command that a client of `node` sends."""
+    """Returns whether `member`'s Redis runs the command that a client of `node` sends."""
     name = r"\|".join(command[:2] if command[0] == "CLIENT" else command[:1]).lower()
     before = calls(member, name)
     with node.client() as client:
@@ -113,7 +113,7 @@ def a_login_at_a_replica_that_is_cut_off_does_not_count_at_the_primary(stage: St
         wait_until(lambda: is_answered_by(replica, node, "AUTH", "app", "app"), 60, "logins stay in ap")
 
         def intrude() -> bool:
-            """Whether the replica has accepted the login."""
+            """Returns whether the replica has accepted the login."""
             with node.client(timeout=40) as client:
                 if reply_or_disconnect(client, "AUTH", "app", "app") != "OK":
                     return False

@@ -21,7 +21,7 @@ def lost(stage: Stage, cluster: Regions, at: str, *words: str) -> tuple[int, str
 
 
 def wait_told(stage: Stage, cluster: Regions, at: str, words: str, expected: str) -> str:
-    """What the command says, once that is a refusal with the `expected` words."""
+    """Repeats `azimuth region lost` until its refusal contains `expected`, and returns the output."""
     def told() -> str:
         code, said = lost(stage, cluster, at, *words.split())
         assert code == 1, said
@@ -94,7 +94,7 @@ def a_sidecar_finds_the_cluster_that_is_founded_anew_after_a_loss(stage: Stage) 
             return "eu1" not in member.status()["cluster"]["voters"]
         wait_until(has_gone_on, 60, "the voters are replaced")
         cluster.write(sidecar, "key", "old", seconds=60)
-        # A sidecar that is heard before the first election would lend that its epoch.
+        # Freeze the sidecar, or the first election would continue from the sidecar's epoch.
         sidecar.process.send_signal(signal.SIGSTOP)
         member.kill(redis=True)
         shutil.rmtree(member.data_dir)

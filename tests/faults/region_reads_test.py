@@ -22,7 +22,8 @@ def nearby(node: ClusterNode) -> int:
 
 
 def write_and_prove(cluster: Regions, value: str) -> None:
-    """Sets k, and waits until the reader has it and a proof, without a read through azimuth."""
+    """Sets k, and waits until the far replica has the value and a proof of its freshness. Sends no read through
+    azimuth."""
     cluster.write(cluster["eu1"], "k", value)
     cluster.wait_same_data()
     wait_until(lambda: "lag_ms" in cluster["ap1"].status()["cluster"], 30, "a proof at the reader")

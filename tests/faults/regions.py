@@ -38,7 +38,8 @@ def zone_of(name: str) -> tuple[str, str]:
 
 
 class Host:
-    """Where one node stands; what netns.Place is on a bridge. `congestion`: of its TCP, as the kernel names it."""
+    """The network namespace of one node, like netns.Place on a bridge. `congestion` is the kernel's name of a TCP
+    congestion control algorithm."""
 
     def __init__(self, name: str, index: int, congestion: str = "") -> None:
         self.zone = zone_of(name)
@@ -59,7 +60,7 @@ class Host:
 
 @functools.cache
 def compiled(source: str, *flags: str) -> str:
-    """The path of the program or library that a C file of this folder gives."""
+    """Returns the path of the program or library that a C file of this folder gives."""
     output = os.path.join(harness.directory(), source.removesuffix(".c"))
     subprocess.run(["cc", "-O2", *flags, "-o", output, pathlib.Path(__file__).with_name(source)], check=True,
                    timeout=120)
@@ -76,7 +77,8 @@ class Lines:
         devices = [f"{device}:{self.sites.index(site)}" for device, site in sites.items()]
         self.line = subprocess.Popen([compiled("line.c"), *devices], text=True, pass_fds=list(sites),
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        with contextlib.suppress(OSError):  # a real line does not wait for the hosts' processors
+        # Raise the simulator's priority, because a real link is not slowed by busy hosts.
+        with contextlib.suppress(OSError):
             os.setpriority(os.PRIO_PROCESS, self.line.pid, os.nice(0) - 5)
 
     def shape_way(self, source: str, target: str, delay_ms: float = 0, jitter_ms: float = 0, loss: float = 0,
@@ -93,7 +95,7 @@ class Lines:
             self.shape_way(other, site, round_trip_ms / 2, **way)
 
     def cut_off(self, site: str) -> None:
-        """Until the next shape()."""
+        """Drops all packets to and from `site` until the next shape()."""
         self.shape(site, loss=1)
 
     def carried(self, source: str, target: str) -> int:
@@ -136,7 +138,8 @@ class Regions(Cluster, Lines):
         return [f"{node.place.address}:{node.peer_port}" for node in self.nodes if node.voter]
 
     def up(self, but: Sequence[str] = ()) -> None:
-        """Starts all nodes that do not run, `but` those, and waits until they are in sync and the first voter leads."""
+        """Starts all stopped nodes except those in `but`, and waits until they are in sync and the first voter
+        leads."""
         nodes = [node for node in self.nodes if node.id not in but]
         for voter in (True, False):
             starting = [node for node in nodes if node.voter == voter and not node.runs()]

@@ -38,7 +38,7 @@ from rotation import Traffic, give_key, why
 
 
 def earlier_release(stage: Stage) -> str:
-    """The binary that `--previous` names."""
+    """Returns the binary that `--previous` names."""
     previous: str = stage.options.previous
     if not previous:
         raise Skipped("it needs an earlier release: --previous last")
@@ -98,7 +98,8 @@ def files_of(node: ClusterNode, pattern: str) -> list[pathlib.Path]:
 
 @contextlib.contextmanager
 def cluster_of(stage: Stage, **options: Any) -> Iterator[Cluster]:
-    """Not started yet. No release may find a file damaged that the other one has written."""
+    """Yields a cluster that is not started yet. Afterwards checks that neither release has rejected a file as
+    damaged."""
     with Cluster(stage, start=False, **options) as cluster:
         yield cluster
         for node in cluster.nodes:
@@ -273,7 +274,7 @@ def remembered(node: ClusterNode) -> dict[str, Any]:
 
 @only_azimuth
 def each_release_reads_the_others_elections_users_settings_and_scripts(stage: Stage) -> None:
-    """group.state and cluster.config. Each Redis starts empty, and without a configuration file."""
+    """Covers the files group.state and cluster.config. Each Redis starts empty, and without a configuration file."""
     previous = earlier_release(stage)
     with cluster_of(stage, members=4) as cluster:
         cluster.bootstrap = 3
@@ -309,7 +310,8 @@ def each_release_reads_the_others_elections_users_settings_and_scripts(stage: St
 
 
 def wait_marked(nodes: list[ClusterNode], primary: ClusterNode) -> None:
-    """Until these nodes of release 0.4.0 or older have noted that their files hold all that the primary has now."""
+    """Waits until each node (of release 0.4.0 or older) has recorded in aof.mark that its files reach the primary's
+    current offset."""
     replid, offset = primary.redis_info("master_replid"), int(primary.redis_info("master_repl_offset"))
 
     def is_marked(node: ClusterNode) -> bool:
@@ -346,7 +348,7 @@ def recover(cluster: Cluster, fullest: ClusterNode) -> ClusterNode:
 @only_azimuth
 @needs(redis=(7, 0))
 def neither_release_prefers_an_older_snapshot_to_the_others_append_only_files(stage: Stage) -> None:
-    """The files of `redis.command`."""
+    """The files belong to Redis servers that the nodes start through `redis.command`."""
     previous = release_without_checkpoints(stage)
     with cluster_of(stage, members=0) as cluster:
         cluster.bootstrap = 3
@@ -417,7 +419,7 @@ def crash_with_one_whole_file(cluster: Cluster, leader: ClusterNode, fullest: Cl
 
 @only_azimuth
 def i5_a_crash_of_all_in_the_middle_of_the_upgrade_picks_no_wrong_winner(stage: Stage) -> None:
-    """Only a member of the other release than the leader's has all writes."""
+    """The only member that has all writes runs a different release from the leader."""
     previous = release_without_checkpoints(stage)
     for leads, follows in ((previous, stage.binary), (stage.binary, previous)):
         with cluster_of(stage, redis=AOF) as cluster:
@@ -476,7 +478,7 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
 
 
 def conflict_log(node: ClusterNode) -> bytes:
-    """As the node's own release lists it."""
+    """Returns the node's conflict log, as listed by the release that the node runs."""
     return subprocess.run([node.binary, "losers", "--config", node.file, "--json"], capture_output=True, check=True,
                           timeout=60).stdout
 

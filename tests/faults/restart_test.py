@@ -21,7 +21,7 @@ from harness import Stage, only_azimuth, wait_until
 from load import reply_or_disconnect
 from resp import Closed
 
-FOR_EVER_US = "600000000"  # for each key; a SIGTERM ends one such pause
+FOR_EVER_US = "600000000"  # A value for rdb-key-save-delay, which pauses at each key. A SIGTERM ends one such pause.
 
 
 def long_option(parser: argparse.ArgumentParser) -> None:
@@ -115,7 +115,8 @@ class Pair:
         wait_until(lambda: ask(self.node, "GET", "count") == b"%d" % self.count, what="the write arrives")
 
     def start_alone(self) -> int:
-        """What the replica finds on its disk. Afterwards it is in sync."""
+        """Starts the replica while the primary's node is frozen, and returns what it has loaded from disk. Then lets it
+        catch up."""
         self.node.redis.command = ["redis-server"]
         harness.freeze(self.primary.process)
         try:
@@ -298,7 +299,8 @@ def a_member_counts_only_once_writes_reach_its_disk(stage: Stage) -> None:
             with_quorum(primary, ["SET", "key", "new"])
         with primary.client() as client:
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-            with endless_rewrite(member, ["REPLICAOF", "NO", "ONE"]):  # its node has it take a full copy
+            # After this command, the member's node makes Redis do a full resync.
+            with endless_rewrite(member, ["REPLICAOF", "NO", "ONE"]):
                 wait_until(lambda: "append-only file" in str(member.get("/readyz/synced")), what="not synced")
                 assert reply_or_disconnect(client, "SET", "key", "on one disk") != "OK"
                 assert ask(member, "GET", "key") == b"on one disk"

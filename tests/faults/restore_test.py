@@ -74,7 +74,8 @@ def after_flushall_all_keys_are_back_also_after_a_kill(stage: Stage) -> None:
 
 
 class Newcomer(Loop):
-    """Counts, each time on a new connection: a new session has nothing to be told."""
+    """Increments a counter, each time on a new connection, because a new session has no lost writes to be told
+    about."""
 
     def __init__(self, node: ClusterNode) -> None:
         super().__init__(node.id)
@@ -104,7 +105,7 @@ def writes_wait_and_go_on_in_the_restored_data(stage: Stage) -> None:
 
 
 @only_azimuth
-@needs((7, 0))  # before, the tap takes a whole copy too
+@needs((7, 0))  # Before Redis 7.0, azimuth's own replication connection takes a full snapshot too.
 def i3_nothing_counts_as_copied_before_the_first_copy(stage: Stage) -> None:
     file, _ = saved_file(1000, "SET k restored")
     with Cluster(stage, sidecars=1, errors=True) as cluster, contextlib.ExitStack() as stack:

@@ -107,7 +107,7 @@ class Watched:
 
     @contextlib.contextmanager
     def partition(self, primary):
-        """From the other servers only: clients still reach it."""
+        """Cuts the primary off from the other servers. Clients still reach it."""
         def routes(verb):
             with primary.place.net.inside():
                 for each in set(self.servers) - {primary}:

@@ -33,7 +33,7 @@ UNCERTAIN = RespError("UNCERTAIN azimuth")
 NOT_RUN = ("CLUSTERDOWN azimuth", "EXECABORT")
 OUT_OF_TURN = ("has overtaken it", "a command in front of it was lost")
 
-# From a key's value and the argument: its next value, and the reply.
+# Each function maps a key's old value and the argument to the new value and the reply.
 EFFECTS = {
     "GET": lambda old, _: (old, old),
     "STRLEN": lambda old, _: (old, len(old or b"")),
@@ -45,8 +45,8 @@ EFFECTS = {
     "APPEND": lambda old, new: ((old or b"") + new, len(old or b"") + len(new)),
 }
 
-# `commands` are sent, and the last reply counts. `steps` are (effect, key, argument). `join` says how their replies
-# make that one: each is the "same", it is their "list", or their "sum".
+# `commands` are sent, and only the last reply is checked. `steps` are (effect, key, argument). `join` says how that
+# reply relates to the steps' replies: it is the "same" as each, their "list", or their "sum".
 Operation = collections.namedtuple("Operation", "commands steps join")
 
 

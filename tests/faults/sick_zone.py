@@ -44,7 +44,7 @@ class SlowDisk:
         os.truncate(self.delay_file, sync_ms)
 
     def syncs(self) -> int:
-        """How many syncs have finished."""
+        """Returns how many syncs have finished."""
         return self.syncs_file.stat().st_size
 
 
@@ -68,7 +68,7 @@ class Zones(Regions):
 
 
 def doctor(node: netns.PlacedNode) -> list[dict[str, Any]]:
-    """The warnings and problems of `azimuth doctor` on that node's machine."""
+    """Returns the warnings and problems of `azimuth doctor` on that node's machine."""
     with node.place.net.inside():
         done = subprocess.run([node.binary, "doctor", "--json", node.file], capture_output=True, timeout=120)
     return [each for each in json.loads(done.stdout) if each["level"] != "ok"]

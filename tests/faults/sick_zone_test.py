@@ -51,7 +51,7 @@ def bulk_writer(node: PlacedNode, value_bytes: int) -> Loops:
 
 
 def impaired(node: PlacedNode) -> dict[str, Any]:
-    """The impaired members, as that node knows them."""
+    """Returns the impaired members, as that node knows them."""
     return {each["id"]: each["impaired"] for each in node.status()["members"] if each.get("impaired")}
 
 
@@ -76,7 +76,8 @@ def named_by_dns(node: PlacedNode) -> set[str]:
 
 
 def wait_lines_measured(cluster: Zones) -> None:
-    """A line that is bad from the start counts as usual, so the nodes must first probe it in health."""
+    """Waits until the nodes have probed the healthy links. A link that is slow from the start would be taken as
+    normal."""
     def datagrams(node: PlacedNode) -> int:
         return node.status()["cluster"]["datagrams"]["received"]
     goals = {node: datagrams(node) + 80 for node in cluster.nodes}  # enough for several probes of each line
@@ -84,7 +85,7 @@ def wait_lines_measured(cluster: Zones) -> None:
 
 
 def start_with_dns(cluster: Zones) -> None:
-    for node in cluster.nodes:  # DNS names no listener on loopback
+    for node in cluster.nodes:  # Azimuth's DNS answers leave out loopback listeners, so add another listener.
         node.more_text = (f'[[listen]]\naddress = "{node.place.address}:6380"\n'
                           f'[dns]\naddress = "127.0.0.1:{DNS_PORT}"\nname = "redis.test"\n')
     cluster.start()

@@ -46,7 +46,7 @@ def write(node, *commands):
 
 
 def wait_marked(primary):
-    """Until all its writes have a time mark, so that whatever comes next is later."""
+    """Waits until a timestamp covers all of the primary's writes, so that a merge sees any further write as later."""
     written = int(primary.redis_info("master_repl_offset"))
     with primary.redis.connect(timeout=60) as monitor:
         monitor.cmd("MONITOR")

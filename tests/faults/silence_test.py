@@ -61,7 +61,7 @@ class Site:
             return direct.cmd(*command)
 
     def flows(self) -> set[str]:
-        """The local ports of the connections to Redis that azimuth has open."""
+        """Returns the local ports of the connections to Redis that azimuth has open."""
         listed = subprocess.check_output(["ss", "-Htn", "state", "established", "dst", f"{FAR}:{self.redis.port}"],
                                          text=True, timeout=20)
         return {row.split()[2].rsplit(":", 1)[1] for row in listed.splitlines()}
@@ -86,7 +86,7 @@ def sites(stage: Stage) -> list[Site]:
 
 @only_azimuth
 def forgotten_connections_are_replaced(stage: Stage) -> None:
-    """I6: a read is repeated unseen, and a write that may have run is not."""
+    """I6: a read is retried without the client noticing. A write that may have run is not retried."""
     with own_network():
         everywhere = sites(stage)
         for site in everywhere:
@@ -96,7 +96,7 @@ def forgotten_connections_are_replaced(stage: Stage) -> None:
         for site in everywhere:
             assert site.reader.read() == b"v", site.mode
             assert (reply := reply_or_disconnect(site.writer)) in (1, DISCONNECTED), (site.mode, reply)
-            # Each connection is found dead by itself, and until then a new write may still take it.
+            # Each dead connection is detected separately, and until then a new write may still be sent on it.
             wait_until(lambda: site.forgotten.isdisjoint(site.flows()), what=f"all are replaced, {site.mode}")
             assert site.connect().cmd("INCR", "n") == 2, site.mode
             assert site.logs_silence(), site.mode

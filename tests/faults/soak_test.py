@@ -40,7 +40,7 @@ from node import hang_up
 from resp import TLS_PORTS, RespError
 
 HEAL_SECONDS = 60
-LOSSY_SECONDS = 1.0  # an `async` write may be lost that was acknowledged so shortly before a fault
+LOSSY_SECONDS = 1.0  # An `async` write may be lost if it was acknowledged within this time before a fault.
 SAMPLES_MIN = 8
 
 
@@ -60,7 +60,8 @@ class Usage(NamedTuple):
 
 
 def growth(samples: list[Usage]) -> str:
-    """Compares the last quarter with the second, by which caches and pools have filled. Empty: it has not grown."""
+    """Describes any growth from the second quarter of the samples to the last, or returns "". The first quarter is left
+    out because caches and pools are still filling."""
     quarter = len(samples) // 4
     early, late = (Usage._make(statistics.median(column) for column in zip(*part))
                    for part in (samples[quarter:2 * quarter], samples[-quarter:]))
@@ -215,7 +216,7 @@ CHORES = [Soak.change_users, Soak.change_a_setting, Soak.back_up, Soak.reload, S
 
 
 class Run:
-    """The clients of a soak, and the books on it."""
+    """The clients of a soak test, and the records of what happened to them."""
 
     def __init__(self, soak: Soak) -> None:
         self.soak, self.began = soak, time.monotonic()
@@ -228,19 +229,21 @@ class Run:
         self.loads = (self.writers, self.sessions, self.visitors)
         self.faults: list[Failover] = []
         self.samples: dict[str, list[Usage]] = {node.id: [] for node in soak.elders}
-        # What happened without a fault: while the primary kept its lease, and when a stall had cost it that.
+        # Disruptions without an injected fault. They go to `after_stalls` if a stall of the machine had cost the
+        # primary its lease, and otherwise to `uncaused`.
         self.uncaused: list[str] = []
         self.after_stalls: list[str] = []
 
     def settle(self) -> Any:
-        """Until the cluster is whole and each client has got on since. Returns the primary."""
+        """Waits until the cluster has healed and each client has made progress since. Returns the primary."""
         self.soak.heal()
         for load in self.loads:
             load.progress(2, HEAL_SECONDS)
         return self.soak.heal()
 
     def upsets(self) -> collections.Counter[str]:
-        """Without the sessions, which may use a connection again only long after a fault has ended it."""
+        """Counts client disruptions and elections. Session clients are left out, because they may notice a closed
+        connection only long after the fault."""
         epoch = self.soak.cluster.wait_primary().status()["epoch"]
         return self.visitors.upsets() + self.writers.errors() + collections.Counter(elections=epoch)
 
@@ -260,7 +263,7 @@ class Run:
             said = f"at {began - self.began:.0f} s, in {chore.__name__ if chore else 'a calm'}: {dict(upsets)}"
             (self.after_stalls if stalled else self.uncaused).append(said)
         for node in self.soak.elders:
-            if node is not primary:  # which holds the connections of all other nodes
+            if node is not primary:  # The primary is skipped, because it holds the connections of all other nodes.
                 self.samples[node.id].append(Usage.of(node.process.pid))
 
     def play(self, minutes: float) -> None:

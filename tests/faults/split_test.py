@@ -90,7 +90,7 @@ def one_against_two(stage):
                     assert "no majority" in answer(alone, "AZIMUTH SWITCHOVER")
                     check_refusals(alone)
                     check_refusals(sidecar)
-                    time.sleep(stage.options.seconds)  # the fault itself
+                    time.sleep(stage.options.seconds)  # This is the duration of the split.
                 wait_until(lambda: all(map(alone.events, ("split_began", "split_ended", "merge_done"))), 60, "logged")
         wait_until(lambda: answer(sidecar, "AZIMUTH CONSISTENCY strong", "SCARD safe") == 2, 60, "a strong read")
 
@@ -113,7 +113,7 @@ def two_against_two(stage):
                     replies = [client.cmd("AZIMUTH", "TOKEN", token), reply_or_disconnect(client, "GET", "last")]
                 # The token is unknown here, or its write counts as lost.
                 assert "TRYAGAIN" in str(replies) or replies == ["OK", DISCONNECTED], replies
-            time.sleep(stage.options.seconds)  # the fault itself
+            time.sleep(stage.options.seconds)  # This is the duration of the split.
 
 
 @only_azimuth
@@ -131,7 +131,7 @@ def three_sides_a_witness_and_a_restart(stage):
             third.kill()
             third.start()
             books.progress(5)
-            time.sleep(stage.options.seconds)  # the fault itself
+            time.sleep(stage.options.seconds)  # This is the duration of the split.
 
 
 @only_azimuth

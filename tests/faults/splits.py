@@ -24,7 +24,7 @@ HOLD_S = HOLD_MS / 1000
 
 
 def lease_changed(since):
-    """Whether any node has gained a primary's lease since that time, or lost it since one hold time earlier."""
+    """Returns whether any node has gained a primary's lease since that time, or lost it since one hold time earlier."""
     logs = "".join(log.read_text(errors="replace") for log in pathlib.Path(directory()).glob("*/log"))
     stamps = re.findall(r"^ts=(\S+) .*event=lease_(lost|held)", logs, re.M)
     return any(datetime.datetime.fromisoformat(stamp).timestamp() >= since - (HOLD_S if event == "lost" else 0)
@@ -32,7 +32,8 @@ def lease_changed(since):
 
 
 def check_stall(since, what):
-    """A machine that stalls lets the hold time or a lease run out. Only then may a stall explain the failure."""
+    """Blames the failure `what` on a stall of the machine, but only if the hold time or a lease has run out since
+    `since`."""
     stalled = time.time() - since >= HOLD_S
     with contextlib.suppress(Late):
         stalled = stalled or wait_until(lambda: lease_changed(since), HOLD_S)
@@ -73,8 +74,9 @@ def ask(node, *commands):
 
 
 class Bookkeeper(Repeater):
-    """Writes each token as a key, a field and an element, and counts it, in one transaction. With `contends` it then
-    writes the key "last", as all its like do. It goes on whatever fails, and keeps what was acknowledged."""
+    """A client that writes each token as a key, a field and an element, and counts it, in one transaction. With
+    `contends` it then writes the key "last", which all Bookkeepers share. It continues after failures, and records the
+    acknowledged tokens."""
 
     def __init__(self, node, prefix="", pause=0.005, contends=False):
         super().__init__(node.id, node.client, self.write, pause, reconnects=True)
@@ -95,7 +97,7 @@ class Bookkeeper(Repeater):
 
 
 def read_books(prefix=""):
-    """The commands that return the Bookkeepers' keys, fields, elements and count."""
+    """Returns the commands that return the Bookkeepers' keys, fields, elements and count."""
     return f"KEYS {prefix}token:*", f"HKEYS {prefix}hash", f"LRANGE {prefix}list 0 -1", f"GET {prefix}count"
 
 
@@ -113,7 +115,7 @@ def wait_merge(node, *states):
 
 
 def wait_settled(cluster):
-    """Until the group is whole and no member has a merge under way; the primary."""
+    """Waits until the cluster is healthy and no member is merging. Returns the primary."""
     def settled():
         primary = cluster.wait_whole()
         rejoined = all(node is primary or node.redis_role() == "slave" for node in cluster.members())
@@ -171,7 +173,8 @@ def filed(node):
 
 
 class Split:
-    """The primary's azimuth dies, so that nobody gets what its Redis is told afterwards, and the others elect."""
+    """Creates a split by killing the primary's azimuth. Later writes to its Redis (the loser) are not replicated, and
+    the other members elect a new primary (the winner)."""
 
     def __init__(self, cluster, primary=None):
         self.cluster = cluster

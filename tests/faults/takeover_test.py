@@ -79,7 +79,7 @@ class Moving(PlacedCluster):
         wait_until(refused, 30, f"a refusal that says {words}")
 
     def take_over(self, *flags: str, at: int = 0) -> str:
-        """Asks again while a loaded machine makes it give up."""
+        """Runs the takeover and returns its output. Retries, because the command may give up on a busy machine."""
         def output() -> str:
             done = self.ask(*flags, at=at)
             print(done.stderr, end="", flush=True)
@@ -164,7 +164,7 @@ def what_stands_in_the_way_is_named_and_clients_go_on(stage: Stage) -> None:
         assert "ask a member" in cluster.ask(at=3).stderr
         assert "not lost" in cluster.ask("--without-source").stderr
         with Writers(stage, [a1, s1], 2, ("async",)) as writers:
-            # On a member's own machine, so that its address does not tell it from azimuth.
+            # This client runs on a member's machine, so that it has the same IP address as azimuth.
             with a1.place.net.inside(), Client(cluster.source.address) as direct:
                 direct.pipeline(["CLIENT", "SETNAME", "cron"], ["SET", "direct", "1"])
                 cluster.wait_refusal("straight", a1.place.address, "cron", "--force")

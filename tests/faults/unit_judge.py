@@ -1,6 +1,9 @@
 """Judges the merge of applications.py's histories by properties (I3, I10, I11), and shares nothing with azimuth.
 
 The file of losers says which writes were given up. The result must be the winner's data with all the others applied.
+
+The loser is the side of a split whose writes are merged into the winner's data, and the fork is the last state that
+both share. A write is "filed" if it is in the file of losers (the conflict log). A unit is a transaction or a script.
 """
 import collections
 import dataclasses
@@ -55,7 +58,8 @@ class Case:
                 if effect.how in ("put", "push") and effect.value and self.loser[cell]}
 
     def filings(self, act: Act) -> list[set[int | None]]:
-        """For each value that is left of an act: the units under which it is in the file."""
+        """For each value of `act` that the loser still has, returns the units under which the file of losers lists
+        it."""
         return [{line.unit for line in self.lines if line[:2] == (cell, self.loser[cell])}
                 for cell, author in self.authors.items() if author is act]
 
@@ -75,7 +79,7 @@ def collide(ours: Effect, theirs: Effect) -> bool:
 
 
 def meet(ours: Effect, theirs: Effect) -> bool:
-    """A merge has some reason to give up ours."""
+    """Returns whether the winner's write `theirs` gives a merge any reason to discard the loser's write `ours`."""
     return ours.key == theirs.key and (
         collide(ours, theirs) or any(each.how == "put" and not each.part for each in (ours, theirs))
         or (ours == theirs and ours.how == "push")
@@ -83,7 +87,8 @@ def meet(ours: Effect, theirs: Effect) -> bool:
 
 
 def may_overwrite(act: Act, rivals: list[tuple[Act, Effect]]) -> bool:
-    """Only a later single write does, and not what a unit wrote, unless a single write has replaced that."""
+    """Returns whether `act` may overwrite the winner's writes `rivals`. It must be a single write that is later than
+    all of them. A value written by a unit is protected until a single write replaces it."""
     protected = False
     for rival, effect in rivals:
         protected = rival.is_unit or (protected and effect.how != "put")
@@ -91,7 +96,7 @@ def may_overwrite(act: Act, rivals: list[tuple[Act, Effect]]) -> bool:
 
 
 def possible(case: Case, cell: Cell) -> set[int]:
-    """What the loser's writes that are not filed can make of the winner's value."""
+    """Returns the values that `cell` may have after the loser's unfiled writes are applied to the winner's value."""
     values = {case.winner[cell]}
     rivals = [(act, each) for act, each in case.theirs if covers(each, cell) and each.how not in ("ttl", "trim")]
     builds_on_filed = was_put = False
@@ -126,7 +131,8 @@ def invariants_hold(case: Case) -> Iterator[object]:
 
 
 def values_are_the_winners_with_what_is_not_filed(case: Case) -> Iterator[object]:
-    """So no unit is merged in part, nothing is both merged and filed, and the winner's writes stay."""
+    """This property implies that no unit is merged in part, nothing is both merged and filed, and the winner's writes
+    stay."""
     for cell in case.cells:
         if case.result[cell] not in (values := possible(case, cell)):
             yield cell, case.result[cell], "is none of", values

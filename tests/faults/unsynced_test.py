@@ -89,7 +89,7 @@ def new_rack(stage: Stage, options: Sequence[str]) -> Iterator[Rack]:
 
 
 def on_disk(stage: Stage, node: ClusterNode) -> set[bytes]:
-    """The keys that a plain server loads from a copy of its files."""
+    """Returns the keys that a plain server loads from a copy of its files."""
     plain = RedisServer(start=False)
     shutil.copytree(node.redis.dir, plain.dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("redis.*"))
     if subprocess.run([stage.binary, "trim-aof", plain.dir], capture_output=True).returncode == 0:
@@ -157,7 +157,7 @@ def after_a_cut(stage: Stage, moment: Moment, *options: str) -> Iterator[Rack]:
         with rack.writers() as writers:
             writers.progress(40)
             moment(rack, nodes)
-            time.sleep(stage.random.uniform(0, 2.5))  # any moment is right
+            time.sleep(stage.random.uniform(0, 2.5))  # The cluster must survive a cut at any moment.
             rack.cut(nodes)
             writers.stop()
         print(f"       {moment.__name__}: {len(rack.acknowledged)} writes", flush=True)
@@ -201,7 +201,8 @@ def with_always_the_files_of_one_redis_may_be_lost_too(stage: Stage) -> None:
 
 @only_azimuth
 def with_always_one_whole_disk_may_be_lost_too(stage: Stage) -> None:
-    """That voter has lost its votes, so the others may wait for it. Their advice must then lose nothing."""
+    """The voter with the lost disk has forgotten its votes, so the others may wait for it. Following their advice must
+    then lose no write."""
     for moment in moments(stage):
         with after_a_cut(stage, moment, *ALWAYS) as rack:
             emptied, *others = stage.random.sample(rack.cluster.nodes, 3)

@@ -1,4 +1,4 @@
-"""A cluster whose redis-servers are upgraded one by one: a newer one's full copies are nothing to an older one."""
+"""A cluster's redis-servers are upgraded one by one. An older server cannot load a full resync from a newer one."""
 # load: 45 s, 35 % of a core
 # checks: release --newer redis-8.8 --only quorum_writers
 import argparse
@@ -20,11 +20,11 @@ def newer_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--newer", default="redis-8.0",
                         help="what is upgraded to: as --server, whose full copies that one cannot load")
     if harness.server_has(redis=(8, 0), valkey=None) and not parser.get_default("server"):
-        parser.set_defaults(server="redis-6.0")  # the machine's own is not older
+        parser.set_defaults(server="redis-6.0")  # The machine's default server is too new to be the older version.
 
 
 def upgrade(stage: Stage, node: ClusterNode) -> None:
-    """Its Redis ends, and another one starts in its place, with nothing but its files."""
+    """Replaces the node's Redis by the newer version, which starts from the same files."""
     node.redis.kill()
     node.redis.program = os.path.join(server_folder(stage.options.newer), "redis-server")
     node.redis.restart()
@@ -38,7 +38,7 @@ def keys_at(node: ClusterNode) -> object:
 @only_azimuth
 def among_equals_the_older_server_leads(stage: Stage) -> None:
     with Cluster(stage, start=False) as cluster:
-        upgrade(stage, cluster.by_id("a1"))  # which would win: it has the lowest id
+        upgrade(stage, cluster.by_id("a1"))  # a1 would normally win the election, since it has the lowest id.
         for node in cluster.nodes:
             node.start()
         assert cluster.wait_whole().id != "a1"
@@ -54,7 +54,7 @@ def replicas_first_and_the_primary_last(stage: Stage) -> None:
                 upgrade(stage, node)
                 wait_until(lambda each=node: keys_at(each) == 1, 20, "a copy of the older one's")
                 cluster.wait_whole()
-        # It is said before it happens, and what is not too far behind stays.
+        # The switchover warns of the problem in advance. A replica that needs no full resync keeps replicating.
         cluster.switch_over(old)
         assert "cannot load a full copy" in wait_until(lambda: old.events("hand_over"), what="logged")[-1]
         new = cluster.wait_primary(but=old)
@@ -62,7 +62,7 @@ def replicas_first_and_the_primary_last(stage: Stage) -> None:
         cluster.write(new, "k2", "v")
         wait_until(lambda: keys_at(old) == 2, 10, "the stream")
 
-        # With nothing of the history it needs a full copy. That does not begin, and both sides name the cause.
+        # After losing its data, the older Redis needs a full resync. None is started, and both nodes report why.
         copies = new.redis_info("sync_full")
         old.redis.kill()
         old.redis.restart()

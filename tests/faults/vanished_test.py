@@ -1,4 +1,4 @@
-"""A machine vanishes without a word, as by a power failure: what was asked of its Redis ends all the same."""
+"""A machine vanishes silently, as in a power failure. Requests that were sent to its Redis must not hang."""
 # load: 20 s, 45 % of a core
 import contextlib
 import re
@@ -22,7 +22,7 @@ REQUESTS = (["GET", "k"], ["SET", "k", "v"], ["INCR", "n"], ["EVAL", "return 1",
 
 
 def is_told(client):
-    """It did not run, or nobody knows: the connection ends."""
+    """Checks that the client is disconnected, as it must be if its request did not run or has an unknown outcome."""
     assert (reply := reply_or_disconnect(client)) == DISCONNECTED, reply
 
 
@@ -47,7 +47,7 @@ def admitted(cluster, node, count):
 
 @contextlib.contextmanager
 def apart(*options):
-    """A machine for azimuth, which the test stands on, and another one with a Redis, its first value."""
+    """Sets up one machine for azimuth and the test, and another with a Redis. Yields the Redis."""
     hub = netns.new_hub()
     near, far = (Place(hub, index) for index in range(2))
     redis = PlacedRedis(far, "--protected-mode", "no", *options, host=far.address)
@@ -92,7 +92,7 @@ def a_busy_redis_is_waited_for_and_a_vanished_machine_is_not(stage):
 
 @only_azimuth
 def a_machine_is_not_gone_for_one_connection_that_is_cut(stage):
-    """That of the watch over Redis, which is known by its questions."""
+    """The test cuts azimuth's monitoring connection to Redis, which it recognizes by its commands."""
     with apart() as redis:
         azimuth = stage.azimuth(redis, settings=[f"cluster.hold_timeout_ms={HOLD}"])
         with azimuth.connect() as blocked, azimuth.connect() as client, redis.connect() as admin:
@@ -108,7 +108,7 @@ def a_machine_is_not_gone_for_one_connection_that_is_cut(stage):
 
 @only_azimuth
 def what_a_sidecar_has_asked_of_a_vanished_machine_ends(stage):
-    """Of a member whose Redis is elsewhere."""
+    """The sidecar's requests go through a member whose Redis is on another machine."""
     with apart("--min-replicas-to-write", "999999") as redis:
         with Cluster(stage, members=0, sidecars=1, start=False, text=f"hold_timeout_ms = {HOLD}\n") as cluster:
             cluster.bootstrap = 1
@@ -145,7 +145,7 @@ def what_other_nodes_have_sent_to_a_vanished_primary_ends(stage):
         is_told(blocked)
         is_told(busy)
         for client in others:
-            reply_or_disconnect(client)  # by the next primary, or by none
+            reply_or_disconnect(client)  # Either the next primary answers, or the client is disconnected.
         for client in clients:
             client.close()
 

@@ -36,7 +36,7 @@ def large_value(user: str) -> bytes:
 
 
 def preparation() -> list[Sequence[Any]]:
-    """The commands that make the users and their fixed keys."""
+    """Returns the commands that make the users and their fixed keys."""
     commands: list[Sequence[Any]] = []
     for user in USERS:
         commands += [["ACL", "SETUSER", user, "on", f">{password_of(user)}", f"~{user}:*", "+@all", "-@dangerous",
@@ -47,7 +47,7 @@ def preparation() -> list[Sequence[Any]]:
 
 
 def excused(reply: Any) -> Any:
-    """The reply, unless it is an error that a fault may cause."""
+    """Returns `reply`, or raises Closed if it is an error that a fault may cause."""
     if isinstance(reply, RespError) and reply.startswith(EXCUSED):
         raise Closed(reply)
     return reply
@@ -82,7 +82,7 @@ class Visitor(Loop):
     """One connection at one node, which is made again after each upset. A subclass plays one habit."""
 
     pause_seconds = 0.3
-    resp = 0  # 0: either
+    resp = 0  # The RESP version. 0 allows either.
     uses_tls = False
     client: Any
 
@@ -119,12 +119,12 @@ class Visitor(Loop):
         pass
 
     def play(self, token: bytes) -> bool | None:
-        """`token` is new each time. False: this turn is no progress."""
+        """Runs one turn with a unique `token`. Returns False if the turn does not count as progress."""
         raise NotImplementedError
 
 
 class Pipeliner(Visitor):
-    """It is its own user, in its own database."""
+    """Checks with pipelines that the connection keeps its user and its database."""
 
     def begin(self) -> None:
         self.database = self.rng.randrange(DATABASES)
@@ -172,7 +172,8 @@ class Popper(Visitor):
 
 
 class Subscriber(Visitor):
-    """It has errors off, so no message may be skipped while it stays connected. A deaf one makes no progress."""
+    """A subscriber with AZIMUTH ERRORS off, which must miss no message while it stays connected. A turn in which its
+    message does not arrive is no progress."""
 
     def begin(self) -> None:
         verb = self.rng.choice((b"subscribe", b"psubscribe"))
@@ -236,12 +237,13 @@ class SlowReader(Visitor):
     def play(self, token: bytes) -> None:
         self.client.send_raw((encode(["GET", f"{self.user}:large"]) + encode(["ECHO", token])) * 20)
         for wanted in [large_value(self.user), token] * 20:
-            self.over.wait(0.02)  # the slowness itself
+            self.over.wait(0.02)  # This pause is what makes the reader slow.
             held(excused(self.client.reply()) == wanted, "a slow reader got another's reply")
 
 
 class Vanisher(Visitor):
-    """Its short connections end in the middle of something. No key that ends in `:never` may come of it."""
+    """Closes short connections in the middle of a request. The unfinished writes must never create their key, which
+    ends in `:never`."""
 
     def play(self, token: bytes) -> None:
         never = f"{self.user}:never"

@@ -42,7 +42,7 @@ def windows_grow_on_a_long_line_and_shrink_when_idle(stage: Stage) -> None:
 
 
 def passes(cluster: Regions, client: Client, source: str, target: str) -> bool:
-    """Whether the line was in use during one INCR, but carried less than a link's buffers hold."""
+    """Returns whether the line was in use during one INCR, but carried less than a link's buffers hold."""
     before = cluster.carried(source, target)
     assert isinstance(client.cmd("INCR", "n"), int)
     return 8 << 10 < cluster.carried(source, target) - before < 256 << 10
