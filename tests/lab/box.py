@@ -54,7 +54,7 @@ def side_by_side(*jobs: Callable[[], object]) -> None:
 
 
 def joining(groups: list[Path]) -> list[str]:
-    """The first words of a command that is to run in these cgroups."""
+    """Returns the first words of a command that is to run in these cgroups."""
     moves = [f"echo $$ >{shlex.quote(str(group / 'cgroup.procs'))}" for group in groups]
     return ["sh", "-ec", "; ".join([*moves, 'exec "$@"']), "sh"]
 
@@ -83,12 +83,12 @@ class Host:
 
     @property
     def pid(self) -> int:
-        """Of the host's process 1, as the real machine counts."""
+        """The pid of the host's process 1, as seen from the real machine."""
         assert self.is_on, f"{self.name} is powered off"
         return int((self.folder / "pid").read_text())
 
     def command(self, *words: Word) -> list[str]:
-        """The command line that runs `words` on this host, for subprocess; it needs `box.environment`."""
+        """Returns the command line that runs `words` on this host, for subprocess; it needs `box.environment`."""
         return [*joining([group / cgroups.DAEMONS for group in self.groups]), "nsenter", f"--target={self.pid}",
                 *NAMESPACES, "env", f"--chdir={os.getcwd()}", *map(str, words)]
 
@@ -159,7 +159,8 @@ class Host:
             return thread.submit(enter).result()
 
     def connect(self, address: Address, timeout: float = 20) -> socket.socket:
-        """A TCP connection from this host to an IP address. A name raises ValueError: the machine would look it up."""
+        """Opens a TCP connection from this host to an IP address. A host name raises ValueError, because the real
+        machine would resolve it."""
         ipaddress.ip_address(address[0])
         sock = self.in_network(lambda: socket.create_connection(address, timeout))
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -223,7 +224,8 @@ class Host:
             raise
 
     def _plug_in(self) -> None:
-        # Only the network is the box's here: the host's pid means something on the real machine alone.
+        # Enter only the box's network namespace, because the host's pid is valid only in the real machine's pid
+        # namespace.
         subprocess.run(["nsenter", f"--target={self.box.pid}", "--net", "ip", "link", "add", self.name, "up", "master",
                         "bridge0", "type", "veth", "peer", "name", "eth0", "netns", str(self.pid), "address",
                         f"02:00:00:00:00:{self.number:02x}"], env=self.box.environment, check=True)
@@ -231,10 +233,11 @@ class Host:
                  input=f"address add {self.ip}/24 dev eth0\nlink set eth0 up\nroute add default via {ROUTER}\n")
 
     def start_services(self) -> None:
-        """What a kind of host starts at boot."""
+        """Subclasses override this to start their daemons at boot."""
 
     def power_off(self) -> None:
-        """A power failure: the cable goes first, so no peer is told. Files keep what was written, synced or not."""
+        """Simulates a power failure. The network link is removed first, so no peer sees a connection close. Files keep
+        even unsynced writes."""
         if not self.is_on:
             return
         self.box.run("ip", "link", "delete", self.name)
@@ -265,7 +268,8 @@ class Box(Host):
         self.tools = {part: Path(path) for part, path in facts["tools"].items()}
         path = [self.tools[part] / "bin" for part in ("engines", "clients", "kubernetes", "compose")]
         path += [self.tools["engines"] / "usr/bin", self.tools["engines"] / "usr/sbin"]
-        # Nothing of the caller's: a proxy, a DOCKER_HOST or a KUBECONFIG would name something outside.
+        # The caller's environment is not inherited, because a proxy, DOCKER_HOST or KUBECONFIG would point outside the
+        # lab.
         self.environment = {"PATH": ":".join(map(str, path)) + ":/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8",
                             "HOME": str(folder / "home"), "KUBECONFIG": str(folder / "kubeconfig")}
         super().__init__(self, "box", 1)
@@ -285,7 +289,8 @@ def check_machine() -> dict[str, Path]:
 
 @contextlib.contextmanager
 def new_box() -> Iterator[Box]:
-    """A box that ends with the block, or with this process however that ends. Skips where none can be made."""
+    """Yields a box that is destroyed when the block ends or this process dies. Skips the tests if the machine cannot
+    run one."""
     with contextlib.ExitStack() as stack:
         try:
             callers = check_machine()
@@ -309,7 +314,8 @@ def new_box() -> Iterator[Box]:
 
 @contextlib.contextmanager
 def swept_afterwards(folder: Path, groups: list[Path]) -> Iterator[int]:
-    """Gives the reading end of a pipe that ends with the block or with this process. Waits for the janitor's work."""
+    """Starts janitor.py, and yields the read end of a pipe that closes when the block or this process ends. After the
+    block, waits for the janitor to clean up."""
     reading, writing = os.pipe()
     janitor = subprocess.Popen([sys.executable, "-B", HERE / "janitor.py", folder, *groups], stdin=reading,
                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, start_new_session=True)

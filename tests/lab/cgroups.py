@@ -19,7 +19,9 @@ NEEDED = {1: {"cpu", "cpuacct", "cpuset", "devices", "freezer", "memory", "pids"
 PREFIX = "azimuth-lab-"
 CALLERS = "azimuth-callers"
 DAEMONS = "daemons"
-WEIGHT = 4  # against other processes; with the default, all hosts together would get the share of one compiler
+# The lab's CPU weight relative to other processes. With the default, all hosts together would get the share of one
+# compiler.
+WEIGHT = 4
 REMOVAL_SECONDS_MAX = 120
 DELEGATE = "run it under `systemd-run --scope -p Delegate=yes`"
 
@@ -29,7 +31,8 @@ class Unusable(Exception):
 
 
 def of_caller() -> dict[str, Path]:
-    """This process's cgroup in each mounted hierarchy, by the hierarchy's controllers; version 2 has the key ""."""
+    """Returns this process's cgroup in each mounted hierarchy, by the hierarchy's controllers; version 2 has the key
+    ""."""
     mounts = [line.split() for line in Path("/proc/self/mountinfo").read_text().splitlines()]
     found = {}
     for line in Path("/proc/self/cgroup").read_text().splitlines():
@@ -67,7 +70,7 @@ def is_delegated(group: Path) -> bool:
 
 @contextlib.contextmanager
 def locked(group: Path) -> Iterator[None]:
-    """Labs that start and end at once take turns at the caller's cgroup."""
+    """Locks the cgroup, so that labs which start or end at the same time change it one at a time."""
     descriptor = os.open(group, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)

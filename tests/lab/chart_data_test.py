@@ -51,7 +51,7 @@ def backups_are_kept_and_uploaded_and_a_new_release_starts_from_one(stage: Any) 
 
 @test
 def a_scheduled_backup_is_recovered_into_a_new_namespace(stage: Any) -> None:
-    """By the manual's steps. The name is too long for a CronJob."""
+    """Follows the manual's steps, with a release name that is too long for a CronJob."""
     with new_release(stage) as new, new.kube.namespace() as old_ns:
         old = Release(new.kube, old_ns, "payments-settlement-production-eu-central-1-sessions")
         new.helm("install")

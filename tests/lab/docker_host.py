@@ -18,7 +18,7 @@ class Docker(ContainerHost):
         self.load_images()
 
     def start_engine(self) -> None:
-        # Apart, as under systemd: a containerd that dockerd starts has only 15 s to come up.
+        # Start containerd separately, as systemd does. If dockerd started it, it would have only 15 s to come up.
         if not self.has_daemon("containerd"):
             self.start_containerd('disabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
         programs = self.box.tools["engines"] / "usr"

@@ -40,7 +40,7 @@ def engine(stage: harness.Stage) -> Docker:
 
 
 def new_folder() -> Path:
-    """Root's, and open to all, as Docker makes one for a mount."""
+    """Returns a new folder that root owns and all can read, like one that Docker creates for a mount."""
     folder = Path(tempfile.mkdtemp(dir=harness.directory()))
     folder.chmod(0o755)
     return folder
@@ -111,7 +111,7 @@ class Cluster:
         self.write_settings(settings.replace('durability = "async"', 'durability = "quorum"'))
 
     def write_settings(self, text: str) -> None:
-        """As git does: a running container keeps the file that it has mounted."""
+        """Replaces cluster.toml by a new file, as git does, so a running container still sees the old file."""
         assert 'durability = "quorum"' in text
         (self.folder / "cluster.toml").unlink(missing_ok=True)
         (self.folder / "cluster.toml").write_text(text)

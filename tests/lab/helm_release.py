@@ -33,12 +33,13 @@ class Release:
         self.wait_whole()
 
     def helm(self, verb: str, **values: Any) -> str:
-        """Does not wait for the pods. A value of None is taken out."""
+        """Runs `helm VERB` with `values` added to the release's values, without waiting for the pods. None removes a
+        value."""
         self.values = {key: value for key, value in {**self.values, **values}.items() if value is not None}
         return self.ns.helm(verb, self.name, self.chart, "--values=-", input=json.dumps(self.values))
 
     def refusal(self, verb: str, **values: Any) -> str:
-        """What helm says to values that it is to refuse."""
+        """Checks that helm rejects `values`, and returns its output."""
         said = self.ns.helm(verb, self.name, self.chart, "--values=-", input=json.dumps({**self.values, **values}),
                             check=False)
         assert "Error" in said, said
@@ -67,12 +68,12 @@ class Release:
         self.ns.kubectl("rollout", "status", f"deployment/{self.name}", "--timeout=300s")
 
     def budget(self) -> tuple[int, int]:
-        """The healthy pods that the disruption budget counts, and the evictions that it allows."""
+        """Returns the healthy pods that the disruption budget counts, and the evictions that it allows."""
         status = self.ns.get("poddisruptionbudget", self.name)["status"]
         return status["currentHealthy"], status["disruptionsAllowed"]
 
     def starts(self) -> dict[str, tuple[str, int]]:
-        """For each pod, what changes when it is replaced or one of its containers restarts."""
+        """Returns each pod's uid and restart count, which change when it is replaced or a container restarts."""
         return {name: (pod["metadata"]["uid"], sum(each["restartCount"] for each in containers_of(pod)))
                 for name, pod in self.pods().items()}
 
@@ -99,7 +100,7 @@ class Release:
             == stateful_set["status"]["updateRevision"] for pod in pods)
 
     def wait_whole(self) -> None:
-        """Until all pods are current and ready, and the voters are these pods."""
+        """Waits until all pods are current and ready, and the voters are these pods."""
         wait_patiently(lambda: self.is_rolled_out() and sorted(self.status().get("cluster", {}).get("voters", []))
                        == sorted(self.pods()), f"{self.name} is whole", 600)
 
@@ -113,7 +114,7 @@ class Release:
         return base64.b64decode(json.loads(text)["data"][key]).decode() if text else None
 
     def client(self, password: str | None = None, node: str = "n1", **options: Any) -> HostClient:
-        """Through the Service, as soon as that leads somewhere; with the generated password unless another is given."""
+        """Connects through the Service, retrying until a pod accepts. `password` defaults to the generated one."""
         def connect() -> HostClient | None:
             with contextlib.suppress(OSError):
                 return self.kube.nodes[node].client(self.address, password or self.secret(), **options)
@@ -149,7 +150,7 @@ def put_secret(ns: Namespace, name: str, data: dict[str, str]) -> None:
 
 @contextlib.contextmanager
 def new_release(stage: Any, **arrangement: Any) -> Iterator[Release]:
-    """Not installed yet, in a namespace of its own. `arrangement` is for Lab.kubernetes()."""
+    """Yields a release in a new namespace, not yet installed. `arrangement` is passed to Lab.kubernetes()."""
     kube = Lab.shared(stage).kubernetes(**arrangement)
     with kube.namespace() as ns:
         yield Release(kube, ns)

@@ -47,7 +47,8 @@ mount_files() {
   echo "nameserver $nameserver" >/etc/resolv.conf
 }
 
-# Only the network's sysctls are the host's own. The kubelet insists on some others, and is shown files instead.
+# Only network sysctls are private to a host. The kubelet requires certain values of some others, so plain files are
+# mounted over those.
 protect_sysctls() {
   local setting file
   mount --bind /proc/sys /proc/sys

@@ -18,7 +18,7 @@ from box import HERE, Box, Host
 DOCKER_EXAMPLES = HERE.parents[1] / "examples/docker"
 BIN = "/usr/local/bin"
 PAUSE = "pause:lab"
-SECOND = 10**9  # in a health check
+SECOND = 10**9  # Docker's health checks give durations in nanoseconds.
 
 
 class Folder(NamedTuple):
@@ -30,7 +30,8 @@ class Link(NamedTuple):
     target: str
 
 
-# By their paths in the image. A Path is copied, a str is the text itself; programs and scripts become executable.
+# `Files` maps paths in the image to their sources. A Path is copied, and a str is the content itself. Programs and
+# scripts become executable.
 Source = Path | str | Folder | Link
 Files = Mapping[str, Source]
 
@@ -124,11 +125,11 @@ class Catalogue(dict[str, Image]):
         self.update({image.tag: image for image in images})
 
     def program(self, name: str, binary: Path) -> Files:
-        """A binary in /usr/local/bin, and the libraries that it needs and the Debian root lacks."""
+        """Returns a binary in /usr/local/bin, and the libraries that it needs and the Debian root lacks."""
         files = {f"{BIN}/{name}": binary}
         listing = subprocess.run(["ldd", binary], capture_output=True, text=True).stdout
         for library, path in re.findall(r"(\S+) => (/.*) \(0x", listing):
-            if "/../lib/" in path:  # conda-forge's programs look beside themselves
+            if "/../lib/" in path:  # conda-forge's programs look for libraries relative to their own path.
                 files[f"/usr/local/lib/{library}"] = Path(path)
             elif library not in self._in_debian:
                 files[f"/usr/lib/x86_64-linux-gnu/{library}"] = Path(path)

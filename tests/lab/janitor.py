@@ -12,7 +12,7 @@ import cgroups
 
 
 def main() -> None:
-    if os.fork():  # ctest kills all descendants of a program that takes too long
+    if os.fork():  # Detach, because ctest kills all descendants of a program that times out.
         return
     for each in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):  # as when the caller's whole session is ended
         signal.signal(each, signal.SIG_IGN)

@@ -31,7 +31,7 @@ KUBELET = {
     "cgroupDriver": "cgroupfs", "failCgroupV1": False, "failSwapOn": False, "makeIPTablesUtilChains": False,
     # The kubelet changes no sysctl, and asks for nothing that takes CAP_SYS_RESOURCE.
     "protectKernelDefaults": True, "oomScoreAdj": 0, "maxOpenFiles": resource.getrlimit(resource.RLIMIT_NOFILE)[1],
-    # A machine with a full disk must cost no pod and no image.
+    # A full disk on the machine must not make the kubelet evict pods or delete images.
     "evictionHard": {"memory.available": "100Mi"}, "imageGCHighThresholdPercent": 100,
     "syncFrequency": "5s",  # a minute by default: how long a changed Secret takes to reach a pod
 }
@@ -66,7 +66,8 @@ class Node(ContainerHost):
         self.write("/etc/kubelet.json", json.dumps(KUBELET))
         self.start_containerd(CONTAINERD.format(pause=PAUSE, plugins=self.box.tools["engines"] / "usr/lib/cni"))
         self.load_images()
-        wait_patiently(lambda: api_is_ready(self.box), "the API server is ready")  # else both back off for long
+        # Without the API server, the kubelet and kube-proxy would back off for a long time.
+        wait_patiently(lambda: api_is_ready(self.box), "the API server is ready")
         self.start_daemon("kubelet", "kubelet", "--config=/etc/kubelet.json", f"--kubeconfig={kubeconfig}",
                           f"--node-ip={self.ip}")
         self.wait_for("kubelet", lambda: self.box.succeeds("kubectl", "get", "--raw", f"/api/v1/nodes/{self.name}"))
@@ -120,7 +121,7 @@ class Namespace(Tools):
         self.kubectl("delete", "pods", "--all", "--force", "--grace-period=0", "--wait=false", check=False)
 
     def report(self) -> str:
-        """Pods, claims, the last events and the end of each container's log."""
+        """Returns pods, claims, the last events and the end of each container's log."""
         events = self.kubectl("get", "events", "--sort-by=.lastTimestamp", check=False).splitlines()
         parts = [f"--- namespace {self.name}", self.kubectl("get", "pods,pvc", "--output=wide", check=False),
                  *events[-40:]]

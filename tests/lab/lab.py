@@ -1,4 +1,4 @@
-"""What a test program imports, before anything of tests/e2e: see README.md."""
+"""The lab's entry point (see README.md). Import it before any module of tests/e2e, which it puts on the path."""
 import argparse
 import atexit
 import contextlib

@@ -21,7 +21,7 @@ from harness import Broken, Stage, running, spawn, test, wait_until
 from images import DOCKER_EXAMPLES
 from provisioner import ZONE
 
-# What dockerd, the kubelet and kube-proxy set or make on a machine of their own.
+# dockerd, the kubelet and kube-proxy normally change or create these. The lab must leave the real machine's alone.
 SYSCTLS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops", "kernel/hostname",
            "kernel/keys/root_maxkeys", "net/ipv4/ip_forward", "net/ipv4/conf/all/route_localnet")
 PATHS = ("/etc/cni", "/etc/docker", "/opt/containerd", "/run/containerd", "/run/docker.sock", "/usr/libexec/kubernetes",
@@ -47,7 +47,7 @@ def is_gone(box: Box) -> bool:
 
 
 def start_pod(ns: Namespace, name: str, claim: str) -> Any:
-    """A Redis that is not its image's user, with /data on a claim; the pod once it runs."""
+    """Starts a Redis pod with /data on `claim`, under another user than the image's. Returns the pod once it runs."""
     ns.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {
         "securityContext": {"runAsNonRoot": True, "runAsUser": 1234, "fsGroup": 4321,
                             "seccompProfile": {"type": "RuntimeDefault"}},

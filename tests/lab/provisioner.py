@@ -18,7 +18,7 @@ from typing import Any
 
 NAME = "azimuth.test/local"
 ZONE = "topology.kubernetes.io/zone"
-WATCH_SECONDS = 20  # each new watch begins with all objects, which repeats what has failed
+WATCH_SECONDS = 20  # Each new watch lists all objects again, so failed operations are retried this often.
 
 
 def api(method: str, path: str, body: object = None) -> Any:

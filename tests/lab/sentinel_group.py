@@ -13,7 +13,7 @@ TUNED = {"downAfterMs": 1000, "failoverTimeoutMs": 10000, "stopSeconds": 15}
 
 
 def install_other(ns: Namespace, **values: Any) -> None:
-    """Does not wait for the pods."""
+    """Installs the chart in others/ with `values`, without waiting for the pods."""
     ns.helm("install", "others", OTHERS, "--values=-", input=json.dumps(values))
 
 
@@ -27,7 +27,7 @@ class SentinelGroup:
         self.names = {service_address(ns, f"redis-{n}")[0]: f"redis-{n}" for n in range(3)}
 
     def primary(self, seconds: float = 300) -> str:
-        """The primary's pod, once every Sentinel knows both others and two sound replicas."""
+        """Returns the primary's pod, once every Sentinel knows both others and two sound replicas."""
         def agreed() -> str:
             pods = pods_of(self.ns, "redis")
             if len(pods) < 3 or not all(map(is_ready, pods)):

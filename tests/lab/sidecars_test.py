@@ -29,7 +29,7 @@ def namespace(stage: Stage, **arrangement: Any) -> Iterator[tuple[Kubernetes, Na
 
 
 def wait_counting(ns: Namespace, pod: Pod) -> None:
-    """Until the sample application has logged an answer to INCR that it had not logged before."""
+    """Waits until the sample application has logged an answer to INCR that it had not logged before."""
     def counts() -> list[str]:
         return re.findall(r"(?m)^\d+$", ns.kubectl("logs", pod.name, "--container=app"))
 
@@ -132,7 +132,7 @@ def in_front_of_a_redis_cluster(stage: Stage) -> None:
         pod = ready_pods(kube, ns, "shop", 3)[0]
 
         def owner(key: str) -> tuple[str, list[str]]:
-            """The addresses of the primary that has the key, and of its replicas."""
+            """Returns the addresses of the primary that has the key, and of its replicas."""
             with servers[0].client(("127.0.0.1", 6379)) as client:
                 slot = client.cmd("CLUSTER", "KEYSLOT", key)
                 [shard] = (each[2:] for each in client.cmd("CLUSTER", "SLOTS") if each[0] <= slot <= each[1])

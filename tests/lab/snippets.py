@@ -30,7 +30,7 @@ class Pod(Host):
 
 
 def start_of(pid: int) -> float:
-    """When a process started, in seconds of CLOCK_BOOTTIME. One that has just ended counts as the youngest."""
+    """Returns when a process started, in seconds of CLOCK_BOOTTIME. One that has just ended counts as the youngest."""
     try:
         return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]) / 100
     except OSError:

@@ -91,7 +91,7 @@ class SystemdHosts:
 
 @contextlib.contextmanager
 def systemd_hosts() -> Iterator[SystemdHosts]:
-    """Skips the program where there can be none."""
+    """Yields a SystemdHosts. Skips the test program if this machine cannot run such hosts."""
     caller = cgroups.of_caller().get("")
     if os.geteuid() != 0 or caller is None or not os.access(caller, os.W_OK) or netns.available():
         skip("hosts with systemd take root, namespaces and cgroups of version 2")

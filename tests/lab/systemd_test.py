@@ -30,7 +30,8 @@ DROP = ("nft 'add table inet lab; add chain inet lab in { type filter hook input
 class Fault(NamedTuple):
     cause: str  # a script
     finding: str  # a pattern for doctor's first finding: its name, text and advice
-    by_hand: str = ""  # what the advice asks for in words; without it, the advice's commands are run as printed
+    # A script for advice that is given in prose. If it is empty, the commands in the advice are run as printed.
+    by_hand: str = ""
 
 
 FAULTS = (
@@ -60,7 +61,7 @@ def blocks(page: str, heading: str, language: str) -> list[str]:
 
 
 def first_finding(host: SystemdHost) -> str:
-    """The worst that doctor says; empty if it finds neither a problem nor a warning."""
+    """Returns the most severe finding of `azimuth doctor`, or "" if there is no problem or warning."""
     said = host.attempt("sudo azimuth doctor --json").stdout
     if not said.startswith("["):
         return said
@@ -100,7 +101,7 @@ def follow(host: SystemdHost, advice: str) -> None:
 
 
 def set_keys(host: SystemdHost, wanted: dict[str, Any]) -> None:
-    """Edits the settings as a reader does. Each table is there once."""
+    """Edits the settings file as a reader of the manual would. Each table must occur only once."""
     text = host.path(SETTINGS).read_text()
     for name, table in wanted.items():
         for key, value in (table[0] if isinstance(table, list) else table).items():

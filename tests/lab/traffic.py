@@ -1,4 +1,4 @@
-"""Clients that write and read back all the time, and the books on what was acknowledged."""
+"""Clients that continuously write and read back, and record which writes were acknowledged."""
 import collections
 import secrets
 import ssl
@@ -51,7 +51,7 @@ class Writers:
                     f"longest pause {self.longest_pause:.2f} s, errors {dict(self.errors)}")
 
     def wait_for_writes(self, seconds: float = RECOVERY_SECONDS_MAX) -> None:
-        """Until every client has an acknowledgement for a write that it sent after this call."""
+        """Waits until every client has an acknowledgement for a write that it sent after this call."""
         now = time.monotonic()
         try:
             wait_until(lambda: min(self._last_sent) > now, seconds, "every client writes")
@@ -96,7 +96,8 @@ class Writers:
         return self.host.client(addresses[turn % len(addresses)], self.password, self.tls, **self._options)
 
     def _read_all(self, turn: int) -> list[set[bytes]]:
-        """The set in a list, or an empty list. The write before the read keeps a replica that lags from answering."""
+        """Returns a list that contains the set of written numbers, or [] on failure. A write precedes the read, so that
+        no lagging replica answers."""
         try:
             with self._connect(turn) as client:
                 call(client, "SADD", self.key, f"end.{turn}")
