@@ -27,7 +27,7 @@ from sentinel_group import TUNED, SentinelGroup, install_other, service_address 
 from snippets import SIDECAR, Pod, apply_snippet, pods_of, ready_pods, sample_application, start_of  # noqa: E402
 
 CLIENT_TIMEOUT_SECONDS = 2
-WHOLE_SECONDS_MAX = 40  # four of the periods in which a Sentinel asks for INFO
+WHOLE_SECONDS_MAX = 40  # A Sentinel asks for INFO every 10 s, so this allows four rounds.
 TUNED_HAPROXY = {"checkInterval": "250ms", "checkTimeout": "500ms", "connectTimeout": "500ms",
                  "serverOptions": "fall 1 rise 1 on-marked-down shutdown-sessions"}
 TITLES = {"install": "`helm install` to the first write", "pod": "the primary's pod is deleted",
@@ -43,7 +43,7 @@ class Side:
     """One installation, made by the constructor without waiting for its pods."""
 
     app: str  # the label of the servers' pods
-    column: str  # for clients of the Service
+    column: str  # The heading of the result column for clients that use the Service.
     address: Address
     password: str | None = None
 
@@ -51,11 +51,11 @@ class Side:
         self.kube, self.ns = kube, ns
 
     def primary(self) -> str:
-        """The primary's pod, once the group is whole. Raises Late if it does not get whole."""
+        """Waits until the group has all its members, and returns the primary's pod. Raises Late on timeout."""
         raise NotImplementedError
 
     def clients(self, node: str) -> dict[str, tuple[Host, Address]]:
-        """For each column, where the clients on that node are and what they connect to."""
+        """Maps each result column to the host of its clients on `node` and the address that they connect to."""
         return {self.column: (self.kube.nodes[node], self.address)}
 
 
@@ -145,7 +145,7 @@ def takes_a_write(side: Side) -> bool:
 
 
 def delete_all(side: Side) -> float:
-    """Returns when the last container of the new pods started."""
+    """Deletes all server pods. Returns the time at which the last container of the new pods started."""
     old = {pod["metadata"]["uid"] for pod in pods_of(side.ns, side.app)}
     side.ns.kubectl("delete", "pods", f"--selector=app={side.app}")
 
@@ -162,7 +162,8 @@ def has_started(container: dict[str, dict[str, object]]) -> bool:
 
 
 def gets_whole(side: Side) -> bool:
-    """After a restart of all pods, Sentinel may serve clients and yet have lost sight of a replica for good."""
+    """Returns whether the group recovers fully. After a restart of all pods, Sentinel may serve clients although it has
+    permanently lost track of a replica."""
     try:
         return bool(side.primary())
     except Late as late:
@@ -205,7 +206,8 @@ def play(side: Side, row: str, results: Results) -> bool:
 
 
 def play_round(lab: Lab, name: str, rows: list[str], results: Results) -> None:
-    """Installs the side again for the remaining rows, if one leaves it broken."""
+    """Installs one side and runs the faults in `rows`. If a fault leaves it broken, installs it again for the remaining
+    rows."""
     kube = lab.kubernetes()  # also brings back the node that the last round powered off
     with kube.namespace() as ns:
         began = now()
@@ -213,7 +215,8 @@ def play_round(lab: Lab, name: str, rows: list[str], results: Results) -> None:
         wait_until(lambda: takes_a_write(side), 300, "the first write")
         if "install" in rows:
             results.add("install", side.column, now() - began)
-        left = [row for row in ("pod", "all", "node") if row in rows]  # the node last: nobody waits for its return
+        # The node failure comes last, because the round does not wait for the node to return.
+        left = [row for row in ("pod", "all", "node") if row in rows]
         while left and play(side, left.pop(0), results):
             pass
     if left:

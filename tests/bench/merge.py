@@ -13,12 +13,12 @@ from cluster import Cluster  # noqa: E402
 
 
 def repeated(count, *commands):
-    """The commands so many times; `#` in them counts."""
+    """Returns `commands` repeated `count` times, with each `#` replaced by the number of the repetition."""
     return [command.replace("#", str(number)) for number in range(count) for command in commands]
 
 
 def in_one_script(count, call):
-    """One unit that makes `call`, in which `i` counts, so many times."""
+    """Returns one EVAL that runs `call` `count` times. `call` may use the loop counter `i`."""
     return [["EVAL", f"for i = 1, {count} do redis.call({call}) end", 0]]
 
 

@@ -49,13 +49,13 @@ class Azimuths:
         return self.writer(name)
 
     def offset(self, name: str) -> int:
-        """0 while a replica is not connected."""
+        """Returns the replication offset of the Redis on `name`, or 0 for a disconnected replica."""
         with self.redis[name].connect(timeout=60) as client:
             role = client.cmd("ROLE")
         return int(role[1] if role[0] == b"master" else role[4] if role[3] == b"connected" else 0)
 
     def wait_for_readers(self) -> None:
-        """Until each has applied what the primary had written a second before."""
+        """Waits until each replica has applied all that the primary had written a second earlier."""
         def caught_up() -> bool:
             written = max(self.offset("eu1"), 1)
             time.sleep(1)
@@ -124,7 +124,7 @@ def noise(count: int, prefix: str = "k") -> Batch:
 
 
 def pipeline(client: Client, batch: Batch) -> None:
-    """Each reply is one line."""
+    """Sends the batch and waits for its replies, each of which must be a single line."""
     sock: socket.socket = client.sock
     commands, left = batch
     sock.sendall(commands)

@@ -99,7 +99,8 @@ void take_values(Client& client) {
   client.unread.erase(0, client.unread.size() - rest.size());
 }
 
-// While the socket connects or is full, the rest waits for its next event.
+// Sends the client's unsent bytes. If the socket is still connecting or is full, the remaining
+// bytes wait for its next epoll event.
 void flush(Client& client) {
   if (client.unsent.empty()) return;
   const ssize_t n = send(client.fd, client.unsent.data(), client.unsent.size(), MSG_NOSIGNAL);

@@ -38,7 +38,7 @@ POOL = 20  # connections at each node
 
 
 class Row(NamedTuple):
-    """What happens at the measured node. Rates are a second."""
+    """The workload at the measured node. Rates are per second."""
     name: str
     write_share: float = 0.1
     messages: int = 0
@@ -47,7 +47,8 @@ class Row(NamedTuple):
 
 
 class Layout(NamedTuple):
-    """A line joins the letters of the nodes' names. `zones`: these letters stand for zones of one region."""
+    """The placement of the nodes. The letters in a node's name give its site, and simulated links join the sites. With
+    `zones`, the sites are zones of one region."""
     voters: Sequence[str]
     readers: Sequence[str]
     round_trip_ms: float
@@ -65,13 +66,14 @@ FAR = Layout(["eu1"], ["ap1"], 250, False, 3, [
 
 
 class Figures:
-    """Of the measured node, over all turns."""
+    """The results for the measured node, collected over all turns."""
 
     def __init__(self) -> None:
         self.ms: dict[str, list[float]] = collections.defaultdict(list)  # by command, and for "message"
         self.elsewhere = 0  # GETs that another Redis than the nearest has run
         self.reasons: collections.Counter[str] = collections.Counter()
-        self.cpu_us: list[float] = []  # of all azimuths, for each request at any node; one for each turn
+        # For each turn, the CPU time of all azimuth processes divided by the requests at all nodes.
+        self.cpu_us: list[float] = []
         self.idle: list[float] = []  # share of the machine's cores; one for each turn
 
     def median(self, kind: str) -> float:
@@ -79,7 +81,7 @@ class Figures:
 
 
 def uptime_and_idle_s() -> tuple[float, float]:
-    """The second is the mean of all cores."""
+    """Returns the machine's uptime and the mean idle time per core, in seconds."""
     uptime_s, idle_s = map(float, pathlib.Path("/proc/uptime").read_text().split())
     return uptime_s, idle_s / (os.cpu_count() or 1)
 
@@ -91,7 +93,8 @@ class Traffic(contextlib.ExitStack):
         super().__init__()
         self.world, self.measured, self.row, self.pause_s = world, measured, row, POOL / rate
         self.selector = self.enter_context(selectors.SelectSelector())  # epoll would round pauses up to milliseconds
-        self.timers = sched.scheduler(time.monotonic, lambda _: None)  # or it sleeps after each action
+        # The delay function does nothing, because the default one would sleep after each action.
+        self.timers = sched.scheduler(time.monotonic, lambda _: None)
         self.asked: dict[Client, tuple[str, float]] = {}
         self.end, self.owed, self.requests = 0.0, 0, 0
         self.figures = Figures()
@@ -135,7 +138,7 @@ class Traffic(contextlib.ExitStack):
         self.think(client)
 
     def publish(self) -> None:
-        self.owed += 1  # the message, beside the reply
+        self.owed += 1  # The subscriber's message is expected in addition to the reply to PUBLISH.
         self.send(self.publisher, "PUBLISH", "news", time.monotonic())
 
     def on_push(self, _: Client, push: Any) -> None:

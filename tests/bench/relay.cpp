@@ -99,7 +99,7 @@ size_t reply_size(const std::string& replies, size_t at) {
         if (fd == redis) {
           replies += bytes;
         } else if (bytes.starts_with("*3\r\n$6\r\nCONFIG")) {
-          shutdown(fd, SHUT_RDWR);  // redis-benchmark goes on without its first question
+          shutdown(fd, SHUT_RDWR);  // redis-benchmark carries on if its initial CONFIG GET fails.
         } else {
           requests += bytes;
           waiting.push_back(fd);

@@ -93,7 +93,7 @@ def rest_cost(stage):
             for _ in range(stage.options.rounds):
                 rest.append(cost_us(pid, by_http, single.port, "/pipeline", body, headers))
                 resp.append(cost_us(pid, by_resp, single.azimuth.address[1], command, depth))
-                if depth == 1:  # it has no pipelines
+                if depth == 1:  # webdis does not support pipelines.
                     other.append(cost_us(webdis.pid, by_http, webdis_port, "/", "/".join(command), headers))
             print(f"| {depth} {command[0]} | {statistics.median(rest):.1f} | {cells(rest, resp)} | "
                   f"{cells(rest, other)} |", flush=True)

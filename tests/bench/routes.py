@@ -47,7 +47,7 @@ def pids_of(servers: Sequence[Any]) -> list[int]:
 
 
 def start_servers(stage: Stage, lines: regions.Lines, mode: str) -> tuple[list[RedisServer], list[RedisServer]]:
-    """The primaries and the replicas, without azimuth."""
+    """Returns the primaries and the replicas, without azimuth."""
     home = lines.hosts[PRIMARY]
     with home.net.inside():
         if mode == "shards":
@@ -101,7 +101,7 @@ def started(stage: Stage, mode: str, round_trip_ms: float) -> Iterator[dict[str,
         else:
             lines = stack.enter_context(contextlib.closing(regions.Lines([*MEMBERS, SIDECAR], between_zones=True)))
         for host in lines.hosts.values():
-            with host.net.inside():  # or a connection for each request would use up the host's ports
+            with host.net.inside():  # Disable TIME_WAIT, or one connection per request would use up the host's ports.
                 pathlib.Path("/proc/sys/net/ipv4/tcp_max_tw_buckets").write_text("0")
         for zone in lines.sites:
             lines.shape(zone, round_trip_ms)
@@ -113,4 +113,4 @@ def started(stage: Stage, mode: str, round_trip_ms: float) -> Iterator[dict[str,
                    else through_proxy(stage, direct, mode, primaries + replicas))
         azimuth.settle()
         yield {"direct": direct, "HAProxy": through_haproxy(stack, direct), "azimuth": azimuth}
-        stage.close(False)  # while the lines are still there
+        stage.close(False)  # Stop the servers while the simulated links still exist.

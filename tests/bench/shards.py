@@ -102,8 +102,9 @@ def compare(cluster, targets, load, options):
 def speed(stage):
     options = stage.options
     os.sched_setaffinity(0, {CLIENT_CORE})
-    cluster = RedisCluster.of(stage, "--cluster-replica-no-failover", "no", replicas=1)  # a flag that predixy misreads
-    for node in cluster.primaries:  # each takes its own keys
+    # Allow failovers, because predixy misreads the `nofailover` flag.
+    cluster = RedisCluster.of(stage, "--cluster-replica-no-failover", "no", replicas=1)
+    for node in cluster.primaries:  # Every primary is sent all keys, and accepts only those of its own slots.
         node.pipeline(*(["SET", f"key:{n:012}", VALUE] for n in range(KEYS)))
     direct = Target("direct", cluster.nodes[0].port, None)
     measure(cluster, direct, Load("fill", 50, 16, ["SET", KEY, VALUE], True), 15 * KEYS)

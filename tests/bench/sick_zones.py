@@ -104,7 +104,7 @@ class PacedWriter(Loop):
         self.writes: list[tuple[float, float, float]] = []  # when each acknowledged one was due, sent and answered
 
     def step(self) -> None:
-        value = os.urandom(self.value_bytes)  # compression must not widen a thin line
+        value = os.urandom(self.value_bytes)  # Random bytes keep compression from hiding a link's bandwidth limit.
         sent, reply = time.monotonic(), None
         with contextlib.suppress(OSError, Closed):
             self.client = self.client or self.world.connect(self.host)
@@ -252,7 +252,8 @@ def measure_idle(world: World) -> list[str]:
 
 
 def measure(stage: Stage, name: str, system: str) -> list[str]:
-    """The servers and namespaces end with this process."""
+    """Measures one row for one system, and returns its table cells. The servers and namespaces last until this process
+    exits."""
     if name == IDLE:
         return measure_idle(SYSTEMS[system](stage, []))
     row = ROWS[name]

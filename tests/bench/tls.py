@@ -99,7 +99,8 @@ class Bench:
             print(f"port {port}: {dropped} of {clients} handshakes were dropped", file=sys.stderr)
 
     def during_storm(self, target, clients):
-        """The p99 in ms of requests at a fixed rate, each from when it was due; and the storm's seconds."""
+        """Returns the p99 latency in ms during a storm of handshakes, and the storm's duration in seconds. Requests are
+        sent at a fixed rate, and timed from when each was due."""
         storm = multiprocessing.Process(target=self.storm, args=(target.port, clients))
         with ask(self.open(target.port)) as link:
             storm.start()

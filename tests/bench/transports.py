@@ -41,7 +41,8 @@ def main() -> None:
                 azimuths[-1].name = name
         print("| load | through | CPU, us a request | requests/s | CPU to epoll | to the relay |\n|" + " --- |" * 6)
         for load in (BY_NAME[name] for name in options.loads.split(",")):
-            proxies = [Target("relay", port, relay)] * (load.name == "p1") + azimuths  # it serves no other load
+            # The relay can serve only the load p1.
+            proxies = [Target("relay", port, relay)] * (load.name == "p1") + azimuths
             result = run_load(load, redis, proxies, options.rounds, options.seconds)
             for name in (proxy.name for proxy in proxies):
                 ratios = (ratio_text(result.against(name, base, "cpu")) if base != name and result.has(base) else ""

@@ -56,7 +56,7 @@ def keys(prefix: str, count: int) -> list[str]:
 
 @functools.cache
 def documents() -> list[tuple[str, str, str]]:
-    """SETs of more bytes than a compressor remembers."""
+    """Returns SET commands whose total size exceeds a compressor's window."""
     values = Values()
     return [values.document() for _ in range(16_000)]
 
@@ -89,7 +89,8 @@ def read_after_write(_: str) -> list[Script]:
 
 def megabyte_a_second() -> list[Script]:
     steps = [step("timed", each) for each in documents()]
-    first = random.randrange(len(steps))  # a compressor may remember the last turn
+    # Start at random, since the previous turn's data may still be in a compressor's window.
+    first = random.randrange(len(steps))
     return [Script(steps[first:] + steps[:first], period_us=round(document_bytes()))]
 
 
@@ -110,7 +111,7 @@ def single_writes(_: str) -> list[Script]:
 
 
 class Turn(NamedTuple):
-    """One run of a workload on a route. The first three are about timed steps."""
+    """One run of a workload on a route. `steps`, `rate` and `median_us` cover only the timed steps."""
     steps: int
     rate: int
     median_us: int
