@@ -17,7 +17,7 @@ refuse() {
   exit 2
 }
 
-# The user's own lines come later, and so they win.
+# Adds a setting. The user's own settings come later, so they take precedence.
 override() {
   export AZIMUTH_SET="$1
 ${AZIMUTH_SET:-}"
@@ -31,7 +31,7 @@ use_own_sockets() {
 case ${0##*/} in
   azimuth)
     [ ! -d $own_sockets ] || use_own_sockets
-    # The node listens there if another container on its network has the admin port.
+    # The node listens on admin.sock if another container on its network has taken the admin port.
     [ ! -S $sockets/admin.sock ] || override "admin.address=unix:$sockets/admin.sock"
     exec $azimuth "$@"
     ;;
@@ -78,7 +78,8 @@ holds_other_files() {
     ! -name '*.log' ! -name appendonlydir ! -name lost+found)" ]
 }
 
-# Only files of Redis's and azimuth's: /data may hold others, and the working folder may be another program's.
+# Changes the owner of Redis's and azimuth's files only. /data may hold other files, and the working folder may belong
+# to another program.
 take_over_files() {
   for folder in /data "$(pwd -P)"; do
     [ "$folder" = /data ] || ! holds_other_files "$folder" || continue

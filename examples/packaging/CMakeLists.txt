@@ -6,7 +6,7 @@ install(FILES completion.bash RENAME azimuth DESTINATION ${CMAKE_INSTALL_DATADIR
         COMPONENT azimuth)
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE RENAME copyright TYPE DOC COMPONENT azimuth)
 install(FILES azimuth.toml ../cluster.toml DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples COMPONENT azimuth)
-if(AZIMUTH_LICENSES)  # of what the static binary holds; see release.sh
+if(AZIMUTH_LICENSES)  # These are the licences of the libraries in the static binary; see release.sh.
   install(DIRECTORY ${AZIMUTH_LICENSES} TYPE DOC COMPONENT azimuth)
 endif()
 # postinst copies these settings to /etc/azimuth, once. They are no conffile, since `init` and `join` replace them:

@@ -8,7 +8,7 @@ emulator=$*
 azimuth() { $emulator "$binary" "$@"; }
 version=$(azimuth --version)
 
-# One --help text as a subsection. Descriptions start in column 31, on the next line after a long option.
+# Formats one --help text as a subsection. Descriptions start in column 31, on the next line after a long option.
 to_roff() {
   awk '
     NR == 1 { summary = $0 "."; next }
@@ -27,7 +27,7 @@ to_roff() {
     { print ".PP\n" $0 }' | sed 's/\\/\\e/g; s/-/\\-/g; s/"/\\(dq/g'
 }
 
-# describe [WORD...]: that command, and each command below it.
+# describe [WORD...]: prints the help of the named command and of all its subcommands.
 describe() (
   help=$(azimuth "$@" --help)
   commands=$(printf '%s\n' "$help" | sed -n '/^Commands:/,/^$/s/^  \([a-z][a-z-]*\).*/\1/p')
