@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A replica answers as the primary would, in every state that its Redis may be in: random reads, compared between its
-node and the primary's; what Redis does not replicate; caches of clients that are told of changes."""
+"""A replica answers as the primary would, whatever state its Redis is in. The tests compare random reads at a replica's
+node and at the primary's. They also cover state that Redis does not replicate, and client-side caches."""
 # load: 40 s, 50 % of a core
 # checks: dev --only scripts_run a_cache whoever what_is_read
 import hashlib
@@ -17,12 +17,12 @@ from reading import reads, reads_next_door, replicas_of, route, whole_pipeline_c
 from resp import encode, parse
 
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 1 end)"
-NEWER = "redis-8.0"  # than the machine's
-READS = 100  # of a pipeline: behind an error the primary answers all of it
+NEWER = "redis-8.0"  # a newer server than the one installed on the machine
+READS = 100  # Reads per pipeline. After an error, the primary answers the rest of the pipeline.
 
 
 class Comparison:
-    """Writes through a replica's node, and the same reads there and at the primary's."""
+    """Writes through a replica's node, then sends the same reads to that node and to the primary's node."""
 
     def __init__(self, stage, cluster):
         self.rng = stage.random
@@ -41,7 +41,7 @@ class Comparison:
         self.reason = "read-local"
 
     def reads(self, template):
-        if template[0] == "SORT_RO":  # it turns a sorted set into a skip list, and the next one to ask sees that
+        if template[0] == "SORT_RO":  # SORT_RO turns a sorted set into a skip list, which later commands can observe.
             return False
         container = template[0] in ("XINFO", "OBJECT") and len(template) > 2
         return container or template[0].encode() in self.only_read
@@ -62,18 +62,20 @@ class Comparison:
         return both
 
     def local_rows(self, client):
-        """The templates of which a replica answers what they make."""
+        """Returns the templates whose commands a replica answers."""
         commands = [self.drawn([row], 1)[0] for row in self.rows]
         reads_next_door(client, reason=self.reason)
         return [row for row, command in zip(self.rows, commands) if route(client, *command)[1] == self.reason]
 
     def run(self, count, login=()):
-        """Again if need be: a replica that is late, on a busy machine, is not read for a while."""
+        """Compares reads until a replica has answered most of a round. On a busy machine, a slow replica is avoided for
+        a while."""
         wait_until(lambda: self.share_of_replica(count, login) > 0.5, 60, f"most reads are {self.reason}")
 
     def share_of_replica(self, count, login):
-        """Compares so many reads; the share of them that a replica has answered."""
-        # (Who mixes these with what only the primary answers gets all of them from there for a while.)
+        """Compares `count` reads. Returns the fraction that a replica answered."""
+        # Primary-only commands use separate connections. A client that mixes them with other reads is served by the
+        # primary for a while.
         sides, apart = self.sides(login), self.sides(login)
         local = self.local_rows(sides[1].client)
         others = [row for row in self.rows if row not in local]
@@ -105,7 +107,7 @@ class Comparison:
             return
         starts = [[0] + end for end in ends]
         for index, command in enumerate(commands):
-            # (A score of -0 comes to Redis's replicas as 0 here and there.)
+            # Redis sometimes replicates a score of -0 as 0.
             one, two = (replies[start[index]:start[index + 1]].replace(b"$2\r\n-0\r\n", b"$1\r\n0\r\n")
                         for replies, start in zip((theirs, ours), starts))
             if one != two and not same(command, parse(one)[0], parse(two)[0], ()):
@@ -122,7 +124,7 @@ def i4_random_reads_are_answered_as_by_the_primary(stage):
     with Cluster(stage, redis=("--replica-ignore-maxmemory", "no")) as cluster:
         comparison = Comparison(stage, cluster)
         comparison.run(count // 5)
-        # Its users may do less, and its memory is full.
+        # The replica's users have fewer rights than the primary's, and its memory is full.
         with comparison.near.redis.connect() as there, comparison.primary.redis.connect() as leader:
             for each in (there, leader):
                 each.cmd("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all")
@@ -136,7 +138,8 @@ def i4_random_reads_are_answered_as_by_the_primary(stage):
             leader.cmd("CONFIG", "SET", "maxmemory", "0")
         if harness.server_version()[0] != "redis" or harness.server_has((7, 4)):
             return
-        # It is upgraded first, and has other words for the same: the replica that is still as the primary is read.
+        # The local replica is upgraded first and words its replies differently. Reads must go to the replica that still
+        # has the primary's version.
         comparison.near.redis.kill()
         comparison.near.redis.program = os.path.join(harness.server_folder(NEWER), "redis-server")
         comparison.near.redis.restart()
@@ -147,7 +150,8 @@ def i4_random_reads_are_answered_as_by_the_primary(stage):
 
 @only_azimuth
 def scripts_run_where_their_like_will_look_for_them(stage):
-    """A script may ask for anything, is cached where it runs, and is refused there in words of that server's own."""
+    """A script may call any command, is cached only by the server that runs it, and fails with that server's error
+    text."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
@@ -172,7 +176,7 @@ def scripts_run_where_their_like_will_look_for_them(stage):
 
 @only_azimuth
 def a_cache_is_told_of_what_it_has_asked_to_track(stage):
-    """CLIENT CACHING is about the next command, so that nothing of azimuth's may come between."""
+    """CLIENT CACHING applies to the next command, so azimuth must not insert a command of its own after it."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         ways = {"one by one": [], "in a transaction": [["MULTI"], ["PTTL", "k"]]}
@@ -193,7 +197,8 @@ def a_cache_is_told_of_what_it_has_asked_to_track(stage):
 
 @only_azimuth
 def whoever_is_told_of_a_change_finds_it(stage):
-    """On any connection of the same user: caches hear of changes on one, and ask on others."""
+    """The change is visible on every connection of the user, because caches get invalidations on one connection and
+    read on others."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
@@ -202,7 +207,7 @@ def whoever_is_told_of_a_change_finds_it(stage):
             assert cache.cmd("CLIENT", "TRACKING", "ON", "BCAST") == "OK"
             for value in (b"1", b"2", b"3"):
                 reads_next_door(reader)
-                assert direct.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"  # it applies nothing
+                assert direct.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"  # the replica stops applying writes
                 writer.cmd("SET", "k", value)
                 assert cache.push(10) == [b"invalidate", [b"k"]]
                 assert reader.cmd("GET", "k") == value
@@ -211,7 +216,7 @@ def whoever_is_told_of_a_change_finds_it(stage):
 
 @only_azimuth
 def what_is_read_next_door_is_in_use_to_the_primary(stage):
-    """It alone evicts, by what was read there last, or how often."""
+    """Only the primary evicts keys, by its own LRU or LFU data, so it must learn of reads at replicas."""
     policy = ("--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru")
     with Cluster(stage, redis=policy) as cluster:
         primary = cluster.wait_whole()
@@ -239,7 +244,7 @@ def what_is_read_next_door_is_in_use_to_the_primary(stage):
             reads_next_door(client, "k0")
             wait_until(lambda: read() and direct.cmd("OBJECT", "FREQ", "k0") > before + 3, what="often used keys")
             whole_pipeline_counts(client, "k0", lambda section: info(primary.redis, section))
-            # Who may not do what that takes is told.
+            # If the user may not run TOUCH, azimuth logs touch_denied.
             for node in cluster.nodes:
                 with node.redis.connect() as each:
                     each.cmd("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-touch")

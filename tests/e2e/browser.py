@@ -99,7 +99,7 @@ class Browser:
                           text="\r" if key == "Enter" else "")
 
     def tab_to(self, selector):
-        """Reaches an element as somebody without a pointer would."""
+        """Moves the focus to an element with the Tab key, as a keyboard user would."""
         for _ in range(40):
             if self.value(f"document.activeElement.matches({json.dumps(selector)})"):
                 return

@@ -38,7 +38,7 @@ def stored(node: ClusterNode) -> tuple[Any, Any]:
 
 
 def quorum_client(node: ClusterNode, resp: int = 2) -> Client:
-    """Redis holds a checkpoint whenever a write of this client has been answered."""
+    """Returns a client with quorum durability. Once one of its writes is answered, Redis holds a checkpoint."""
     client: Client = node.client(resp=resp)
     assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
     return client
@@ -53,7 +53,8 @@ def wait_checkpoints(cluster: Cluster) -> ClusterNode:
 
 
 def use_the_key(cluster: Cluster, primary: ClusterNode, *rules: str) -> None:
-    """With the rule KEEP_LIBRARY, the data has both forms afterwards."""
+    """Denies FUNCTION LOAD, so that checkpoints go to a key. With the rule KEEP_LIBRARY, the checkpoint library remains
+    too."""
     assert ask(primary, "ACL", "SETUSER", "default", "-function|load", *rules) == "OK"
     cluster.write(primary, "k", "v")
     wait_until(lambda: all(stored(node)[1] for node in cluster.members()), what="the key")
@@ -66,7 +67,8 @@ def operate(stage: Stage, node: ClusterNode, *words: str) -> tuple[int, str]:
 
 
 def converse(client: Client) -> list[Any]:
-    """Has one library at a time, because each Redis lists several in an order of its own."""
+    """Returns the replies to FUNCTION commands. Only one library is loaded at a time, because servers list libraries in
+    different orders."""
     looks = [LIST, (*LIST, "WITHCODE"), (*LIST, "LIBRARYNAME", "a*"), STATS, DUMP, (*LIST, "WRONG"), (*DUMP, "x")]
     said = []
 
@@ -137,7 +139,8 @@ def no_form_disturbs_a_client_and_leave_deletes_both(stage: Stage) -> None:
         with quorum_client(primary) as client, primary.client() as monitor, primary.client(resp=3) as watcher:
             assert watcher.pipeline(("CLIENT", "TRACKING", "ON"), ("WATCH", "w"), ("GET", "w")) == ["OK", "OK", None]
             assert monitor.cmd("MONITOR") == "OK"
-            assert client.pipeline(("seT", "a", "1"), STATS)[0] == "OK"  # azimuth's spelling hides no client
+            # A client that spells SET as azimuth does must still appear in MONITOR.
+            assert client.pipeline(("seT", "a", "1"), STATS)[0] == "OK"
             use_the_key(cluster, primary, KEEP_LIBRARY)
             with primary.redis.connect() as direct:
                 assert direct.cmd("CONFIG", "SET", "maxmemory", 1) == "OK"
@@ -145,7 +148,8 @@ def no_form_disturbs_a_client_and_leave_deletes_both(stage: Stage) -> None:
                 assert direct.cmd("CONFIG", "SET", "maxmemory", 0) == "OK"
             client.cmd("ECHO", "end")
             lines = list(iter(lambda: monitor.read().split("] ", 1)[1], '"ECHO" "end"'))
-            lines = [each for each in lines if not each.startswith(('"FUNCTION" "LIST"', '"GET"'))]  # stored()
+            # Drop the commands that stored() has sent.
+            lines = [each for each in lines if not each.startswith(('"FUNCTION" "LIST"', '"GET"'))]
             assert '"set" "a" "1"' in lines and not any("checkpoint" in each for each in lines), lines
             assert watcher.pipeline(("MULTI",), ("PING",), ("EXEC",))[-1] == ["PONG"] and not watcher.pushes
         assert all(stored(primary)) and ask(primary, "ACL", "SETUSER", "default", "+function|delete") == "OK"
@@ -211,7 +215,7 @@ def doctor_names_what_defeats_appendfsync_always(stage: Stage) -> None:
 @only_azimuth
 @needs(redis=(7, 0))
 def functions_are_not_freed_in_the_background_beside_a_checkpoint(stage: Stage) -> None:
-    """That can crash Redis. It frees them there only if they are many."""
+    """Freeing functions in the background can crash Redis. Redis does so only when there are many functions."""
     with Cluster(stage, redis=(*AOF, "--lazyfree-lazy-user-flush", "yes")) as cluster:
         primary = wait_checkpoints(cluster)
         with quorum_client(primary) as client:

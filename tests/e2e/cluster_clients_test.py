@@ -67,7 +67,7 @@ def kill_and_unblock_reach_other_nodes(stage):
             assert boss.cmd("CLIENT", "UNBLOCK", number, how) == 1
             assert str(worker.read()).startswith(reply)
 
-        # A transaction cannot kill, and must not say that there was nobody.
+        # CLIENT KILL cannot work inside a transaction, and must not report that no client matched.
         assert boss.cmd("MULTI") == "OK"
         boss.cmd("CLIENT", "KILL", "ID", number)
         assert str(boss.cmd("EXEC")).startswith("EXECABORT") and connected(worker)

@@ -46,7 +46,8 @@ def ask(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> A
 
 
 def served(node: ClusterNode, client: Client, *commands: Sequence[str | bytes]) -> list[Any]:
-    """The replies. If azimuth gives up on a command, that is only late after the hold time or a lost lease."""
+    """Returns the replies. If azimuth gives up on a command after the hold time or a lost lease, the failure counts as
+    a missed deadline."""
     try:
         replies = within_hold(client, *commands)
     except (Closed, ConnectionError):
@@ -113,7 +114,8 @@ def local_reader(node: ClusterNode, login: Login) -> Client:
 
 
 def never_reads_the_salary(node: ClusterNode, login: Login, until: Callable[[], Any]) -> None:
-    """Tries on ever new connections, until the condition has been true before a try."""
+    """Checks on new connections that the user cannot read "salary". The last check starts after `until` has become
+    true."""
     def tried() -> bool:
         done = bool(until())
         with contextlib.suppress(Closed, ConnectionError), node.client(timeout=40) as client:
@@ -151,7 +153,7 @@ def command_line(node: ClusterNode, *words: str) -> subprocess.CompletedProcess[
 
 
 def switch_over(cluster: Cluster, successor: ClusterNode) -> str:
-    """By the command line, which needs no login at Redis. Returns what it has printed."""
+    """Switches over with the command line, which needs no Redis login. Returns the command's output."""
     def done() -> str:
         result = command_line(successor, "switchover", "--to", successor.id)
         assert result.returncode == 0 or is_passing(result.stdout), result.stdout
@@ -196,7 +198,7 @@ def restart_all(cluster: Cluster) -> ClusterNode:
 
 
 def assert_secret(cluster: Cluster, *passwords: str) -> None:
-    """No node has written one of them in plain text, or shows its hash."""
+    """Checks that no node has written any of the passwords in plain text, or shows a password's hash."""
     for node in cluster.nodes:
         shown = {"the log": node.log(), "azimuth status": command_line(node, "status").stdout,
                  **{page: node.get(page)[1] for page in ("/status", "/metrics")}}
@@ -236,7 +238,8 @@ def cluster_with_files(stage: Stage, users: str | None = "", redis_text: str = "
 
 
 class Reused:
-    """One cluster for several tests, each of which uses names of its own and leaves it whole. A failure ends it."""
+    """Shares one cluster between tests. Each test uses its own names and leaves the cluster healthy. A failure discards
+    the cluster."""
 
     def __init__(self, make: Callable[[Stage], Cluster]) -> None:
         self.make = make
@@ -244,7 +247,7 @@ class Reused:
 
     @contextlib.contextmanager
     def __call__(self, stage: Stage) -> Iterator[tuple[Cluster, ClusterNode, list[ClusterNode]]]:
-        """Gives the cluster, which holds the salary, its primary and the other members."""
+        """Yields (cluster, primary, other members). The key "salary" is already set."""
         cluster, self.cluster = self.cluster or self.make(stage), None
         try:
             primary = cluster.wait_whole()

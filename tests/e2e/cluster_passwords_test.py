@@ -173,7 +173,7 @@ def clients_that_are_logged_in_stay_so_when_requirepass_changes(stage: Stage) ->
         assert f"#{sha256(old)}" not in user_everywhere(cluster.members(), "default", [new])
         assert_secret(cluster, old, new)
 
-        change(node, f"CONFIG SET requirepass {old}", [new])  # which the primary's Redis has started with
+        change(node, f"CONFIG SET requirepass {old}", [new])  # The primary's Redis was started with the old password.
         assert f"#{sha256(new)}" not in user_everywhere(cluster.members(), "default", [old])
 
 
@@ -199,7 +199,8 @@ def azimuths_own_user_gets_a_new_password(stage: Stage) -> None:
         wait_until(lambda: not any("WRONGPASS" in str(each.status()) for each in cluster.members()), 20,
                    "no node still says that its login is refused")
 
-        # In two steps, while a member is away. Then the files have a password that no azimuth.toml has.
+        # Change the password in two steps while a member is down. Redis's files then hold a password that is in no
+        # azimuth.toml.
         node.kill()
         change(cluster.wait_primary(), f"ACL SETUSER azimuth >{newest}")
         change(cluster.wait_primary(), f"ACL SETUSER azimuth <{new}")

@@ -140,7 +140,7 @@ def a_rule_with_a_blank_gives_no_member_more(stage: Stage) -> None:
         assert not user_everywhere(cluster.members(), "blank")
         assert refused(ask(replicas[0], "ACL SETUSER azimuth-trial >reserved"), "ERR azimuth: ")
         if server_has((7, 2)):
-            return  # it crashes when it describes such a user
+            return  # these servers crash when they describe such a user
         direct(primary, ["ACL", "SETUSER", "blank", *rules])
         change(primary, "ACL SETUSER blank on")
         for node in replicas:
@@ -176,7 +176,7 @@ def what_azimuth_manages_is_refused(stage: Stage) -> None:
                 assert setting_at(primary, name.lower()) != value
             assert refused(ask(node, "CONFIG SET hz 77 min-replicas-to-write 7"), "ERR azimuth: ")
             assert setting_everywhere(cluster.members(), "hz") != "77"
-        change(replicas[0], "CONFIG SET replica-priority 77")  # it describes one machine
+        change(replicas[0], "CONFIG SET replica-priority 77")  # this setting applies to one machine only
         assert [setting_at(node, "replica-priority") for node in (primary, *replicas)] == ["77", "100", "100"]
 
 
@@ -188,7 +188,7 @@ def a_change_that_locks_azimuth_out_is_refused(stage: Stage) -> None:
         for node in (primary, replicas[0], cluster.by_id("s1")):
             for rules in ("off", "reset", "-@all", "-@dangerous", "-info", "resetpass", f"#{sha256('unknown')}"):
                 assert refused(ask(node, f"ACL SETUSER default {rules}"), "ERR azimuth: "), rules
-            # Who may not run the command learns nothing of azimuth's user and settings.
+            # A user who may not run the command learns nothing about azimuth's user and settings.
             for command in ("ACL SETUSER default off", "ACL DELUSER default", "CONFIG SET masterauth x",
                             "ACL SETUSER guest +@all", "CONFIG SET maxmemory 1", "CONFIG REWRITE"):
                 assert refused(ask(node, command, ["guest", "guest"]), "NOPERM"), (node.id, command)
@@ -331,7 +331,8 @@ def align_strengthens_persistence_and_never_weakens_it(stage: Stage) -> None:
         direct(strong, "CONFIG SET timeout 999")
         wait_reported(primary, "differences", "timeout")
         away.start()
-        change(primary, "CONFIG SET timeout 998")  # it arrives behind all that align has recorded
+        # This change arrives after all the changes that `align` has recorded.
+        change(primary, "CONFIG SET timeout 998")
         wait_until(lambda: setting_at(away, "timeout") == "998", what="the record")
         for node in (strong, away):
             assert {name: setting_at(node, name) for name in own} == own
@@ -380,7 +381,7 @@ def scripts_are_known_at_every_node_after_a_failover(stage: Stage) -> None:
 
 @only_azimuth
 def a_full_store_drops_the_scripts_that_were_least_recently_used(stage: Stage) -> None:
-    """The oldest is in use, at a node that has never seen its text. Each of the others runs twice, or never."""
+    """The oldest script stays in use at a node that has never seen its text. Every other script runs twice or never."""
     with reused(stage) as (cluster, primary, replicas), contextlib.ExitStack() as stack:
         clients = [stack.enter_context(cluster.by_id("s1").client()) for _ in range(10)]
         in_use, idle = (change(primary, ["SCRIPT", "LOAD", f"return '{name}'"]) for name in ("in use", "idle"))
@@ -412,7 +413,7 @@ def many_users(stage: Stage) -> None:
         print(f"       {len(names)} users in {time.monotonic() - began:.1f} s", flush=True)
 
         def sample(node: ClusterNode) -> tuple[list[bytes], list[Any]]:
-            """Not by ACL LIST, which blocks Redis 7.0 for seconds with so many."""
+            """Samples the users without ACL LIST, which blocks Redis 7.0 for seconds with this many users."""
             return direct(node, "ACL USERS"), [direct(node, f"ACL GETUSER {name}")[2:8] for name in names[::97]]
 
         expected = sample(primary)

@@ -1,12 +1,12 @@
-"""Replies of two servers to the same commands: collected side by side, and whether they say the same."""
+"""Collects the replies of two servers to the same commands, and decides whether they are equivalent."""
 import select
 import time
 
 import harness
 from resp import Client, RespError, frame_end
 
-# Why a difference in bytes may be none: two servers hash with different seeds, so what has no order
-# comes in any; times to live are read a moment apart; a connection's id is the server's own.
+# Equivalent replies may differ in their bytes. Servers hash with different seeds, so unordered results come in any
+# order. TTLs are read a moment apart, and each server assigns its own connection ids.
 UNORDERED = {
     b"smembers",
     b"sunion",
@@ -34,7 +34,7 @@ def same(command, ours, theirs, queue):
         return same_exec(ours, theirs, queue)
     if type(ours) is not type(theirs):
         return False
-    if isinstance(ours, RespError):  # in what azimuth answers itself, it has the words of Redis 7.0
+    if isinstance(ours, RespError):  # azimuth's own errors use the wording of Redis 7.0
         return ours == theirs or (name in OWN_WORDS and harness.server_version()[1][:2] != (7, 0))
     if name in UNORDERED or (name == b"sort" and b"nosort" in command):
         return unordered(ours) == unordered(theirs)
@@ -46,7 +46,7 @@ def same(command, ours, theirs, queue):
         return isinstance(ours, int)
     if name == b"hello":
         return isinstance(ours, (list, dict)) and without_id(ours) == without_id(theirs)
-    if name == b"dump":  # the order of a hash table, the time of a delivery
+    if name == b"dump":  # a dump depends on hash table order and on delivery times
         return isinstance(ours, bytes) and len(ours) == len(theirs) and ours[:1] == theirs[:1]
     return False
 

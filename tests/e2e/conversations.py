@@ -54,7 +54,8 @@ ANSWERED = {
         BLPOP a b soon; BLPOP a b -1; SET a 1; BLPOP b a c 1; SCAN x; SCAN 0 COUNT 0; FLUSHALL NOW; XREAD STREAMS a''',
 }
 
-# These need two slots at one moment: what comes before, and what is refused unless its keys share a tag.
+# These conversations need two slots atomically. Each has set-up commands, then commands that are refused unless their
+# keys share a hash tag.
 NEED_A_TAG = {
     "publishing by rename": ("SET @draft 1", "RENAME @draft @live"),
     "claiming several names": ("PING", "MSETNX @user:ann 1 @mail:ann 1"),

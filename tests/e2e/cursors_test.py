@@ -34,7 +34,7 @@ def logged_in(client: Client, *login: str) -> Client:
 
 
 def mark_of(redis: RedisServer) -> int:
-    """Which of the 63 marks this process has outside a cluster (session/scan_cursor.h)."""
+    """Returns which of the 63 cursor tags this Redis process has outside a cluster (session/scan_cursor.h)."""
     digest = 0xcbf29ce484222325
     for byte in info(redis, "server")["run_id"].encode():
         digest = (digest ^ byte) * 0x100000001b3 % 2**64
@@ -48,7 +48,8 @@ def restart_without(mark: int, redis: RedisServer) -> None:
 
 
 class Scans:
-    """The four kinds at once. Each pipeline has the next page of each, and goes to the next client."""
+    """Runs SCAN, HSCAN, SSCAN and ZSCAN together. Each pipeline fetches the next page of every scan, and the clients
+    take turns."""
 
     def __init__(self, bits: int = 31) -> None:
         self.bits = bits
@@ -85,7 +86,7 @@ def scan_across(event: Callable[[], object], clients: Callable[[], Sequence[Clie
 
 @only_azimuth
 def at_any_node_through_a_switchover_and_a_failover(stage: Stage) -> None:
-    """For a user who may not ask INFO. Nothing else starts a scan again."""
+    """The user may not run INFO. Only a change of primary restarts a scan."""
     with Cluster(stage, sidecars=1, redis=NO_INFO) as cluster:
         sidecar = cluster.by_id("s1")
         fill(cluster.wait_whole().client())
@@ -186,7 +187,7 @@ def when_a_shard_fails_over(stage: Stage) -> None:
 
 @only_azimuth
 def a_cursor_of_any_origin_leads_to_an_end(stage: Stage) -> None:
-    """Made up, or passed between a plain command, a script and a transaction."""
+    """The cursor is made up, or is passed between a plain command, a script and a transaction."""
     client = stage.azimuth(stage.redis()).connect()
     fill(client)
     for made_up in (2**29, 2**31 - 1, 3 * 2**43, 2**45 + 2**40, 11 * 2**43 - 1, 2**52 + 2**45, 2**53, 2**64 - 1):

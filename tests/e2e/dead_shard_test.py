@@ -54,7 +54,8 @@ def its_commands_fail_at_once_and_the_client_stays(stage: Any) -> None:
     watcher.send_raw(b"".join(map(encode, [["WATCH", lost], ["MULTI"], ["INCR", good], ["EXEC"]])))
     expect_error(watcher.read(), "CLUSTERDOWN azimuth")
     expect([watcher.read_to_end(), client.cmd("GET", good)], [b"", b"2"])
-    # A job queue would end at an error, and the last would never know.
+    # These clients are disconnected. A job queue would exit on an error, and a client with replies off would never see
+    # one.
     for commands in [["BLPOP", lost, 0]], [["BLPOP", lost, "empty", 0]], [["CLIENT", "REPLY", "OFF"], ["INCR", lost]]:
         other = site.connect()
         other.send_raw(b"".join(map(encode, commands)))

@@ -20,7 +20,7 @@ USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all", "-@dangerous")
 
 
 def alone(client: Client) -> Client:
-    """It shares no floor with the node's other connections."""
+    """Gives the client its own session, so that its reads do not depend on the node's other connections."""
     assert client.cmd("AZIMUTH", "SESSION", "connection") == "OK"
     return client
 
@@ -75,7 +75,8 @@ def a_read_does_not_wait_for_another_clients_write_under_way(stage: Stage) -> No
 @only_azimuth
 @needs((6, 2))
 def a_connection_that_is_never_idle_returns_to_its_replica(stage: Stage) -> None:
-    """As that of a library which multiplexes. Here a pause of the primary keeps its first read outstanding."""
+    """A multiplexing library's connection is never idle. Here the primary is paused to keep the first read
+    outstanding."""
     with Cluster(stage, regions=True) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
@@ -88,7 +89,7 @@ def a_connection_that_is_never_idle_returns_to_its_replica(stage: Stage) -> None
                     before = sum(reads(near).values())
                     reader.send("GET", "k")
                     wait_until(lambda: sum(reads(near).values()) > before, what="the first read is on its way")
-                time.sleep(0.05)  # the detour's length
+                time.sleep(0.05)  # wait out the time for which reads stay diverted to the primary
                 local = reads(near).get("read-local", 0)
                 reader.send("GET", "k")
                 assert [reader.read(), reader.read()] == [b"v", b"v"]
@@ -129,14 +130,15 @@ def i4_a_read_behind_a_message_sees_what_was_written_before_it(stage: Stage) -> 
                             subscriber.read()
                             reason = route(reader, "GET", "k")[1]
                             held(reader.cmd("GET", "k") == value, f"an old value after {command}")
-                    # The message has brought its position along, so a read need not ask the primary for it.
+                    # The message carried its replication offset, so the read need not ask the primary for the offset.
                     harness.promptly(reason != "write-in-flight", reason)
 
 
 @only_azimuth
 @needs((6, 2))
 def i4_the_same_behind_an_invalidation(stage: Stage) -> None:
-    """The client that hears it has had an ordinary message before, whose position is too old."""
+    """The client that gets the invalidation has earlier received an ordinary message, whose replication offset is too
+    old."""
     with Cluster(stage, regions=True) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]

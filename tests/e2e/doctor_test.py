@@ -49,7 +49,7 @@ def follow_first_advice(said: str, within: pathlib.Path) -> None:
 
 
 def open_folder() -> "tempfile.TemporaryDirectory[str]":
-    """For another user's files: the harness's folder may lie where only root can enter."""
+    """Returns a folder for another user's files. The harness's own folder may be accessible only to root."""
     if os.geteuid() != 0:
         raise harness.Skipped("it takes root to act as another user")
     return tempfile.TemporaryDirectory(prefix="azimuth-", dir="/tmp")
@@ -191,7 +191,8 @@ def files_are_seen_as_by_the_user_of_the_service_and_its_failure_is_named(stage:
         def run(*words: str, state: str = "activating") -> tuple[int, str]:
             return said_by(stage, *words, AZIMUTH_CONFIG=str(file), PATH=f"{home}:{os.environ['PATH']}", STATE=state)
 
-        for denied in (file, file, password, home / "data"):  # first for its folder, and then for itself
+        # `file` is denied twice, first by its folder's permissions and then by its own.
+        for denied in (file, file, password, home / "data"):
             code, said = run("check")
             assert code == 2 and "runs as nobody" in said and str(denied) in said, said
             follow_first_advice(run("doctor")[1], home)

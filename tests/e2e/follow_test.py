@@ -19,7 +19,8 @@ LOST = "TRYAGAIN azimuth: something"
 
 
 def write(client, key, value):
-    """Returns when azimuth knows the write's position, which arrives just behind its reply."""
+    """Sets the key, and waits until azimuth knows the write's replication offset, which arrives just after the
+    reply."""
     assert client.cmd("SET", key, value) == "OK"
     return client.cmd("AZIMUTH", "TOKEN")
 
@@ -29,7 +30,7 @@ def promote(server, command="REPLICAOF"):
 
 
 def cut_off(stage, replica):
-    """It keeps its data and its history's name, and gets nothing more."""
+    """Stops replication to `replica`, which keeps its data and its replication ID."""
     nobody = stage.redis(start=False)
     assert ask(replica, "REPLICAOF", nobody.host, nobody.port) == "OK"
 
@@ -53,7 +54,7 @@ def sentinels_with_passwords_are_followed_through_a_failover(stage):
     Follower(stage, sentinels=sentinels, redis=login).wait_not_ready("NOAUTH")
     node = Follower(stage, sentinels=sentinels[:1], near=[b], follow='sentinel_password = "watch"', redis=login)
     node.wait_primary(a)
-    assert node.client().cmd("INFO").startswith("NOAUTH")  # azimuth's own login is nobody else's
+    assert node.client().cmd("INFO").startswith("NOAUTH")  # clients do not inherit azimuth's own login
     reads_at(node.session("admin"), b)
     app = node.session("app", "theirs")
     assert app.cmd("SET", "k", "v") == "OK" and app.cmd("GET", "k") == b"v"
@@ -113,7 +114,7 @@ def writes_wait_for_an_announced_failover_but_not_for_ever(stage):
 
     def holding():
         return node.status()["follow"]["holding"]
-    # The hold may not have reached the worker for the first few.
+    # The first few writes may pass before the worker thread learns that it must hold commands.
     passed = sum(client.cmd("SET", "k", "held") == "OK" and holding() for _ in range(10))
     assert passed < 10 and not holding()
     write(client, "k", "after")
@@ -380,7 +381,7 @@ def quorum_and_strong_wait_for_every_replica(stage):
     c.thaw()
     assert writer.read() == 0 and reader.read() == b"2"
 
-    alone = Follower(stage, [stage.redis()], hold_ms=1000)  # the test waits for it
+    alone = Follower(stage, [stage.redis()], hold_ms=1000)  # the test waits for the hold time to expire
     alone.wait_ready()
     assert alone.session().pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["SET", "k", "v"])[1].startswith("UNCERTAIN")
 
@@ -484,7 +485,7 @@ def a_connection_that_finds_itself_at_a_replica_is_replaced(stage):
 @only_azimuth
 def two_primaries_and_none_are_named(stage):
     a, b = stage.redis(*QUICK_SYNC), stage.redis()
-    node = Follower(stage, [a, b], hold_ms=200)  # the test waits for it
+    node = Follower(stage, [a, b], hold_ms=200)  # the test waits for the hold time to expire
     node.wait_not_ready(f"{a.endpoint} says that it is a primary; {b.endpoint} says that it is a primary")
     client = node.client()
     client.send("SET", "k", "v")
@@ -527,7 +528,7 @@ def a_read_that_stalls_its_server_is_repeated_once(stage: harness.Stage):
         def before(self, request: list[bytes], previous: list[bytes]):
             if request[0] == b"KEYS":
                 self.stalls += 1
-                time.sleep(0.5)  # the fault itself
+                time.sleep(0.5)  # this delay is the injected fault
                 raise ConnectionResetError
 
     endpoint = Stalling(stage, stage.redis())

@@ -22,7 +22,8 @@ def ask(server, *command):
 
 
 def info(server, section="replication"):
-    """Empty if the connection is cut, as Sentinel does when it changes a server's role."""
+    """Returns a section of INFO. The result is empty if the connection is cut, as happens when Sentinel changes a
+    server's role."""
     with contextlib.suppress(OSError, Closed):
         return dict(line.split(":", 1) for line in ask(server, "INFO", section).decode().splitlines() if ":" in line)
     return {}
@@ -52,7 +53,7 @@ def group(stage, count=3, *options, command="REPLICAOF"):
 
 
 class Sentinel(RedisServer):
-    """Not started. `lines` are its configuration."""
+    """A real Sentinel, which the caller must start. `lines` are its configuration."""
 
     def __init__(self, *options, **named):
         super().__init__(*options, start=False, **named)
@@ -115,7 +116,7 @@ class MockServer:
 
 
 class MockSentinel(MockServer):
-    """Says what the test wants, for as long as it wants. `garbage` replaces every reply."""
+    """A Sentinel whose answers the test controls. If `garbage` is set, it replaces every reply."""
 
     def __init__(self, stage, primary, *replicas, garbage=None):
         self.primary, self.replicas, self.garbage = primary, replicas, garbage
@@ -161,8 +162,8 @@ class ServiceEndpoint(MockServer):
 
 
 class Follower(Node):
-    """A node in zone "here", where the servers `near` are, too. `nodes` are servers, or addresses as text. `follow`
-    and `redis` are further lines for those tables."""
+    """A node in zone "here" that follows a group. The servers in `near` are in that zone too. `nodes` holds servers or
+    address strings. `follow` and `redis` are extra lines for the settings tables of those names."""
 
     def __init__(self, stage, nodes=(), sentinels=(), near=(), follow="", redis="", hold_ms=None, text=""):
         entries = [f'{{address = "{getattr(each, "endpoint", each)}", zone = "{"here" if each in near else "far"}"}}'
@@ -189,7 +190,8 @@ class Follower(Node):
         self.wait_ready()
 
     def session(self, *login, errors=False, **options):
-        """A client that is a session by itself. `errors`: it hears of losses by errors, and stays connected."""
+        """Returns a client with its own session. With `errors`, a loss gives the client an error instead of a
+        disconnect."""
         client = self.client(**options)
         assert not login or client.cmd("AUTH", *login) == "OK"
         assert not errors or client.cmd("AZIMUTH", "ERRORS", "on") == "OK"

@@ -195,7 +195,7 @@ def dns_answers_as_resolvers_expect(stage: Stage) -> None:
         assert re.search(pattern, said, re.S) and "malformed" not in said, said
 
     idle = [Client(("127.0.0.1", port)) for _ in range(70)]
-    assert idle[0].read_to_end() == b""  # it has made room
+    assert idle[0].read_to_end() == b""  # azimuth closed the oldest idle connection to make room
     with Client(("127.0.0.1", port)) as client:
         for byte in (struct.pack(">H", len(QUERY)) + QUERY) * 2 + b"\xff\xff":
             client.send_raw(bytes([byte]))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""No state of a connection and no other port leads around azimuth's checks, and none of them tells its password."""
+"""No connection state and no other port bypasses azimuth's checks or reveals azimuth's password."""
 # load: 4 s, 30 % of a core
 # checks: dev
 # checks: release --server redis-6.0
@@ -30,7 +30,7 @@ reused = Reused(with_own_user)
 
 
 def reply_to(client: Client, *command: Any) -> Any:
-    """Passes over MONITOR's lines."""
+    """Returns the command's reply, skipping MONITOR output."""
     reply = client.cmd(*command)
     while isinstance(reply, str) and reply[0].isdigit():
         reply = client.reply()

@@ -38,7 +38,8 @@ harness.run("")
 
 
 def outcome(first_try: str, *options: str) -> tuple[int, str]:
-    """The exit code and the output of a program whose only test does this at its first try, and passes at a second."""
+    """Returns the exit code and output of a program whose only test runs the code `first_try` at first, and passes on a
+    second try."""
     done = subprocess.run([sys.executable, "-c", PROGRAM, "--azimuth", "direct", *options], input=first_try, text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=pathlib.Path(__file__).parent)
     return done.returncode, done.stdout
@@ -95,7 +96,7 @@ def the_watcher_measures_a_wait_for_a_core_and_not_a_frozen_process(stage: Stage
     rivals = [harness.spawn(["sh", "-c", "while :; do :; done"], None) for _ in range(3)]
 
     def lost_s() -> float:
-        time.sleep(4 * TICK_S)  # the fault itself
+        time.sleep(4 * TICK_S)  # this delay is the injected fault
         return sum(tick.seconds for tick in watcher.take() if tick.what == f"sh {rivals[0].pid} waited for a core")
 
     try:
@@ -115,7 +116,7 @@ def the_watcher_measures_its_own_standstill(stage: Stage) -> None:
     """A machine that is paused looks like this."""
     watcher = stalls.Watcher()
     harness.freeze(watcher.process)
-    time.sleep(0.5)  # the fault itself
+    time.sleep(0.5)  # this delay is the injected fault
     watcher.process.send_signal(signal.SIGCONT)
     ticks = [tick for tick in watcher.take() if "watcher" in tick.what]
     assert evidence_for(TimeoutError(), ticks), ticks

@@ -1,4 +1,4 @@
-"""Tells a command that azimuth gave up on because time ran out, which a stall may explain, from a wrong reply."""
+"""Distinguishes a wrong reply from a command that timed out in azimuth, which a stall of the machine may explain."""
 import time
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -15,7 +15,8 @@ def refused(reply: Any, *prefixes: str) -> bool:
 
 
 def within_hold(client: Client, *commands: Sequence[Any], hold_ms: int = HOLD_MS) -> list[Any]:
-    """The replies to one packet. Late, if azimuth holds it for the whole hold time and then gives up."""
+    """Sends the commands in one packet and returns the replies. Raises Late if azimuth gives up after the whole hold
+    time."""
     began = time.monotonic()
     limit = began + 0.9 * hold_ms / 1000  # the outage may have begun a moment earlier
     try:

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Clients that ask for more than they read, that all block in one moment, that are slow or leave in the middle: each
-gets what redis-server would give it, and is nobody else's business (I8)."""
+"""Clients that request more than they read, block all at once, are slow, or disconnect in mid-request. Each gets what
+redis-server would give it, and does not affect other clients (I8)."""
 # load: 20 s, 50 % of a core
 # checks: dev
 import os
@@ -17,7 +17,7 @@ MIB = 1 << 20
 
 
 def deaf(client):
-    """From now on little fits between it and the server."""
+    """Shrinks the client's receive buffer, so that unread replies soon cause back-pressure."""
     client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 8192)
     return client
 
@@ -33,7 +33,7 @@ def clients_of(redis):
 
 
 def one_of_each(index, value):
-    """What a client may ask for in one pipeline; every way that a request can take through azimuth is among it."""
+    """Returns a pipeline that covers every path a request can take through azimuth."""
     return [
         ["GET", "k"],
         ["SET", "s", value],
@@ -51,7 +51,7 @@ def one_of_each(index, value):
 
 
 def send_then_hear(client, commands):
-    """The bytes of all replies, of which none is read before everything is sent."""
+    """Sends all commands before reading anything. Returns the bytes of all replies."""
     client.send_raw(b"".join(map(encode, commands)) + encode(["ECHO", "the end"]))
     heard = bytearray()
     while not heard.endswith(b"\r\n$7\r\nthe end\r\n"):
@@ -63,7 +63,7 @@ def send_then_hear(client, commands):
 
 @test
 def who_reads_only_when_everything_is_sent(stage):
-    """As redis-py's pipelines do: 40 MB there, 40 MB back, and more than any socket holds."""
+    """Like a redis-py pipeline, the client sends 40 MB before it reads 40 MB. No socket buffer holds that much."""
     twin, front = stage.redis(), stage.azimuth(stage.redis())
     value = os.urandom(10_000)
     plain = [["GET", "k"], ["SET", "s", value]] * 3000
@@ -89,7 +89,7 @@ def send_until_cut(client, commands, cut):
 
 @only_azimuth
 def who_sends_for_ever_and_never_reads(stage):
-    """Cut at its output limit, also where Redis would take ever more of it."""
+    """The client is disconnected at its output limit, even where Redis would keep accepting its commands."""
     redis = stage.redis()
     front = stage.azimuth(redis, settings=[f"limits.client_output_bytes_max={4 * MIB}"])
     kinds = [[["GET", "k"]], [["GET", "k"], ["SET", "s", b"v" * 20_000]], [["CLIENT", "LIST"]]]
@@ -112,7 +112,7 @@ def who_sends_for_ever_and_never_reads(stage):
 
 @only_azimuth
 def a_pipeline_may_use_the_memory_of_all_workers_and_no_more(stage):
-    """Each of the eight has a share of 16 MiB."""
+    """Each of the eight workers has a share of 16 MiB."""
     front = stage.azimuth(stage.redis(), workers=8, settings=[f"limits.buffered_bytes_max={128 * MIB}"])
     value, cut = b"v" * 50_000, []
     with front.connect(timeout=60) as client:
@@ -126,7 +126,7 @@ def a_pipeline_may_use_the_memory_of_all_workers_and_no_more(stage):
 
 
 def unread_bytes(port, remote=False):
-    """Of each socket that is connected or connecting, and has this local or remote port."""
+    """Returns the unread byte count of each connected or connecting socket with this local (or `remote`) port."""
     with open("/proc/net/tcp") as table:
         rows = [row.split() for row in table.readlines()[1:]]
     found = {(row[1], row[2]): int(row[4].split(":")[1], 16) for row in rows  # a row may be listed twice
@@ -135,13 +135,13 @@ def unread_bytes(port, remote=False):
 
 
 def block_in_one_moment(redis, front, count, while_frozen=lambda: None):
-    """More than Redis's kernel keeps while they are not accepted."""
+    """Blocks `count` clients at once, which is more than Redis's listen backlog holds."""
     crowd = [front.connect(timeout=60) for _ in range(count)]
     for client in crowd:
         client.send("PING")
     for client in crowd:
         assert client.read() == "PONG"
-    redis.freeze()  # until all have asked
+    redis.freeze()  # Redis stays frozen until all clients have sent their commands
     for index, client in enumerate(crowd):
         client.send("BLPOP", "q%d" % index, "0")
     while_frozen()
@@ -169,7 +169,7 @@ def two_thousand_block_in_one_moment_at_a_shard(stage):
     front = stage.azimuth(cluster, settings=["redis.connect_timeout_ms=60000"])
 
     def check_dialed():
-        """Once azimuth has read every request, it has dialed only for some."""
+        """Checks that azimuth, after reading every request, has opened connections for only some of them."""
         wait_until(lambda: not any(unread_bytes(front.address[1])), 60, "all are read")
         wait_until(lambda: len(unread_bytes(redis.port, remote=True)) > 100, 60, "it dials")
         assert len(unread_bytes(redis.port, remote=True)) < 400
@@ -184,7 +184,7 @@ def leave(client, abruptly):
 
 @test
 def leaving_in_the_middle_of_every_kind_of_request(stage):
-    """Nothing of it stays behind: no connection, no transaction, no element taken for nobody."""
+    """A departed client leaves no connection or transaction behind, and no element is popped for it."""
     redis = stage.redis()
     front = stage.azimuth(redis)
     value = b"v" * 20_000
@@ -211,7 +211,7 @@ def leaving_in_the_middle_of_every_kind_of_request(stage):
 
 @test
 def a_byte_at_a_time(stage):
-    """Beside others, who do not wait for it."""
+    """A client that sends one byte at a time does not delay other clients."""
     redis = stage.redis()
     front = stage.azimuth(redis)
     with front.connect() as slow, front.connect() as calm:

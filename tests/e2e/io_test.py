@@ -31,7 +31,7 @@ def kernel_features() -> int:
 
 
 def lock_no_memory() -> None:
-    harness.LIBC.prctl(PR_CAPBSET_DROP, CAP_IPC_LOCK, 0, 0, 0)  # with it, root has no limit
+    harness.LIBC.prctl(PR_CAPBSET_DROP, CAP_IPC_LOCK, 0, 0, 0)  # with CAP_IPC_LOCK, root has no limit
     resource.setrlimit(resource.RLIMIT_MEMLOCK, (0, 0))
 
 

@@ -57,7 +57,8 @@ def a_transaction_finds_its_script_at_the_next_primary(stage):
 @only_azimuth
 @needs(redis=(7, 0))
 def a_script_is_killed_from_any_database(stage):
-    """Whoever has waited for its end has lost his connection to Redis by then, and Redis takes no SELECT on another."""
+    """A client that waited for the script has lost its connection to Redis by then, and a busy Redis refuses SELECT on
+    a new one."""
     front = stage.azimuth(stage.redis("--busy-reply-threshold", "1500"))
     with front.connect() as stuck, front.connect() as client:
         assert client.cmd("SELECT", "1") == "OK"
@@ -71,7 +72,7 @@ def a_script_is_killed_from_any_database(stage):
 @only_azimuth
 @needs(redis=(6, 2))
 def whoever_selects_back_and_forth_is_not_asked_for_each_time(stage):
-    """StackExchange.Redis does so. Who may not SELECT any more is refused at once."""
+    """StackExchange.Redis switches databases like this. A user who loses the right to SELECT is refused at once."""
     redis = stage.redis()
     front = stage.azimuth(redis, workers=2)
     with front.connect() as admin, front.connect() as client, redis.connect() as there:
@@ -96,7 +97,8 @@ def whoever_selects_back_and_forth_is_not_asked_for_each_time(stage):
 
 @only_azimuth
 def replicas_are_named_as_clients_reach_them(stage):
-    """... and Redisson waits for as many as INFO names: not for azimuth's taps, nor for a non-voting replica."""
+    """Redisson waits for as many replicas as INFO lists. So INFO must omit azimuth's own replication connections and
+    non-voting replicas."""
     with Cluster(stage, 3, sidecars=1) as cluster:
         primary = cluster.wait_whole()
         ports = {node.listen_port for node in cluster.members() if node is not primary}
@@ -141,7 +143,7 @@ def celerys_control_subscription_ends_only_with_a_dead_primary(stage):
 
 
 def play(stage, address, lose_redis, losses=1, settle=lambda: None, patch_celery=False):
-    """Calls `lose_redis` so many times, each in the middle of all queues' work, and `settle` some time before."""
+    """Calls `lose_redis` `losses` times while all queues are busy. Calls `settle` some time before each loss."""
     jobs = stage.options.jobs
     # RQ comes first, because its workers are restarted only while it is waited for.
     busy = [SupervisedRq(address, jobs), BullMq(address, jobs, node_modules.modules_directory(stage.options)),
@@ -181,7 +183,7 @@ def play(stage, address, lose_redis, losses=1, settle=lambda: None, patch_celery
 
 @harness.test
 def queues_outlast_a_redis_that_is_away_for_8_seconds(stage):
-    """That is longer than azimuth lets commands wait."""
+    """Eight seconds is longer than azimuth holds commands."""
     redis = stage.redis("--appendonly", "yes", "--appendfsync", "no")
     front = stage.azimuth(redis)
 

@@ -1,5 +1,5 @@
-"""Logins that expire, in all modes; who judges them in front of a Redis Cluster; changes of users and settings that
-have to reach servers which azimuth does not control."""
+"""Covers expiring logins in all modes, which server checks logins for a Redis Cluster, and changes of users and
+settings that must reach servers which azimuth does not control."""
 # load: 15 s, 30 % of a core
 # checks: dev
 import contextlib
@@ -30,7 +30,7 @@ def at_all(servers: Sequence[Any], *command: object) -> list[Any]:
 
 
 def connections_of(server: Any, user: str) -> list[str]:
-    """Without the one on which azimuth has logins judged."""
+    """Returns the user's lines of CLIENT LIST, except for the connection on which azimuth checks logins."""
     return [line for line in ask(server, "CLIENT", "LIST").decode().splitlines()
             if f"user={user}" in line.split() and "cmd=auth" not in line.split()]
 
@@ -113,7 +113,7 @@ def rest_answers_401_to_an_expired_token(stage: Any) -> None:
         client = single.client(f"{user}:old")
         expect(client.get("/get/n")[0], 200)
         single.direct.cmd("ACL", "SETUSER", user, "resetpass", ">new")
-        if user == "bob":  # whose spare connection would still serve
+        if user == "bob":  # bob's spare connection would still work
             single.direct.cmd("CLIENT", "KILL", "USER", user)
             client = single.client(f"{user}:old")
         expect(client.post(*request)[0], 401)
@@ -149,7 +149,7 @@ def a_new_shard_with_slot_0_judges_no_login(stage: Any) -> None:
     cluster.move(0, added).finish()
     newcomer, its_key = cluster.primaries[added], "k596"  # of slot 0
     newcomer.do("ACL", "SETUSER", "stranger", "on", "nopass", "~*", "+@all")
-    late = Sharded(stage, cluster)  # which has never seen the cluster without it
+    late = Sharded(stage, cluster)  # this azimuth has never seen the cluster without the new shard
     for each in (site, late):
         client = each.connect("app", "app")
         expect_error(client.cmd("SET", its_key, 1), "NOPERM azimuth", newcomer.endpoint)

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Redis is lost while it owes answers, or is not there: clients see what they would see of redis-server, the end of
-their connection; who asks for errors gets them. Names invariants I6 and I7."""
+"""Redis dies with replies outstanding, or is down. Clients are disconnected, as they would be by redis-server, unless
+they have asked for errors instead. Covers invariants I6 and I7."""
 # checks: dev
 # checks: tsan --only another_node_dies i4_a_session
 import socket
@@ -34,7 +34,7 @@ def unread(redis):
 
 
 def freeze_owing(redis, *asked):
-    """Each (client, commands) has sent, and Redis has been sent, what it will not answer."""
+    """Freezes Redis and sends each (client, commands) pair. Returns once the commands have reached Redis's sockets."""
     redis.freeze()
     for client, commands in asked:
         client.send_raw(requests(*commands))
@@ -48,14 +48,14 @@ def kill_while_it_owes(redis, *asked):
 
 
 def end(redis):
-    """Without waking it first."""
+    """Kills a frozen Redis without thawing it first."""
     redis.process.kill()
     redis.process.wait(20)
 
 
 @test
 def i6_what_redis_dies_on_ends_the_connection(stage):
-    """No error, and nothing that stood behind it runs later."""
+    """The client gets no error, and the commands pipelined after the lost one never run."""
     redis = stage.redis(*DURABLE)
     front = stage.azimuth(redis)
     asked = {
@@ -114,7 +114,7 @@ def an_unanswered_watch_is_sent_again(stage):
 
 @only_azimuth
 def nobody_is_there(stage):
-    """After the hold time: no error but for those who asked for errors, and who ask azimuth itself."""
+    """After the hold time, only clients that asked for errors, or whose command is for azimuth itself, get an error."""
     redis = stage.redis()
     front = stage.azimuth(redis, settings=AWAY)
     told = front.connect()
@@ -145,7 +145,7 @@ def nobody_is_there(stage):
 
 @only_azimuth
 def who_gives_up_has_asked_for_nothing(stage):
-    """A client that hangs up while Redis is away, comes back and asks again: it counts once."""
+    """A client disconnects while Redis is down, reconnects and repeats its command. The command runs only once."""
     redis = stage.redis()
     for workers in (1, 2):
         front = stage.azimuth(redis, workers=workers, admin=True)
@@ -167,7 +167,7 @@ def who_gives_up_has_asked_for_nothing(stage):
 
 @only_azimuth
 def a_listener_with_errors(stage):
-    """listen.on_loss, and AZIMUTH ERRORS off there."""
+    """Covers listen.on_loss, and AZIMUTH ERRORS off on such a listener."""
     redis = stage.redis()
     front = stage.azimuth(redis, settings=AWAY, errors=True)
     with front.connect() as told, front.connect() as plain:
@@ -183,7 +183,8 @@ def a_listener_with_errors(stage):
 
 @only_azimuth
 def i6_no_write_runs_behind_an_uncertain_one(stage):
-    """Neither one that azimuth has queued, nor one that it has not read yet. Reads go on, and later writes do."""
+    """This holds both for writes that azimuth has queued and for those it has not read yet. Reads and later writes
+    still run."""
     redis = stage.redis()
     front = stage.azimuth(redis, errors=True)
     with front.connect() as client:
@@ -242,7 +243,7 @@ def i7_an_open_transaction_stays_one_when_its_session_has_lost_a_write(stage):
 
 @test
 def half_a_request_and_half_a_reply(stage):
-    """Their clients are disconnected; who only listens to the others is not kept from it."""
+    """Clients with a partial request or reply are disconnected. Other clients are not affected."""
     redis = stage.redis()
     front = stage.azimuth(redis)
     with front.connect() as sends, front.connect() as reads:
@@ -265,7 +266,7 @@ def half_a_request_and_half_a_reply(stage):
 
 @only_azimuth
 def the_primary_of_another_node_dies(stage):
-    """Over a link: what is lost there is decided at the client's node."""
+    """The commands travel over a link between nodes. The client's own node decides how to handle their loss."""
     with Cluster(stage, sidecars=1) as cluster:
         primary = cluster.wait_whole()
         others = [node for node in cluster.nodes if node is not primary]
@@ -304,7 +305,7 @@ def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage):
 
 @only_azimuth
 def i4_a_session_that_has_lost_a_write_is_disconnected(stage):
-    """Job queues take -TRYAGAIN for Redis's verdict. Nothing runs of what the client has sent since the loss."""
+    """Job queues would mistake -TRYAGAIN for Redis's own reply. No command that the client sent after the loss runs."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]

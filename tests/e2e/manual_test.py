@@ -65,7 +65,7 @@ def steps_in(text: str) -> list[Step]:
 
 
 def steps_of(page: str, heading: str) -> list[Step]:
-    """Of that section, with its subsections."""
+    """Returns the steps in the page's section `heading`, including its subsections."""
     text = (MANUAL / page).read_text()
     start = re.search(rf"(?m)^(#+) {re.escape(heading)}$", text)
     assert start, f"{page} has no heading {heading!r}"

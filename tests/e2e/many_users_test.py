@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Clients with a user each: how many connections they take in each mode, that they still delay nobody, and what they
-hear at Redis's `maxclients`."""
+"""Each client has its own user. The tests check how many connections that takes in each mode, that no client is
+delayed, and what clients are told at Redis's `maxclients`."""
 # load: 25 s, 20 % of a core
 # checks: dev --only second_client
 from collections.abc import Callable, Sequence

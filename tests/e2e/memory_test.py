@@ -37,7 +37,8 @@ def disconnected(client: Client) -> int:
 
 
 def socket_path(stage: Stage) -> str:
-    """A UNIX socket holds 200 KB, and one on loopback 4 MB. So stalled clients need less traffic."""
+    """Returns a path for a UNIX socket. It buffers 200 KB where loopback TCP buffers 4 MB, so less traffic stalls a
+    client."""
     return f"{harness.directory()}/{stage.random.getrandbits(32)}.sock"
 
 
@@ -173,7 +174,8 @@ def i8_replies_wait_for_late_readers(stage: Stage) -> None:
 
 @only_azimuth
 def i8_pipelines_in_a_row_do_not_add_up(stage: Stage) -> None:
-    """Each is five times a worker's share, and is served. The next one mostly meets another worker's heap."""
+    """Each pipeline needs five times a worker's share of memory, and is served. The next pipeline usually uses another
+    worker's heap."""
     limit, value = 64 * MIB, b"v" * 50_000
     front = stage.azimuth(stage.redis(), workers=8, settings=[f"limits.buffered_bytes_max={limit}"])
     with front.connect() as other:
@@ -187,7 +189,7 @@ def i8_pipelines_in_a_row_do_not_add_up(stage: Stage) -> None:
 
 @contextlib.contextmanager
 def in_control_group(stage: Stage, redis: RedisServer, memory: int, settings: list[str]) -> Iterator[Azimuth]:
-    """Version 1 counts the sockets' buffers apart, so they are added as version 2 does."""
+    """Runs azimuth in a memory cgroup. Cgroup v1 counts socket buffers separately, so they are added to match v2."""
     own = re.search(r":memory:/(.*)", Path("/proc/self/cgroup").read_text())
     if own is None or not os.access(caller := Path("/sys/fs/cgroup/memory", own[1]), os.W_OK):
         raise Skipped("it needs the right to make a memory cgroup of version 1")

@@ -62,7 +62,7 @@ class Mode:
 
     @contextlib.contextmanager
     def prepared(self, options: tuple) -> Iterator[None]:
-        """With these options of redis-server. Afterwards it is as new."""
+        """Applies these redis-server options for the duration of the block, then resets the mode."""
         with self.connect(timeout=60) as admin:
             wanted = {name[2:]: value for name, value in zip(options[::2], options[1::2])}
             before = {name: admin.cmd("CONFIG", "GET", name)[1] for name in wanted}
@@ -83,7 +83,7 @@ _open: list[Mode] = []
 
 @contextlib.contextmanager
 def in_mode(name: str, stage: Stage, *redis_options: str, last: bool = False) -> Iterator[Mode]:
-    """A stage ends with its mode's last test, or with one that fails."""
+    """Yields the named mode. Its processes are reused until the mode's last test, or until a test fails."""
     if _open and (_open[0].name, _open[0].redis_options) != (name, OWN_USER + redis_options):
         _open.pop().close(False)
     mode = _open.pop() if _open else Mode(name, stage.options, *redis_options)

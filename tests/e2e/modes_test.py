@@ -22,7 +22,8 @@ from resp import Closed, encode
 from scenario import SCENARIOS, Site, compare, play
 
 PROGRAMS = ("blocking", "client_command", "connections", "pubsub", "users")
-LONG = ("long_pipelines", "a_connection_of_ones_own", "selects_of_many")  # a round trip for each command
+# These scenarios take a round trip for each command.
+LONG = ("long_pipelines", "a_connection_of_ones_own", "selects_of_many")
 PAGE = pathlib.Path(__file__).parents[2] / "examples/manual/commands.md"
 MODE_BY_WORD = dict(zip(("standalone", "cluster", "follow", "Redis Cluster"), MODES, strict=True))
 
@@ -45,7 +46,7 @@ TABLE = read_table()
 
 
 class ModeSite(Site):
-    """There is no one redis-server: `admin` is a client of azimuth, and all servers are counted."""
+    """A site with several Redis servers. `admin` is a client of azimuth, and counts cover all servers."""
 
     def wait_blocked(self, count: int) -> None:
         def blocked() -> int:
@@ -92,7 +93,8 @@ def add_table(name: str) -> None:
 
 
 def add_lock(name: str) -> None:
-    """As Redisson takes one: it probes, counts the replicas in INFO, and waits for that many."""
+    """Adds a test that takes a lock as Redisson does. It probes, counts the replicas in INFO, and waits for that
+    many."""
     def body(stage: Stage) -> None:
         replicas = {"single": 0, "cluster": 2}.get(name, 1)
         with stage.redis().connect() as direct:
@@ -120,7 +122,8 @@ def a_pipeline_of_100_mb_each_way(site: Site) -> None:
 
 
 def add_proof(name: str, difference: str) -> None:
-    """A row without an example is true if a scenario that shows it fails. That takes a timeout, and may take luck."""
+    """Adds a test for a documented difference that has no example. A scenario that depends on the difference must fail,
+    which takes a timeout and may not happen on every run."""
     def body(stage: Stage) -> None:
         scenario, options = next(each for each in SCENARIOS if difference in getattr(each[0], "shows", ()))
         for _ in range(20):
@@ -134,7 +137,7 @@ def add_proof(name: str, difference: str) -> None:
 
 for program in PROGRAMS:
     importlib.import_module(f"{program}_test")
-harness._tests.clear()  # their own programs play them before a single Redis
+harness._tests.clear()  # the imported programs already run these tests against a single Redis
 for each_mode in MODES:
     for each_scenario in SCENARIOS if each_mode != "single" else ():
         if "--long" in sys.argv or not each_scenario[0].__name__.startswith(LONG):

@@ -22,7 +22,7 @@ static struct {
 } kept[4096];
 static int kept_count;
 
-// What the connection has under that name; NULL is NEW.KEEP's.
+// Returns where the connection's value called `name` is stored. NEW.KEEP uses the name NULL.
 static void** place(void* context, void* name) {
   const long client = API(long, GetClientId)(context);
   for (int i = 0; i < kept_count; ++i) {

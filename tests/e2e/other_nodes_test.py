@@ -9,7 +9,7 @@ from harness import Stage, only_azimuth, promptly, wait_until
 from reading import is_told_of_loss, reads_next_door, replicas_of, route
 from resp import Client
 
-# Only a floor keeps a read from a replica that applies nothing.
+# With this lag limit, only a session's minimum offset keeps reads away from a paused replica.
 PATIENT = "[reads]\nlag_ms_max = 60000\n"
 
 
@@ -22,7 +22,7 @@ def readers_at(stack: contextlib.ExitStack, nodes: list[ClusterNode]) -> list[Cl
 
 
 def hold(stack: contextlib.ExitStack, nodes: list[ClusterNode]) -> list[Client]:
-    """Their Redis servers apply no more writes. Returns a connection to each."""
+    """Stops the nodes' Redis servers from applying writes. Returns a connection to each server."""
     held = [stack.enter_context(node.redis.connect()) for node in nodes]
     for each in held:
         assert each.cmd("CLIENT", "PAUSE", "60000", "WRITE") == "OK"
@@ -31,7 +31,7 @@ def hold(stack: contextlib.ExitStack, nodes: list[ClusterNode]) -> list[Client]:
 
 
 def write_until_announced(writer: Client, value: bytes, readers: list[Client]) -> None:
-    """It writes again and again, because a datagram may be lost."""
+    """Repeats the write until the readers see it, because the datagram that announces it may be lost."""
     def announced() -> bool:
         assert writer.cmd("SET", "k", value) == "OK"
         return all(route(reader, "GET", "k")[1] == "behind-floor" for reader in readers)
@@ -78,7 +78,7 @@ def a_floor_that_a_failover_loses_is_dropped_and_nobody_is_told(stage: Stage) ->
 
 @only_azimuth
 def announcements_end_with_the_writes(stage: Stage) -> None:
-    """They would add 280 datagrams a second to about 30."""
+    """Announcements that continued would add 280 datagrams a second to the usual 30 or so."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         cluster.write(primary, "k", "v")

@@ -47,7 +47,7 @@ def photograph(stage, page, name):
     if not stage.options.screenshots:
         return
     os.makedirs(stage.options.screenshots, exist_ok=True)
-    set_hidden(page, True)  # it stands still, so both pictures show the same moment
+    set_hidden(page, True)  # a hidden page stops updating, so both pictures show the same moment
     for scheme in ("dark", "light"):
         page.prefer(scheme)
         page.screenshot(os.path.join(stage.options.screenshots, f"{name}-{scheme}.png"))
@@ -94,7 +94,7 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
                 redis.cmd("CLIENT", "UNPAUSE")
             page.wait_text("#verdict", "2 replicas in sync")
 
-            primary.kill()  # before its Redis, or it would call the election itself
+            primary.kill()  # Kill azimuth before its Redis, or azimuth would call the election itself.
             primary.redis.kill()
             page.wait_text(card(primary) + ".bad", "down")
             photograph(stage, page, "failover")

@@ -1,4 +1,4 @@
-"""A primary acknowledges a write, and is replaced without having told the write's position (I4)."""
+"""A primary acknowledges a write, and is replaced before it has reported the write's replication offset (I4)."""
 # checks: dev
 import threading
 from collections.abc import Callable

@@ -16,7 +16,7 @@ from sessions import Load  # noqa: E402
 
 
 def region(stage: Stage, node: Any, code: int, *words: str) -> str:
-    """What `azimuth region` says at a node, where it must end with `code`."""
+    """Runs `azimuth region` at a node, checks that it exits with `code`, and returns its output."""
     done = subprocess.run([stage.binary, "region", *words, "--addr", f"127.0.0.1:{node.admin_port}"],
                           capture_output=True, text=True, timeout=90)
     assert done.returncode == code, done
@@ -48,7 +48,7 @@ def the_votes_and_the_primary_move_under_clients_and_stay_across_restarts(stage:
             history = load.stop()
         print(said, flush=True)
         assert "us is the primary region" in said, said
-        # (A session that moves to a node that has not heard of its epoch yet is told so.)
+        # This error is expected when a session moves to a node that does not know the session's epoch yet.
         refusals = [each for each in load.refusals() if "token is of epoch" not in str(each)]
         assert not refusals, refusals
         verdict = check_sessions(history)

@@ -23,19 +23,20 @@ from resp import Client, Closed
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "clients"
 WORKERS = 2
-# What redis-server says too: after a restart, and to a library that is newer than it.
+# A plain redis-server gives these errors too, after a restart or to a library that is newer than the server.
 USUAL_ERRORS = re.compile(r"LOADING|NOSCRIPT|ERR .*'SETINFO'")
 
 
 class JobQueue:
     database = 0
     ready_line = "worker ready"
-    # What one loss of Redis may cost by the queue's own design, on redis-server too.
+    # These limits say what one outage of Redis may cost by the queue's own design, even without azimuth.
     lost_max = 0
     failed_max = 0
 
     def __init__(self, address, jobs, folder=CLIENTS, tag=""):
-        """`tag`: a hash tag in front of all its keys, for a Redis Cluster. That has only database 0."""
+        """`tag` is a hash tag that prefixes all the queue's keys, for a Redis Cluster. With a tag, the queue uses
+        database 0."""
         self.tag, self.database = tag, 0 if tag else self.database
         self.name = type(self).__name__
         self.address, self.jobs, self.folder = address, jobs, folder
@@ -53,7 +54,7 @@ class JobQueue:
         return f"redis://{address[0]}:{address[1]}/{self.database}"
 
     def add(self, address=None):
-        """`address`: of another node than the workers'."""
+        """Adds the jobs. Pass `address` to add them through a different node than the workers use."""
         elsewhere = {"REDIS_URL": self.url_at(address)} if address else {}
         done = subprocess.run([*self.producer(), str(self.jobs)], capture_output=True, text=True, timeout=600,
                               cwd=self.folder, env=self.environment | elsewhere)
@@ -70,7 +71,7 @@ class JobQueue:
         self._wait(lambda: self.log().count(self.ready_line) >= len(self.workers), "the workers are ready")
 
     def allow(self, jobs):
-        """Lets the first so many jobs finish."""
+        """Lets the jobs numbered below `jobs` finish."""
         os.truncate(self.gate_file, jobs)
 
     def wait_for_job(self, number):
@@ -119,7 +120,7 @@ class JobQueue:
         return set(self.recorded("done"))
 
     def recorded(self, name):
-        """How often each job stands in that file of the queue's."""
+        """Returns how often each job appears in the queue's file `name`."""
         file = self.done_file.with_name(name)
         return collections.Counter(map(int, file.read_text().split()) if file.exists() else ())
 

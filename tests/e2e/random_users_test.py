@@ -37,7 +37,7 @@ PATTERNS = [b"*", b"app:*", b"app:?", b"in:*", b"out:*", b"[io]*", b'q"\\\\', b"
 FLAGS = b"on on on ON off nopass resetpass reset allkeys resetkeys allcommands nocommands".split()
 WRONG = [b"+nosuchcommand", b"-@nosuchcategory", b"#short", b"<unknown", b"nonsense", b"~two words", b"(+get", b"+get)",
          b"%X~key", b"+config|nosuch", b"((+get))", b"(on)", b"db=x", b""]
-# Harmless whoever runs them, and wherever.
+# These commands are harmless for any user on any server.
 PROBES = [b"PING", b"TIME", b"DBSIZE", b"CLIENT ID", b"CLIENT GETNAME", b"CONFIG GET hz", b"ECHO 0", b"ECHO 1",
           *(command + b" " + key + rest for key in KEYS
             for command, rest in ((b"GET", b""), (b"DEL", b""), (b"PUBLISH", b" text"), (b"RPOPLPUSH", b" out:1")))]
@@ -120,7 +120,7 @@ def tried_rights(connect: Callable[[], Client], names: Words) -> Rights:
 
 
 def rights_at(redis: RedisServer, grammar: Grammar) -> Rights:
-    """Where the server has ACL DRYRUN, also of users that cannot log in."""
+    """Returns each user's rights. If the server has ACL DRYRUN, this includes users that cannot log in."""
     seen = tried_rights(redis.connect, grammar.names)
     with redis.connect() as client:
         seen["users", ] = sorted(client.cmd("ACL", "USERS"))
@@ -144,7 +144,7 @@ class Trial:
         self.accepted: list[Words] = []
 
     def send(self, *commands: Words) -> None:
-        """In one packet, to a random node."""
+        """Sends the commands in one packet to a random node."""
         node = self.random.choice([each for each in self.cluster.nodes if each.runs()])
         with node.client(timeout=40) as client:
             replies = served(node, client, *commands)
@@ -165,7 +165,8 @@ class Trial:
         self.send(*(self.grammar.setuser(name) for _ in range(100)))
 
     def difference(self, place: str, seen: Rights, expected: Rights) -> str:
-        """The first one, with the last changes of its user; empty if there is none."""
+        """Describes the first difference in rights, with the last changes to that user. Returns an empty string if
+        there is none."""
         for question, answer in expected.items():
             if seen.get(question) != answer:
                 history = [each[1:] for each in self.accepted

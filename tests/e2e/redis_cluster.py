@@ -42,7 +42,7 @@ class ClusterNode(RedisServer):
                          host=host, start=False)
         self.password = password
         self.promoted_at = 0.0
-        self._idle = queue.SimpleQueue()  # connections, since a TLS handshake for each question is slow
+        self._idle = queue.SimpleQueue()  # Idle connections are reused, since a TLS handshake for each command is slow.
         if password:
             self.options += ["--requirepass", password, "--masterauth", password]
         if self.identity:
@@ -94,11 +94,11 @@ class Shard:
 
     @property
     def replicas(self):
-        """Those that are up."""
+        """The shard's replicas that are running."""
         return [node for node in self.nodes if node is not self.primary and node.is_up()]
 
     def wait_in_sync(self):
-        """Until its replicas have all that the primary has now."""
+        """Waits until the shard's replicas have reached the primary's current offset."""
         def has_all(replica):
             now, history = replica.info(), self.primary.info()["master_replid"]
             return (now.get("master_link_status") == "up" and now["master_replid"] == history
@@ -108,7 +108,7 @@ class Shard:
 
 
 class Move:
-    """A slot that has begun to move key by key. Each step is the caller's."""
+    """A slot migration in progress, key by key. The caller triggers each step."""
 
     def __init__(self, cluster, slot, to):
         self.cluster, self.slot, self.to = cluster, slot, to
@@ -208,7 +208,7 @@ class RedisCluster:
         return [node.do(*command) for node in self.nodes if node.is_up()]
 
     def add_shard(self):
-        """A new primary without slots; its index."""
+        """Adds a primary without slots, and returns the new shard's index."""
         self.shards.append(Shard([ClusterNode(self.options, self.password)]))
         self.wait_whole()
         return len(self.shards) - 1
@@ -217,7 +217,7 @@ class RedisCluster:
         return Move(self, slot, to)
 
     def move_at_once(self, slot, to):
-        """By Valkey 9's atomic migration."""
+        """Moves the slot with Valkey 9's atomic migration."""
         source = self.primaries[self.owners[slot]]
         source.do("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", self.primaries[to].id)
         self.owners[slot] = to

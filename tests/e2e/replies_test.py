@@ -114,7 +114,7 @@ def transaction(key, value):
 
 @only_azimuth
 def refused_transactions_run_once_and_whole(stage):
-    """Somebody raises the primary's fence, which the group takes down again within a second."""
+    """The test makes the primary's Redis refuse writes (the fence). Azimuth lifts the fence again within a second."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.nodes if node is not primary)
@@ -162,7 +162,7 @@ def a_transaction_that_cannot_be_begun_again_ends_its_connection(stage):
         with node.redis.connect() as admin:
             assert admin.cmd("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-discard") == "OK"
 
-            def disconnected():  # the group may take the fence down before the SET meets it
+            def disconnected():  # azimuth may lift the write fence before the SET arrives
                 with node.client(timeout=20) as client:
                     assert client.pipeline(["AUTH", "app", "pw"], ["MULTI"]) == ["OK", "OK"]
                     assert admin.cmd(*FENCE) == "OK"
@@ -200,7 +200,7 @@ def i6_a_script_that_says_loading_runs_once(stage):
 
 @only_azimuth
 def an_open_transaction_ends_with_its_primary_only_if_it_is_large(stage):
-    """Then a plain client is disconnected, as by redis-server."""
+    """If the transaction is large, a client with default settings is disconnected, as it would be by redis-server."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         with primary.client(timeout=20) as small, primary.client(timeout=20) as large:

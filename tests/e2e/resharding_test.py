@@ -26,7 +26,7 @@ class Publisher(threading.Thread):
             self.replies += self.client.pipeline(*(["PUBLISH", "news", len(self.replies) + n] for n in range(5)))
 
     def go_on(self, counted: int) -> None:
-        """Until further messages have been counted for so many subscribers."""
+        """Waits until further messages have been published with a receiver count of `counted`."""
         least = len(self.replies) + 100
         wait_until(lambda: self.replies[least:][-50:] == [counted] * 50, 60, f"PUBLISH counts {counted}")
 
@@ -134,7 +134,7 @@ def fill(site: Sharded) -> set[bytes]:
 
 
 def scan(clients: list[Client], between: Callable[[set[bytes]], object]) -> set[bytes] | RespError:
-    """By the clients in turn. `between` gets what has been found so far."""
+    """Runs a full SCAN with the clients taking turns. Between pages, calls `between` with the keys found so far."""
     found: set[bytes] = set()
     cursor = b"0"
     for client in itertools.islice(itertools.cycle(clients), 5000):
@@ -152,7 +152,7 @@ def scan(clients: list[Client], between: Callable[[set[bytes]], object]) -> set[
 @only_azimuth
 @needs(redis=(6, 2))
 def scan_finds_keys_whose_slots_move_behind_it(stage: Stage) -> None:
-    """At two azimuths in turn, for a user who may not ask about the cluster."""
+    """The scan alternates between two azimuths, as a user who may not run CLUSTER commands."""
     site = Sharded(stage, RedisCluster.of(stage, "--cluster-allow-replica-migration", "no",
                                           "--user", "reader", "on", ">secret", "~*", "+@all", "-cluster"))
     cluster, keys, login = site.cluster, fill(site), ("reader", "secret")

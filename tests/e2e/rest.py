@@ -92,6 +92,6 @@ class Single:
         return Rest(self.port, *token, **options)
 
     def calls(self, command):
-        """How often Redis has run it."""
+        """Returns how often Redis has run `command`."""
         stats = self.direct.cmd("INFO", "commandstats").decode()
         return int(stats.partition(f"cmdstat_{command}:calls=")[2].partition(",")[0] or 0)

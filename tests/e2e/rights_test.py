@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Who can do or learn at azimuth what Redis would refuse? Nobody, also while nobody knows."""
+"""No client can do or learn through azimuth what Redis would refuse, even while azimuth cannot determine the client's
+rights."""
 # load: 30 s, 15 % of a core
 # checks: dev
 # checks: release --server redis-8.0 --only changed_password own_connection
@@ -27,7 +28,7 @@ def as_user(front, name):
 
 
 def from_elsewhere(front):
-    """A client of another machine, as it looks."""
+    """Returns a client that appears to come from another machine."""
     client = Client(front.address)
     client.sock.close()
     client.sock = socket.create_connection(front.address, 20, source_address=("127.0.0.2", 0))
@@ -51,7 +52,7 @@ def a_password_that_comes_and_goes(stage):
         admin.cmd("CONFIG", "SET", "requirepass", "new")
         wait_until(lambda: refused(early.cmd("GET", "k"), "NOAUTH"), what="who never was in is out again")
         early.cmd("AUTH", "new")
-        # Set in a transaction, it is in force when EXEC is answered; and who is in stays in.
+        # A password set in a transaction applies once EXEC is answered. Clients that are logged in stay logged in.
         early.cmd("CONFIG", "SET", "requirepass", "")
         inside = front.connect()
         assert inside.cmd("GET", "k") == b"v"
@@ -68,7 +69,7 @@ def while_redis_takes_nobody(stage):
     front = stage.azimuth(redis, errors=True, settings=["cluster.hold_timeout_ms=300"])
     with redis.connect() as admin, front.connect() as inside:
         assert inside.cmd("SET", "k", "v") == "OK"
-        # (Who fills Redis up may leave azimuth the place of the connection that it has just given up.)
+        # Even with Redis full, azimuth may get the slot of a connection that it has just closed.
         assert admin.cmd("CONFIG", "SET", "maxclients", "1") == "OK"
 
         def said():
@@ -95,11 +96,12 @@ def a_transaction_that_logs_in(stage):
         assert client.cmd("ACL", "WHOAMI") == b"leaver"
         assert sorted(row["user"] for row in listing(boss)) == ["default", "leaver"]
         assert boss.cmd("CLIENT", "KILL", "USER", "leaver") == 1
-        # Whom nobody can tell, nobody could find.
+        # A client whose user cannot be determined is disconnected, because it could not be found by user name.
         client = as_user(front, "guest")
         client.pipeline(["MULTI"], ["AUTH", "mute", "mute"], ["EXEC"])
         assert client.read_to_end() == b""
-        # It may be neither the one of before nor the last one named: then its connection knows.
+        # The resulting user may be neither the previous one nor the last one named. Only the connection to Redis knows
+        # which it is.
         if not harness.loses_failed_logins():  # such a server leaves an element of EXEC's reply out
             client = as_user(front, "guest")
             both = ["AUTH", "leaver", "leaver"], ["AUTH", "mute", "wrong"]
@@ -152,7 +154,8 @@ def a_login_behind_a_refused_discard_is_listed(stage):
 
 @only_azimuth
 def no_monitor_sees_azimuths_own_questions(stage):
-    """They hold the secret names of renamed commands, and cannot be filtered out of replies that pass unread."""
+    """Azimuth's own commands contain the secret names of renamed commands, and cannot be filtered out of replies that
+    are relayed unparsed."""
     with stage.azimuth(stage.redis()).connect() as client:
         assert client.pipeline(["MULTI"], ["SUBSCRIBE", "x"], ["UNSUBSCRIBE"], ["EXEC"])[3][1][2] == 0
         client.send("MONITOR")
@@ -178,7 +181,7 @@ def a_sidecar_tells_a_deleted_user_nothing_of_the_cluster(stage):
 
 @only_azimuth
 def a_nul_hides_no_subcommand_of_an_alias(stage):
-    """Redis takes such a word for SET whenever it falls into the same bucket of its table."""
+    """Redis treats a word with a NUL in it as SET whenever both fall into the same hash table bucket."""
     with stage.azimuth(stage.redis("--rename-command", "CONFIG", "cfg")).connect() as client:
         for padding in ("", "x" * 300_000):
             for number in range(50):
@@ -207,7 +210,8 @@ def a_redirect_disconnects_nobody(stage):
 
 @only_azimuth
 def an_old_password(stage):
-    """Who is in with it stays in, and lets nobody else in: not by a HELLO either that fails for another reason."""
+    """A client that logged in with the old password stays logged in. No other client gets in with it, even by a HELLO
+    that fails for another reason."""
     redis = stage.redis()
     front = stage.azimuth(redis)
     with front.connect() as boss:
@@ -227,9 +231,10 @@ def an_old_password(stage):
 
 @only_azimuth
 def nobody_hides_from_client_kill(stage):
-    """Whom Redis may take for somebody else than azimuth does goes with either."""
+    """If Redis and azimuth may disagree on a client's user, CLIENT KILL for either user disconnects the client."""
     redis = stage.redis("--rename-command", "AUTH", "login")
-    front = stage.azimuth(redis, settings=['redis.username="nobody"', 'redis.password="x"'])  # it learns no names
+    # With a wrong login, azimuth cannot learn the names of renamed commands.
+    front = stage.azimuth(redis, settings=['redis.username="nobody"', 'redis.password="x"'])
     names = [word for _ in range(7) for word in ("SETNAME", "x")]
     victim = ["HELLO", "2", "AUTH", "victim", "victim"]
     either = ("victim", "guest")
@@ -239,7 +244,8 @@ def nobody_hides_from_client_kill(stage):
         for whose, *steps in (
             (["victim"], ["MULTI"], ["SUBSCRIBE", "x"], ["DISCARD"], victim),
             (["victim"], ["MULTI"], victim, ["SUBSCRIBE", "x"], ["EXEC"]),
-            (either, ["WATCH", "k"], [*victim, "AUTH", "victim", "wrong"]),  # which of them it is, the version decides
+            # The server's version decides which user is logged in.
+            (either, ["WATCH", "k"], [*victim, "AUTH", "victim", "wrong"]),
             (either, ["WATCH", "k"], [*victim, "NONSENSE"]),
             (["victim"], ["MULTI"], ["HELLO", "2", *names, *victim[2:]], ["EXEC"]),
             (["victim"], ["login", "victim", "victim"]),
@@ -341,7 +347,7 @@ def renamed_commands(stage):
 
 @only_azimuth
 def a_renamed_client_command(stage):
-    """Whoever sends it gets its reply, and nobody else's."""
+    """A client that sends the renamed command gets its own reply, never another client's."""
     redis = stage.redis("--rename-command", "CLIENT", "kunde")
     front = stage.azimuth(redis)
     with front.connect() as one, front.connect() as two:
@@ -374,7 +380,7 @@ def what_redis_keeps_for_its_own_machine(stage):
                 assert (far.cmd("EXEC") == ["OK"]) is (setting == "yes")
             assert far.cmd("CONFIG", "SET", "hz", "10") == "OK"
             assert ("own machine" in str(far.cmd("MODULE", "LOAD", "/nowhere"))) is (setting == "local")
-            # Where its replies pass unread, azimuth has no words; and a large request is looked at, too.
+            # Azimuth cannot insert an error where it relays replies unparsed. Large requests are checked too.
             assert far.pipeline(["MULTI"], ["SUBSCRIBE", "x"], ["UNSUBSCRIBE"], ["EXEC"])[3][1][2] == 0
             far.send("MODULE", "LOAD", "/nowhere", "x" * 600_000)
             assert far.read_to_end() == b""
@@ -383,7 +389,7 @@ def what_redis_keeps_for_its_own_machine(stage):
 @only_azimuth
 @needs(redis=(7, 0))
 def a_renamed_command_of_somebody_who_may_not_ask_its_name(stage):
-    """Azimuth asks by its own login, or as whoever needs none."""
+    """Azimuth looks the name up with its own login, or as the default user if that needs no password."""
     for password in ("", "sesame"):
         redis = stage.redis("--requirepass", password, "--rename-command", "DEBUG", "dbg", "--rename-command",
                             "REPLICAOF", "follow", "--enable-debug-command", "local")
@@ -401,7 +407,8 @@ def a_renamed_command_of_somebody_who_may_not_ask_its_name(stage):
 @only_azimuth
 @needs(redis=(7, 0))
 def a_renamed_command_whose_name_nobody_may_ask(stage):
-    """What Redis keeps for its own machine stays there, and other unknown commands pass where they cannot be DEBUG."""
+    """Commands that Redis allows only locally stay closed to remote clients. Other unknown commands pass if they cannot
+    be DEBUG."""
     for hidden, setting, command in (("DEBUG", "debug-command", ["SLEEP", "0"]),
                                      ("DEBUG", "debug-command", ["LOG", "x" * 600_000]),
                                      ("CONFIG", "protected-configs", ["SET", "dbfilename", "other.rdb"]),
@@ -418,7 +425,7 @@ def a_renamed_command_whose_name_nobody_may_ask(stage):
 
 @only_azimuth
 def a_monitor_behind_a_refused_multi(stage):
-    """What it reports goes to whoever asked, and to nobody else."""
+    """MONITOR output goes only to the client that asked for it."""
     redis = stage.redis()
     front = stage.azimuth(redis)
     with front.connect() as boss:
@@ -434,7 +441,8 @@ def a_monitor_behind_a_refused_multi(stage):
 
 @only_azimuth
 def a_deleted_user_who_reads_at_a_replica(stage):
-    """The primary's Redis has closed their connections; that the replica's still takes them keeps nobody in."""
+    """The primary's Redis has closed the user's connections. The clients are disconnected although the replica still
+    accepts the user."""
     users = ["--user", "eve", "on", ">eve", "~*", "+get", "+role"]
     with Cluster(stage, members=2, witnesses=1, redis=users) as cluster:
         primary = cluster.wait_whole()
@@ -454,7 +462,7 @@ def a_deleted_user_who_reads_at_a_replica(stage):
 
 @only_azimuth
 def a_node_without_a_primary(stage):
-    """Its own Redis says who may: two of three members never start."""
+    """The node's own Redis checks permissions. There is no primary, because two of the three members never start."""
     users = ["--requirepass", "sesame", "--user", "app", "on", ">app", "~*", "+@all", "-failover"]
     with Cluster(stage, redis=users, start=False) as cluster:
         node = cluster.nodes[0]

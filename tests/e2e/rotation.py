@@ -36,7 +36,8 @@ class Counter(Loop):
 
 
 class Traffic(Loops):
-    """A Counter at each node, which hands its token to the next node. They get on at the beginning and at the end."""
+    """Runs a Counter at each node, which hands its session token to the next node. All must make progress at the start
+    and at the end."""
 
     def __init__(self, nodes: list[ClusterNode], connect: Callable[[ClusterNode], Client] = ClusterNode.client) -> None:
         super().__init__(Counter("count-" + secrets.token_hex(4), connect(node), connect(following))

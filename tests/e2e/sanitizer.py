@@ -18,7 +18,7 @@ class Report(AssertionError):
 
 @functools.lru_cache(maxsize=None)
 def is_sanitized(binary):
-    """Whether the binary is a sanitizer build: slower, and its memory says nothing."""
+    """Whether the binary is a sanitizer build, which is slower and whose memory use is not representative."""
     if binary == "direct":
         return False
     data = pathlib.Path(binary).read_bytes()
@@ -31,7 +31,8 @@ def _shorten(line):
 
 
 def check(log):
-    """Raises Report if this text holds one: with the head of the first, and the top ten frames of each stack."""
+    """Raises Report if `log` contains a sanitizer report. The error has the first report's heading and the top ten
+    frames of each stack."""
     if found := FIRST_LINE.search(log):
         lines = log[log.rfind("\n", 0, found.start()) + 1:].splitlines()
         raise Report("\n".join([_shorten(line) for line in lines if not DEEP_FRAME.match(line)][:LINES_MAX]))
@@ -46,7 +47,7 @@ def forget_all():
 
 
 def check_ended():
-    """Raises Report if a watched process has died of one. A sanitizer exits with a code above 0."""
+    """Raises Report if a sanitizer has ended a watched process. A sanitizer exits with a code above 0."""
     for process, log_path in _watched:
         if (process.poll() or 0) > 0:
             with contextlib.suppress(FileNotFoundError):

@@ -72,7 +72,7 @@ def scripts_that_name_keys_are_routed_as_reads(stage: Stage) -> None:
 
 
 def check_order(client: Client) -> None:
-    """Behind writes, and around errors that only the replica gives."""
+    """Checks the order of scripts that follow writes, and of scripts that fail only at the replica."""
     picky = f"if {ROLE} == 'slave' then return redis.error_reply(ARGV[1]) end return redis.call('GET', KEYS[1])"
     for count in range(30):
         value = str(count).encode()
@@ -130,7 +130,7 @@ def a_long_script_disconnects_nobody_with_a_primary_or_without(stage: Stage) -> 
                 assert each.cmd("EVAL", unloaded, "1", "k") == [b"master", b"v"]
                 runs_nearby(each, "EVAL_RO", WHERE)
             set_busy_after(near, 2500)  # longer than a link may be silent
-            primary.kill()  # before its Redis, or it might still vote for the replica
+            primary.kill()  # Kill azimuth before its Redis, or azimuth might still vote for the replica.
             primary.redis.kill()
             wait_until(lambda: all(node.status()["primary"] is None for node in cluster.nodes if node.runs()),
                        what="no primary")

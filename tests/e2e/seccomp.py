@@ -9,12 +9,13 @@ FAIL_WITH_EPERM, KILL_PROCESS, ALLOW = 0x50001, 0x80000000, 0x7FFF0000
 
 
 def forbid_io_uring(verdict: int = FAIL_WITH_EPERM) -> None:
-    """Holds for the calling thread, and for all that it starts from now on."""
+    """Forbids io_uring for the calling thread, and for all threads and processes that it starts from now on."""
     steps = [(LOAD_CALL, 0, 0, 0), (JUMP_IF_EQUAL, 0, 1, IO_URING_SETUP), (RETURN, 0, 0, verdict),
              (RETURN, 0, 0, ALLOW)]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
     program = struct.pack("HP", len(steps), ctypes.addressof(code))
     prctl = ctypes.CDLL(None, use_errno=True).prctl
-    if prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program, 0, 0) != 0:  # only root may do so at once
+    # only root may install a filter without no_new_privs
+    if prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program, 0, 0) != 0:
         prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
         assert prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program, 0, 0) == 0, ctypes.get_errno()

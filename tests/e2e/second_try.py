@@ -13,7 +13,8 @@ from stalls import Stall
 
 # A cluster survives pauses up to this length (faults/pause_test.py). A longer one may cost a lease or a link.
 STALL_S = 0.3
-# For azimuth's limits of 50 ms, kStragglersMsMax and kReplicaSilenceMsMax. The waits of several threads add up there.
+# This threshold is for tests of azimuth's 50 ms limits, kStragglersMsMax and kReplicaSilenceMsMax. It is lower than
+# they are, because the waits of several threads add up.
 BRIEF_STALL_S = 0.025
 # A stall counts if it ended at most this many times `stall_s` before the wait: 30 s, or 2.5 s for a brief one. A lost
 # lease changes the test's next steps too, while a replica that was silent is avoided only for a second.

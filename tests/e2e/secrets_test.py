@@ -214,7 +214,8 @@ def a_new_password_waits_for_redis_and_reaches_replication(stage: Stage) -> None
             at_each_redis("ACL", "SETUSER", "azimuth", "<first")
             harness.in_time(cluster.agreed() == before, "there was an election")
             assert why(primary) == ""
-        at_each_redis("CLIENT", "KILL", "USER", "azimuth")  # the probe, the pilot, the tap and the replicas
+        # This cuts all of azimuth's own connections to Redis, and those of the replicas.
+        at_each_redis("CLIENT", "KILL", "USER", "azimuth")
         cluster.wait_whole().kill(redis=True)
         survivors = [node for node in cluster.nodes if node.runs()]
         with Traffic(survivors):

@@ -126,7 +126,9 @@ class SimulatedNode(MockServer):
         self.cluster, self.id = cluster, f"{number + 1:040x}"
         self.lies = {}  # by the command's name in capitals; None closes the connection
         self.refusals = []  # the replies to the next INCR, STRLEN or EVAL commands
-        self.stalls_at, self.stalls = b"", 0  # a command that makes it fall silent and close; how often it has
+        # The command `stalls_at` makes the node fall silent and then close. `stalls` counts how often that has
+        # happened.
+        self.stalls_at, self.stalls = b"", 0
         self.flags = "master"
         self.connections = set()
         super().__init__(stage)
@@ -139,7 +141,7 @@ class SimulatedNode(MockServer):
                     name = request[0].upper()
                     if name == self.stalls_at:
                         self.stalls += 1
-                        time.sleep(0.5)  # the fault itself
+                        time.sleep(0.5)  # this delay is the injected fault
                         return
                     if name in self.lies:
                         reply = self.lies[name]
@@ -166,7 +168,7 @@ class SimulatedNode(MockServer):
 
 
 class SimulatedCluster:
-    """So many primaries, whose data is all in one real server."""
+    """A cluster of simulated primaries that keep all their data in one real server."""
 
     def __init__(self, stage, count):
         self.backend = RedisCluster.shared(shards=1).primaries[0]

@@ -11,7 +11,7 @@ from sharded import Sharded, SimulatedCluster, expect, expect_error, seeds
 
 
 def expect_failure(site, *command):
-    """An error that is no redirect, or the end of the connection."""
+    """Checks that the command ends in a disconnect, or in an error other than a redirect."""
     with contextlib.suppress(Closed, ConnectionError):
         reply = site.connect(errors=True).cmd(*command)
         expect_error(reply, ("ERR", "CLUSTERDOWN", "TRYAGAIN", "UNCERTAIN"))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Where the servers of a Redis Cluster speak unasked: pub/sub, CLIENT TRACKING and MONITOR; CLIENT LIST and UNBLOCK."""
+"""Covers the messages that a Redis Cluster pushes (pub/sub, CLIENT TRACKING, MONITOR), and CLIENT LIST and UNBLOCK."""
 # load: 25 s, 20 % of a core
 # checks: dev
 # checks: tsan --only after_a_planned_failover a_monitor_sees client_list unblocking
@@ -375,7 +375,7 @@ def unblocking_takes_the_right_of_the_asker_alone(stage):
 @only_azimuth
 @needs(redis=(7, 0))
 def a_subscription_is_held_for_a_dead_shard_and_then_refused(stage):
-    """It stands last, because the shared cluster takes long to heal."""
+    """This test comes last, because the shared cluster takes long to recover from it."""
     site = Sharded(stage, hold_ms=1000)
     client, plain = site.connect(errors=True), site.connect()
     for each in (client, plain):

@@ -311,9 +311,10 @@ def writes_are_held_until_the_cluster_has_elected(stage):
 @only_azimuth
 @only_plain
 def writes_are_held_while_slots_seem_to_have_no_owner(stage):
-    """As at a server that has heard of a primary's demotion, and not yet of its heir."""
+    """Simulates a server that knows of a primary's demotion, but not yet of the successor."""
     cluster = SimulatedCluster(stage, 3)
-    site = Sharded(stage, cluster, hold_ms=600_000, workers=1)  # a gap counts as lasting after a tenth of it
+    # A slot without an owner counts as a lasting gap after a tenth of the hold time.
+    site = Sharded(stage, cluster, hold_ms=600_000, workers=1)
     client, node, key = site.connect(), cluster.nodes[1], site.keys[1]
     node.refusals = [UNSERVED]
     expect(client.cmd("INCR", key), 1)
@@ -357,7 +358,7 @@ def i7_nor_is_one_that_the_target_of_a_moving_slot_refuses(stage):
 @only_azimuth
 @only_plain
 def i4_a_read_is_repeated_behind_one_that_the_target_of_a_moving_slot_sends_back(stage):
-    """As at a target whose import is called off after the first read, and begun again after the second."""
+    """Simulates a target whose import is cancelled after the first read, and restarted after the second."""
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
     (_, source, target), key, client = cluster.nodes, site.keys[1], site.connect()
@@ -386,7 +387,8 @@ def a_reply_of_azimuths_own_overtakes_nothing(stage):
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
     for node in cluster.nodes:
-        node.refusals = [DOWN, DOWN]  # the second confirms that the script has not returned the first
+        # The second refusal confirms that the first came from the server, not from the script.
+        node.refusals = [DOWN, DOWN]
     result, refusal = site.connect().pipeline(["EVAL", "return 1", 0], ["RENAME", *site.keys[:2]])
     expect(result, 1)
     expect_error(refusal, "CROSSSLOT")
@@ -396,7 +398,8 @@ def a_reply_of_azimuths_own_overtakes_nothing(stage):
 @only_plain
 @needs(redis=(6, 2))
 def a_primary_that_was_given_up_and_is_back_may_pause(stage):
-    """As it does in its next planned failover. Azimuth waits only a second for one that is still given up."""
+    """A primary pauses like this in a planned failover. Azimuth waits only a second for a primary that it still
+    considers dead."""
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster, workers=1)
     client, key = site.connect(), site.keys[1]

@@ -190,7 +190,7 @@ def quorum_and_strong_wait_for_the_replicas_of_their_shard(stage):
 @only_azimuth
 @harness.needs(redis=(6, 2))
 def i4_a_key_that_has_moved_is_neither_missing_nor_old(stage):
-    """A replica of Redis answers for a key that has left its primary as if there were none."""
+    """A Redis replica reports a key as missing once the key has migrated away from its primary."""
     for read, reply in ((["GET", "a"], b"v"), (["TTL", "a"], -1), (["TYPE", "a"], "string"), (["EXISTS", "a"], 1),
                         (["MGET", "a", "b"], [b"v", b"v"]), (["GETRANGE", "a", 0, 9], b"v")):
         site = beside_replicas(stage)
@@ -239,7 +239,7 @@ def route_names_the_replica_until_the_session_watches(stage):
 
 @only_azimuth
 def i4_no_connection_reads_less_than_another_was_shown(stage):
-    """Counters are raised here and behind azimuth's back, and read in pipelines, by two workers."""
+    """Counters are incremented both through azimuth and directly. Two workers read them in pipelines."""
     site = beside_replicas(stage)
     keys, shown = site.keys[:2], {}
     fill(site.connect(), keys, 1)

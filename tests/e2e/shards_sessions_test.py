@@ -1,4 +1,4 @@
-"""What hangs on a connection, in front of a Redis Cluster: logins, subscriptions, blocking, caching, memory, REST."""
+"""Per-connection state in front of a Redis Cluster: logins, subscriptions, blocking, caching, memory and REST."""
 # load: 25 s, 30 % of a core
 # checks: dev
 import contextlib

@@ -101,7 +101,8 @@ def no_command_that_the_server_lists_shows_a_redirect(stage):
     client, shown = Sharded(stage).connect(), set()
     for name, arity, flags, first_key, *_ in client.cmd("COMMAND"):
         if (first_key or "movablekeys" in flags) and name != b"migrate" and b"subscribe" not in name:
-            for word, more in itertools.product((1, 4), range(3)):  # a key, a count and a timeout at once
+            # Each number is valid as a key, a count and a timeout.
+            for word, more in itertools.product((1, 4), range(3)):
                 reply = client.pipeline(["SET", word, 1], [name, *[word] * (abs(arity) - 1 + more)])[1]
                 if str(reply).startswith("MOVED"):
                     shown.add((name, abs(arity) + more))

@@ -33,7 +33,7 @@ int gettimeofday(struct timeval* now, void* zone) {{
 
 @contextlib.contextmanager
 def clock_ahead():
-    """Processes that are started in here live AHEAD_MS later."""
+    """Processes started inside this block see a clock that is AHEAD_MS ahead."""
     place = tempfile.mkdtemp(prefix="clock-", dir=harness.directory())
     source, library = os.path.join(place, "shift.c"), os.path.join(place, "shift.so")
     with open(source, "w") as file:

@@ -18,7 +18,7 @@ from typing import NamedTuple
 TICK_S = 0.1
 SEARCH_EVERY_S = 0.3  # finding new threads costs more than reading the known ones
 LOST_S_MIN = 0.01  # shorter waits are not recorded
-UNBROKEN = 0.9  # a stall goes on through each tick of which the thread loses this share
+UNBROKEN = 0.9  # a stall continues through each tick in which the thread loses at least this fraction
 
 
 class Stall(NamedTuple):
@@ -37,7 +37,7 @@ class Stall(NamedTuple):
 
 
 def joined(ticks: Iterable[Stall]) -> Iterator[Stall]:
-    """Each tick, together with the ticks before it in which its thread has hardly run."""
+    """Yields each tick merged with the directly preceding ticks in which the same thread hardly ran."""
     going_on: dict[str, Stall] = {}
     for tick in ticks:
         before = going_on.pop(tick.what, None)
@@ -56,7 +56,7 @@ def totals(ticks: Iterable[Stall]) -> list[Stall]:
 
 
 class Watcher:
-    """Starts the watching process, which ends when this program's end closes its input."""
+    """Starts the watching process. That process exits when this program ends and so closes its stdin."""
 
     def __init__(self) -> None:
         self.process = subprocess.Popen([sys.executable, "-IS", __file__], stdin=subprocess.PIPE,
@@ -143,7 +143,7 @@ class Machine:
 
 
 def watch() -> None:
-    """Answers each line of its input with the ticks since the previous one."""
+    """Answers each line on stdin with the ticks recorded since the previous line."""
     machine = Machine(os.getppid())
     ticks: collections.deque[Stall] = collections.deque(maxlen=1_000_000)
     while True:

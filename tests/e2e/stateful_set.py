@@ -128,7 +128,7 @@ class StatefulSet:
             self.pods[ordinal].process.send_signal(signal.SIGTERM)
 
     def wait_ended(self, *ordinals: int, seconds: float = 40) -> None:
-        """Redis is a native sidecar, so it stops after its azimuth."""
+        """Waits until these pods have ended. Redis is a native sidecar, so it stops after its azimuth."""
         for pod in map(self.pod, ordinals):
             wait_until(lambda: not pod.runs(), seconds, f"{pod.id} has ended")
             assert pod.process.returncode == 0, pod.log()[-3000:]
@@ -150,7 +150,7 @@ class StatefulSet:
         os.mkdir(pod.redis.dir)
 
     def wait_members(self, replicas: int) -> ClusterNode:
-        """Until just these pods vote, and all are ready. Returns the primary."""
+        """Waits until exactly the first `replicas` pods are voters, and all are ready. Returns the primary."""
         pods = self.pods[:replicas]
         names = sorted(pod.id for pod in pods)
         try:
@@ -192,7 +192,7 @@ def is_counted(pod: ClusterNode) -> bool:
 
 
 def wait_finding(node: ClusterNode, name: str, words: str) -> None:
-    """Until `status` has that finding, with `words` in its text or advice."""
+    """Waits until `status` reports the finding `name`, with `words` in its text or advice."""
     def found() -> bool:
         return any(each["name"] == name and words in each["text"] + each["advice"] for each in findings(node))
     try:

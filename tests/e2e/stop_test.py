@@ -20,7 +20,7 @@ from sharded import Sharded
 PATIENT = "limits.drain_timeout_ms=600000"
 PATIENT_TEXT = PATIENT.replace("limits.", "[limits]\n")
 WITHOUT_UNBLOCK = ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
-# Redis pops the jobs for the blocked clients right after this script, and hears of nothing before that.
+# Redis pops the jobs for the blocked clients right after this script, before it reads any other command.
 PUSH_SLOWLY = """
 redis.log(redis.LOG_WARNING, 'pushing')
 for _ = 1, 2e7 do end
@@ -29,7 +29,7 @@ return redis.call('RPUSH', KEYS[1], unpack(ARGV))"""
 
 @contextlib.contextmanager
 def node_in(mode: str, stage: Stage) -> Iterator[tuple[Any, Any, RedisServer]]:
-    """The process that is to stop, a function that connects to it, and the Redis that has the key q."""
+    """Yields the process to stop, a function that connects to it, and the Redis that has the key q."""
     if mode == "single":
         redis = stage.redis(*WITHOUT_UNBLOCK)
         front = stage.azimuth(redis, workers=2, settings=[PATIENT])
@@ -98,7 +98,7 @@ def no_kind_of_wait_holds_up_the_stop(stage: Stage) -> None:
 
 @only_azimuth
 def a_popped_job_can_be_recorded_on_another_connection(stage: Stage) -> None:
-    """Celery does that, and loses the job if it cannot."""
+    """Celery records each popped job on a second connection, and loses the job if that fails."""
     front = stage.azimuth(stage.redis(), workers=2)
     with front.connect() as worker, front.connect() as idle, front.connect() as recorder:
         idle.send("BLPOP", "empty", 0)
@@ -118,7 +118,7 @@ def a_popped_job_can_be_recorded_on_another_connection(stage: Stage) -> None:
 
 @only_azimuth
 def clients_without_a_job_get_no_more_time(stage: Stage) -> None:
-    """So an idle client is disconnected before a WAIT of half a second has ended."""
+    """An idle client is disconnected before a WAIT of half a second has ended."""
     redis = stage.redis(*WITHOUT_UNBLOCK)
     front = stage.azimuth(redis, workers=1, settings=[PATIENT])
     with front.connect() as idle, front.connect() as reader, front.connect() as waiter:
@@ -162,7 +162,7 @@ def requests_that_come_too_late_cost_no_reply(stage: Stage) -> None:
         client.send_raw(encode(["PING"]))
         redis.thaw()
         with contextlib.suppress(harness.Late):
-            wait_until(lambda: front.process.poll() is not None, 0.3)  # gives it the chance to close too early
+            wait_until(lambda: front.process.poll() is not None, 0.3)  # gives azimuth the chance to close too early
         held(client.read() == value, "the reply is whole")
     assert front.process.wait(60) == 0
 
@@ -180,7 +180,7 @@ def a_reply_in_the_kernel_survives_a_later_request(stage: Stage) -> None:
         front.process.terminate()
         assert idle.read_to_end() == b""
         with contextlib.suppress(harness.Late):
-            wait_until(lambda: front.process.poll() is not None, 0.3)  # gives it the chance to close too early
+            wait_until(lambda: front.process.poll() is not None, 0.3)  # gives azimuth the chance to close too early
         client.send("PING")
         held(client.read() == value, "the reply is whole")
     assert front.process.wait(60) == 0

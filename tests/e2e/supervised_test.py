@@ -26,7 +26,7 @@ def redis_pid(data_dir: str) -> int:
 
 
 def kill_redis(data_dir: str) -> None:
-    """Returns when another one has been started."""
+    """Kills Redis, and waits until azimuth has started a new one."""
     before = redis_pid(data_dir)
     os.kill(before, signal.SIGKILL)
     wait_until(lambda: redis_pid(data_dir) != before, what="another redis-server")
@@ -57,7 +57,7 @@ class Alone:
             f'[[listen]]\naddress = "127.0.0.1:{self.port}"\n[admin]\naddress = "127.0.0.1:{self.admin}"\n')
 
     def write_member(self) -> None:
-        """Makes it a cluster of one."""
+        """Configures the node as a cluster of one member."""
         key = self.dir / "key"
         key.touch(0o600)
         key.write_text(os.urandom(32).hex())

@@ -4,7 +4,7 @@ Unlike ssl.SSLSocket it may be half closed, and one thread may send while anothe
 import ssl
 import threading
 
-HEADER = 5  # bytes of a record; the last two are its length
+HEADER = 5  # size of a TLS record's header, whose last two bytes are the record's length
 
 
 class TlsSocket:

@@ -63,7 +63,7 @@ def served(address, context):
 
 
 def logged(front, text):
-    """How often the log says so, once it does."""
+    """Waits until `text` is in azimuth's log, and returns how often it occurs."""
     return wait_until(lambda: front.log().decode().count(text), 40, f"'{text}' in the log")
 
 

@@ -16,7 +16,7 @@ WRITES = {b"INCR", b"WATCH", b"BLPOP", b"PUBLISH"}
 
 
 def new_token() -> str:
-    """It names the time of its making, as `echo token-$(date +%s%N)` does."""
+    """Returns a token that contains its creation time, like `echo token-$(date +%s%N)`."""
     return f"token-{time.time_ns()}"
 
 
@@ -37,8 +37,9 @@ class Connection:
 
 
 class TokenService(MockServer):
-    """Stands in front of a real server, where a valid token becomes USER's password. A connection ends, between
-    commands, when the token that it has last shown is `life` seconds old or revoked, and at the age of `age`."""
+    """A proxy for a real server that replaces a valid token with USER's password. It closes a connection between
+    commands when the connection's latest token is revoked or `life` seconds old, or when the connection itself is `age`
+    seconds old."""
 
     def __init__(self, stage: Stage, server: Any, life: float = 1e6, age: float = 1e6) -> None:
         self.server, self.life, self.age = server, life, age
@@ -104,7 +105,7 @@ class Application:
     """Reads, writes, runs transactions, blocks and listens, without a password and without reconnecting."""
 
     def __init__(self, connect: Callable[..., Client], errors: bool = False) -> None:
-        """`errors`: its subscribers stay when the service ends their connections."""
+        """With `errors`, the subscribers stay connected to azimuth when the service closes their connections."""
         self.stopped = threading.Event()
         self.faults: list[str] = []
         self.published = self.missed = 0

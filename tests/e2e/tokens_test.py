@@ -54,7 +54,8 @@ def by_command(*command: str, every_ms: int = 100) -> str:
 
 
 class Front(Node):
-    """`login`: the keys of its listener. `servers`: the tables that say where Redis is."""
+    """An azimuth whose listener has the settings in `login`. `servers` holds the TOML tables that say where Redis
+    is."""
 
     def __init__(self, stage: Stage, login: str, servers: str) -> None:
         self.rest = f'{servers}\n[admin]\naddress = "127.0.0.1:0"\n[node]\nzone = "here"\nworkers = 2\n'
@@ -192,7 +193,7 @@ def clients_begin_as_the_listeners_user_and_may_be_another(stage: Stage) -> None
         assert client.cmd("ACL", "WHOAMI") == b"default" and queuing.cmd("EXEC") == [b"one"]
         assert client.pipeline(["RESET"], ["ACL", "WHOAMI"]) == ["RESET", b"app"]
 
-        # A token that is refused takes nothing away, from open connections or from new ones.
+        # A new token that the service refuses breaks neither open connections nor new ones.
         token.write("token-that-is-wrong")
         wait_until(lambda: "refuses the secret of listen.0.password_command: WRONGPASS" in front.why(), what="a cause")
         assert bystander.pipeline(["INCR", "n"], ["SELECT", 4], ["INCR", "n"]) == [2, "OK", 1]

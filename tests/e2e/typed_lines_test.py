@@ -74,7 +74,8 @@ def each_line_works_or_names_the_way(stage: Stage) -> None:
         for line, words in MISTAKEN:
             done = typed(node, line)
             assert done.returncode == 2 and words in done.stderr and not done.stdout, done
-        for line in ("run FILE", "run -c FILE", "run"):  # they get as far as the node that runs already
+        # These lines are accepted, and fail only because the node is already running.
+        for line in ("run FILE", "run -c FILE", "run"):
             assert typed(node, line).returncode == 1
         wait_until(lambda: "b1 is the primary" in typed(node, "switchover b1").stdout, 60, "a switchover")
 

@@ -101,7 +101,7 @@ def work_off(queue: JobQueue, producer: ClusterNode, first_database: int) -> Non
 @only_plain
 @needs(redis=(6, 2))
 def no_job_is_missed(stage: Stage) -> None:
-    """A producer at another node needs no pause, because a worker learns of a job by a write of its own."""
+    """A producer at another node needs no pause. A worker takes a job with a write, so its later reads see that job."""
     count, modules = stage.options.count, node_modules.modules_directory(stage.options)
 
     def play(primary: ClusterNode, member: ClusterNode, *_: ClusterNode) -> None:
@@ -136,7 +136,7 @@ def no_session_is_missed(stage: Stage) -> None:
 
 
 class Feeder(Loop):
-    """Gives a program one number after another, each when it has printed the one before."""
+    """Feeds numbers to a program. Each number is sent once the program has printed the previous one."""
 
     def __init__(self, name: str, argv: list[str], log: pathlib.Path, **options: Any) -> None:
         super().__init__(name, pause=0.01)
@@ -154,7 +154,7 @@ class Feeder(Loop):
 
 
 def restart_each_member(cluster: Cluster, between: Callable[[], None]) -> None:
-    """With its Redis. The primary goes first, so that it moves more than once."""
+    """Restarts each member together with its Redis. The primary goes first, so that the role moves more than once."""
     left = cluster.members()
     while left:
         primary = cluster.wait_whole()

@@ -17,7 +17,8 @@ from sharded import Sharded
 TOKEN = "app:secret"
 USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
 LAGGING = "[reads]\nlag_ms_max = 60000\n"  # a replica that a test holds back is read all the same
-TOKENS_ONLY = 'session_scope = "connection"\n'  # a request does not see another's writes through the node's floor
+# Each connection is its own session, so only a token guarantees that a request sees another's writes.
+TOKENS_ONLY = 'session_scope = "connection"\n'
 
 
 def play(stage, scenario, ports, token=TOKEN, **given):
@@ -44,7 +45,7 @@ def ports(nodes):
 
 @contextlib.contextmanager
 def lagging(servers, seconds):
-    """These replicas apply the primary's writes only once in so many seconds."""
+    """Makes these replicas apply the primary's writes only once every `seconds`."""
     clients, over = [server.connect() for server in servers], threading.Event()
 
     def tell(*words):

@@ -79,7 +79,8 @@ class Pods(Cluster):
         node.redis.restart()
 
     def start_pod(self, node: ClusterNode, binary: str | None = None, frozen: bool = False) -> None:
-        """`binary`: of a release without the setting. `frozen`: its Redis does not answer yet."""
+        """Starts or restarts a pod. `binary` is a release without cluster.users_dir. With `frozen`, the pod's Redis
+        does not answer yet."""
         if node.runs():
             node.end()
         self.deliver(node)
@@ -99,7 +100,7 @@ class Pods(Cluster):
             wait_until(lambda: is_synced(node), 40, f"{node.id} is in sync")
 
     def wait_passwords(self, *passwords: str, user: str = "default", among: Sequence[ClusterNode] = ()) -> None:
-        """Until each Redis has just these for the user, and the cluster is whole."""
+        """Waits until each Redis has exactly these passwords for the user, and the cluster is healthy."""
         def has_them(node: ClusterNode) -> bool:
             reply = at_redis(node, "ACL", "GETUSER", user)
             found = reply[reply.index(b"passwords") + 1] if isinstance(reply, list) else reply
@@ -334,7 +335,7 @@ def faulty_files_change_nothing_for_their_users(stage: Stage) -> None:
     for name in names:
         good |= {f"{name}.password": f"old-of-{name}", f"{name}.rules": "+ping"}
     with Pods(stage, good) as pods:
-        pods.wait_passwords("old-of-typo", user="typo")  # the last by name
+        pods.wait_passwords("old-of-typo", user="typo")  # "typo" is the last user in name order
         faults = {"typo.rules": ("+gte", '"+gte": Unknown command'), "empty.password": ("\n", "it is empty"),
                   "huge.rules": ("+get " * 500_000, "it is longer than"), "leak.rules": (THIRD, "a word in it"),
                   "inline.rules": (f"+get >{THIRD}", "a rule for passwords"),

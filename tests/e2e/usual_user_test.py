@@ -91,7 +91,7 @@ def i4_their_tokens_take_the_floor_to_another_node(stage: Stage) -> None:
 
 @only_azimuth
 def i3_what_only_the_primary_has_is_confirmed_to_none_of_them(stage: Stage) -> None:
-    """Not by WAIT, which they may not run here, and which newer servers answer at once after a read."""
+    """Azimuth cannot rely on WAIT. These users may not run it, and newer servers answer it at once after a read."""
     text = f"hold_timeout_ms = {HOLD_MS}"
     with Cluster(stage, sidecars=1, text=text, redis=[each + " -wait" for each in USUAL_USERS]) as cluster:
         primary = cluster.wait_whole()

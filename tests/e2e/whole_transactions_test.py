@@ -188,7 +188,7 @@ def i6_they_wait_while_redis_loads_and_run_once(stage: Stage) -> None:
 @shares
 @only_azimuth
 def i6_they_wait_at_the_fence_and_run_once(stage: Stage) -> None:
-    """Somebody raises the primary's fence, which the group takes down again within a second."""
+    """The test makes the primary's Redis refuse writes (the fence). Azimuth lifts the fence again within a second."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.nodes if node is not primary)

@@ -15,7 +15,7 @@ from redis_cluster import fields
 from resp import Client, encode
 
 CLIENTS, WAVES = 100, 5
-KEYS = [f"{{one}}:{number}" for number in range(CLIENTS)]  # of one shard
+KEYS = [f"{{one}}:{number}" for number in range(CLIENTS)]  # the hash tag puts all keys on one shard
 
 
 def with_role(mode: Mode, role: str) -> list[RedisServer]:
@@ -38,7 +38,7 @@ def frozen(servers: Sequence[RedisServer]) -> Iterator[None]:
 
 
 class Primaries(contextlib.ExitStack):
-    """Keeps a connection to each, so that asking adds nothing to their counts."""
+    """Keeps a connection to each primary, so that reading statistics does not raise the connection counts."""
 
     def __init__(self, mode: Mode) -> None:
         super().__init__()
@@ -97,14 +97,14 @@ def pops_reuse_connections(mode: Mode) -> None:
 
 
 def unread_bytes(servers: Sequence[RedisServer]) -> list[int]:
-    """For each connection of these servers."""
+    """Returns the number of unread bytes on each connection of these servers."""
     ports = tuple(f":{server.port:04X}" for server in servers)
     rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())
     return [int(row[4].split(":")[1], 16) for row in rows if row[1].endswith(ports)]
 
 
 def logins_travel_side_by_side_and_each_alone(mode: Mode) -> None:
-    """A login is known by its size, while it waits in the socket of a frozen server."""
+    """The test recognises a login by its size while it waits in the socket of a frozen server."""
     password, primaries = "p" * 8000, with_role(mode, "master")
 
     def side_by_side() -> bool:

@@ -1,4 +1,4 @@
-"""`azimuth wrap`: a redis-server's command line means behind azimuth what it means by itself."""
+"""`azimuth wrap` gives a redis-server command line the same meaning as it has without azimuth."""
 # load: 14 s, 50 % of a core
 import contextlib
 import os
@@ -243,7 +243,8 @@ def lacks_ipv6(folder: Folder, wrapped: bool) -> bool:
         return wrapped or (addresses.exists() and " lo" in addresses.read_text())
 
 
-# By the code in the manual's list. Each is true behind azimuth, and false for the plain server.
+# The keys are the code spans in the manual's list. Each probe returns true behind azimuth, and false for the plain
+# server.
 WHILE_RUNNING: dict[str, Probe] = {
     "REPLICAOF": is_refused("REPLICAOF", "NO", "ONE"),
     "replica-priority": lambda folder, _: folder.ask("CONFIG", "GET", "replica-priority")[1] == b"0",
@@ -251,7 +252,7 @@ WHILE_RUNNING: dict[str, Probe] = {
     "ACL LOAD": is_refused("ACL", "LOAD"),
     "--bind 0.0.0.0 ::": lacks_ipv6,
     "CONFIG SET bind": lambda folder, _: "set by azimuth" in folder.ask("CONFIG", "SET", "bind", "127.0.0.1"),
-    # The last, because from here on Redis closes connections that azimuth may be about to use.
+    # This probe comes last, because afterwards Redis closes connections that azimuth may be about to use.
     "CONFIG SET timeout": lambda folder, wrapped: not closes_idle_clients(folder, wrapped),
 }
 AFTER_RESTART = "CONFIG REWRITE"
