@@ -44,7 +44,7 @@ async function note({ data: { number = -1 } }) {
 
 const connection = new Redis(REDIS_URL, { maxRetriesPerRequest: null });
 if (part === "work") {
-  // What a lost connection has left behind is found again soon.
+  // Short intervals let BullMQ quickly recover the jobs that a lost connection has left stalled.
   const tuned = { concurrency: 4, lockDuration: Number(LOCK_MS), stalledInterval: 1000, maxStalledCount: 100 };
   for (const name of names) {
     const worker = new Worker(name, note, { connection, prefix, ...(LIBRARY_DEFAULTS ? {} : tuned) });
@@ -54,7 +54,7 @@ if (part === "work") {
     worker.on("failed", (job, error) => console.error("failed", job?.data.number, String(error)));
   }
 } else if (count === "-") {
-  const streams = { events: { maxLen: 10 } }; // soon full, like that of any queue in use
+  const streams = { events: { maxLen: 10 } }; // The event stream fills up quickly, as it does in any real queue.
   const queues = new Map(names.map((name) => [name, new Queue(name, { connection, prefix, streams })]));
   for await (const line of createInterface({ input: process.stdin })) {
     const [number, name] = line.split(" ");

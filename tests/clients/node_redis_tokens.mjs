@@ -72,7 +72,8 @@ while (token < 3) {
   await atServers('ACL', 'SETUSER', 'app', `>token-${token + 1}`);
   token++;
   for (const listener of listeners) listener.onNext(credentials());
-  await Promise.all([renewing.ping(), subscriber.ping()]); // behind their AUTH
+  // The replies show that the preceding AUTH commands have run.
+  await Promise.all([renewing.ping(), subscriber.ping()]);
   await atServers('ACL', 'SETUSER', 'app', `<token-${token - 1}`);
   const idle = await idleConnections();
   await until('idle connections are closed', async () => {

@@ -1,5 +1,5 @@
 <?php
-// sentinel.mjs for phpredis. Like a web application, it asks and connects anew for each round.
+// The phpredis version of sentinel.mjs. Like a web application, it asks a Sentinel and reconnects in each round.
 [, $library, $sentinelPassword] = $argv;
 
 function sentinel(int $port, string $password): RedisSentinel {

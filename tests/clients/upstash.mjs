@@ -78,7 +78,7 @@ const scenarios = {
     assert.equal(await store.getSessionAndUser("s"), null);
   },
 
-  // All that the limiter can do, with a hash tag as its prefix.
+  // Exercises every feature of the rate limiter, with a hash tag as the key prefix.
   async tagged() {
     const [redis, prefix] = [connect(), "{rl}"];
     await redis.set(`${prefix}:ipDenyListStatus`, "disabled"); // or it would download a list of addresses
