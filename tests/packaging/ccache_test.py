@@ -62,7 +62,7 @@ def a_clone_with_a_space_in_its_path_misleads_no_other(_: Stage) -> None:
 
 @test
 def an_edit_of_the_status_page_is_compiled_in(_: Stage) -> None:
-    """The assembler reads these files, so ccache cannot hash them, and must leave the object alone."""
+    """The assembler reads the page's files, so ccache cannot hash them and must not cache the object."""
     clone = Clone("release")
     clone.compile(STATUS_PAGE)
     clone.write("proxy/live/web/style.css", "/* an edited style */")

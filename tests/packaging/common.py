@@ -24,15 +24,16 @@ def run(*words, timeout=600, **options):
 
 
 def assert_hardened(binary):
-    """What can be seen in a binary without symbols: its addresses can be randomised, its tables of addresses are
-    read-only, and its stack is not executable."""
+    """Checks the hardening that is visible in a stripped binary: position independence, read-only relocation tables and
+    a non-executable stack."""
     elf = run("readelf", "--wide", "--file-header", "--program-headers", "--dynamic", binary)
     for wanted in (r"Type: +DYN", "GNU_RELRO", "BIND_NOW", r"GNU_STACK.* RW  "):
         assert re.search(wanted, elf), f"no {wanted} in {binary}:\n{elf}"
 
 
 def provided_by(script, *arguments):
-    """The path that a script of this folder prints. Where it fails or skips, so does this program."""
+    """Runs a script of this folder and returns the path that it prints. If the script fails or skips, so does this
+    program."""
     done = subprocess.run([HERE / script, *arguments], stdout=subprocess.PIPE, text=True)
     if done.returncode != 0:
         sys.exit(done.returncode)

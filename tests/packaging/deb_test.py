@@ -29,7 +29,8 @@ UNIT = "usr/lib/systemd/system/azimuth.service"
 
 
 class Machine:
-    """A bare root file system with this machine's package sources; of this machine's suite, unless one is named."""
+    """A bare Debian root file system with the host's package sources. It uses the host's suite unless another is
+    named."""
 
     def __init__(self, suite):
         self.root = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
@@ -57,7 +58,7 @@ class Machine:
         return process
 
     def wait_epoch(self, admin):
-        """The epoch, once the node is the primary."""
+        """Waits until the node is the primary, and returns the epoch."""
         def epoch():
             status = json.loads(self.sh(f"azimuth status --json --addr {admin}"))
             return status["role"] == "primary" and status["ready"] and status["epoch"]
@@ -91,7 +92,7 @@ def edit(machine, changes):
 
 
 def verify_unit(machine):
-    """With the host's systemd-analyze, which needs the targets that the unit is ordered after."""
+    """Verifies the unit with the host's systemd-analyze, which needs the targets that the unit is ordered after."""
     for target in pathlib.Path("/lib/systemd/system").glob("*.target"):
         shutil.copy(target, (machine.root / UNIT).parent, follow_symlinks=False)
     said = run("sh", "-c", 'systemd-analyze verify --man=no --root "$0" azimuth.service 2>&1', machine.root)
@@ -108,7 +109,7 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
     verify_unit(machine)
     run("systemctl", "--root", machine.root, "enable", "azimuth")
 
-    # In front of one Redis. The root shares this machine's ports, so the two listeners move as well.
+    # Run in front of one Redis. The chroot shares the host's ports, so both listeners need free ones.
     redis, address = stage.redis(), ("127.0.0.1", free_port())
     admin, peer = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
     edit(machine, {"127.0.0.1:6379": redis.endpoint, ":6380": f":{address[1]}", "127.0.0.1:9380": admin})
@@ -117,7 +118,7 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
         assert client.cmd("SET", "greeting", "hello") == "OK"
     assert harness.terminate(node, False) == 0
 
-    # As a cluster, which has state, by following the file's comments.
+    # Set up a cluster as the settings file's comments describe, so that the node has state.
     settings = edit(machine, {r"^#(?! |$|username|password)": "", "seeds = .*": f'seeds = ["{peer}"]',
                               r"[\d.]+:7380": peer, "bootstrap_expect = 3": "bootstrap_expect = 1"})
     machine.sh(re.search(r"^# +(.*azimuth keygen.*)", settings, re.M)[1])
@@ -129,7 +130,7 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
     machine.sh("cd /usr/share/doc/azimuth; test -s monitoring/alerts.yml; grep -rq 'Production checklist' manual")
     assert machine.sh("azimuth --version") == machine.sh("dpkg-query -W -f 'azimuth ${Version}' azimuth")
 
-    # The epoch goes on only if the state is kept: across the upgrade, and across a removal.
+    # The epoch keeps rising only if the node's state survives both the upgrade and a removal.
     remove = "dpkg --remove azimuth >/tmp/said 2>&1; grep 'azimuth leave' /tmp/said; test ! -e /usr/bin/azimuth"
     for step in ("true", f"{remove}; dpkg --install /tmp/new.deb"):
         assert harness.terminate(node, False) == 0
@@ -156,9 +157,9 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
     node = machine.start()
     machine.wait_epoch(f"127.0.0.1:{base_port + 3000}")
     assert harness.terminate(node, False) == 0
-    # An upgrade does not make a lone server of a member whose settings are gone.
+    # An upgrade must not turn a member whose settings are missing into a standalone server.
     machine.sh(f"rm /{SETTINGS}; dpkg --install /tmp/new.deb; test ! -e /{SETTINGS}")
-    # The data of a Redis that azimuth runs outlives a purge, and is the service's again afterwards.
+    # The data of a Redis that azimuth runs survives a purge. A reinstall gives it back to the service's user.
     data = "/var/lib/azimuth/redis"
     machine.sh(f"install -d -o azimuth {data}; touch {data}/dump.rdb; dpkg --purge azimuth")
     assert machine.sh("find /var/lib/azimuth -type f -o -nouser") == f"{data}/dump.rdb"

@@ -12,7 +12,7 @@ def add_package_options(parser: argparse.ArgumentParser) -> None:
 
 
 def package_of(options: argparse.Namespace, work: pathlib.Path) -> pathlib.Path:
-    """--package, or the one that cpack makes of --build in the empty folder `work`."""
+    """Returns the file given by --package. Without that option, cpack packs --build in the empty folder `work`."""
     if options.package:
         return pathlib.Path(options.package)
     run("cpack", "--config", pathlib.Path(options.build, "CPackConfig.cmake").resolve(), "-B", work, umask=0o077)

@@ -77,13 +77,13 @@ def render_upgrade(before: dict[str, Any], values: object) -> dict[str, Any]:
 
 
 def containers(objects: dict[str, Any]) -> tuple[Any, Any]:
-    """Redis's and azimuth's."""
+    """Returns the Redis container and the azimuth container."""
     pod = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]
     return pod["initContainers"][-1], pod["containers"][0]
 
 
 def check_settings(stage: Any, objects: dict[str, Any], address: str = "192.0.2.9") -> None:
-    """Azimuth accepts what a member is given, on a node without labels."""
+    """Checks that azimuth accepts a member's settings, on a Kubernetes node without labels."""
     def expanded(text: str) -> str:
         text = re.sub(r"\$\((\w+)\)", lambda name: {"POD_NAME": "jobs-1", "POD_IP": address}.get(name[1], ""), text)
         return re.sub("/etc/azimuth|/run/users", harness.directory(), text)

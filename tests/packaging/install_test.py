@@ -40,7 +40,7 @@ def the_binary_is_hardened(stage: harness.Stage) -> None:
 
 @test
 def the_tests_do_not_change_how_the_product_is_compiled(stage: harness.Stage) -> None:
-    """Else tests/run.sh would compile it again, and test another binary than the one that ships."""
+    """Otherwise tests/run.sh would recompile the product, and test a different binary from the one that ships."""
     def commands(build: object) -> list[str]:
         listed = run("ninja", "-C", build, "-t", "commands", "azimuth")
         return listed.replace(str(build), "BUILD").splitlines()

@@ -29,7 +29,7 @@ CLONE_NEWNET = 0x40000000
 VERSION = re.findall(r"project\(azimuth VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())[0]
 CA_BUNDLES = {"Alpine": "etc/ssl/certs/ca-certificates.crt", "RHEL": "etc/pki/tls/certs/ca-bundle.crt",
               "SUSE": "etc/ssl/ca-bundle.pem"}
-# Followed, each of these files would leave the static binary without host names or without TLS.
+# If the static binary obeyed these configuration files, it would lose host name resolution or TLS.
 FOREIGN_NSSWITCH = "hosts: mdns4_minimal [!SUCCESS=return] resolve myhostname\n"
 FOREIGN_OPENSSL = """config_diagnostics = 1
 openssl_conf = init
@@ -68,7 +68,7 @@ def wrapper(command: str) -> str:
 
 
 def passes(program: str, *arguments: object) -> None:
-    """Another test program passes, and has not left everything out."""
+    """Runs another test program, and checks that it passes without skipping every test."""
     said = run(sys.executable, HERE.parent / program, *map(str, arguments), timeout=1800)
     assert re.search(r"^[1-9]\d* passed", said, re.M), said
 

@@ -36,7 +36,8 @@ class Sample:
         assert mounted == self.objects["ConfigMap"]["metadata"]["name"]
 
     def environment(self, fields: dict[str, str]) -> dict[str, str]:
-        """As the kubelet makes it: a missing label is empty, and $(NAME) is a variable from further up."""
+        """Builds the environment as the kubelet does. A missing label is empty, and $(NAME) expands an earlier
+        variable."""
         made: dict[str, str] = {}
         for each in self.sidecar["env"]:
             if "value" in each:
