@@ -82,7 +82,7 @@ def tsc(files: list[Path]) -> bool:
 
 
 def unit_of(files: list[Path]) -> str:
-    """A translation unit that includes all the files. An entry point that it has already gets another name."""
+    """Returns a translation unit that includes all the files. Duplicate entry points are renamed."""
     text, entries = "", set()
     for number, path in enumerate(files):
         include = f'#include "{path}"\n'
@@ -95,7 +95,8 @@ def unit_of(files: list[Path]) -> str:
 
 
 def clang_tidy_together(files: list[Path]) -> bool:
-    """The system's headers cost 15 s in each unit, so files are read apart only if they do not compile together."""
+    """Lints the files as one unit, because system headers cost 15 s per unit. Files are split up only if they do not
+    compile together."""
     # The analyzer examines included .cpp files only if the main file's name contains "UnifiedSource".
     with tempfile.NamedTemporaryFile("w", prefix="UnifiedSource", suffix=".cpp") as unit:
         print(unit_of(files), file=unit, flush=True)
@@ -142,7 +143,7 @@ def clang_tidy(files: list[Path]) -> bool:
                 for name, unit in (("the product", product), ("the tests", tests)) if unit])
 
 
-# Each linter prints its findings and returns whether there were none. Beside it: which files are its own.
+# Each value is (linter, file filter). A linter prints its findings and returns True if there were none.
 LINTERS: dict[str, tuple[Callable[[list[Path]], bool], Callable[[Path], bool]]] = {
     "flake8": (flake8, lambda path: path.suffix == ".py"),
     "mypy": (mypy, is_annotated_python),

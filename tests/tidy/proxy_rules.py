@@ -4,7 +4,7 @@ Pure: each rule takes a file's path from the root and its text, and yields (line
 """
 import re
 
-# The folders of each parent. Each includes only from its left.
+# The subfolders of each parent folder, in dependency order. A folder may include only from folders to its left.
 LINES = {
     "health": ["base", "gossip", "impairment", "redis", "replication", "leadership", "config", "merge",
                "operations", "following", "shards"],
@@ -12,7 +12,7 @@ LINES = {
               "group", "backup", "live", "control", "tools", "setup", "cli"],
     "proxy/control": ["system", "reload", "redis", "dns", "admin"],
 }
-# The files that may lie in a parent itself. They are to the right of all its folders.
+# Files allowed directly in a parent folder. They may include from all of its subfolders.
 ON_TOP = re.compile(r"proxy/(?:main\.cpp|cli\.h|cli\.cpp|control/[^/]+)")
 
 # The core of leadership, and the types that it builds on. They include no other file of leadership or replication.
@@ -32,7 +32,7 @@ OWN_IO = re.compile(r"\b(?:uv|UV)_\w+|<(?:uv|netinet/\w+|arpa/\w+|sys/(?:socket|
                     r"|\b(?:connect_to|accept_from|listen_on|hearing_of|[gs]etsockopt)(?=\()"
                     r"|(?<![\w:])::(?:send|recv)\w*")
 
-# What one file alone may do: (a pattern in the code, that file, what to do elsewhere).
+# Operations that only one file may perform, as (code pattern, that file, advice for other files).
 ONE_PLACE = [
     (r"\bwait(?:\.\w+_\b|\s*=(?!=))|\bexchange\([\w.>-]*\bwait,", "proxy/data/parking.h",
      "changes a client's wait: call park() or unpark()"),
@@ -57,7 +57,7 @@ def without_comments_and_strings(text):
 
 
 def rank(parent, path):
-    """The file's place from the left in the parent's line, or None if it has none."""
+    """Returns the file's position in LINES[parent], counted from the left, or None if it has none."""
     if ".." in path:
         return None
     folders = LINES[parent]
@@ -150,7 +150,7 @@ def classes(text):
 
 
 def is_one_class(text):
-    """All that the file defines outside its anonymous namespace, and most of the file, is of one class."""
+    """Whether one class accounts for most of the file and for every definition outside the anonymous namespace."""
     rest = without_comments_and_strings(re.sub(r"^namespace \{$.*?^\}  // namespace$", "", text, flags=re.M | re.S))
     owners = {head[1] for head in re.finditer(r"^(?:[\w\[][^(\n=]*?)??(?:(\w+)::)?~?\w+\(", rest, re.M)}
     return len(owners) == 1 and None not in owners and rest.count("\n") * 2 > text.count("\n")

@@ -12,13 +12,13 @@ VERDICTS_MAX = 1000
 
 
 def folder() -> Path:
-    """Inside the folder that azimuth_cache of tests/packages.sh names."""
+    """Returns the folder for verdicts, inside the cache that azimuth_cache in tests/packages.sh names."""
     caches = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     return Path(os.environ.get("AZIMUTH_CACHE") or caches / "azimuth", "verdicts")
 
 
 def keep(verdict: Path) -> None:
-    """Also forgets the verdicts that were used longest ago. A cache that cannot be written only costs time."""
+    """Stores a verdict and evicts the least recently used ones. Write errors are ignored, since they only cost time."""
     with contextlib.suppress(OSError):
         verdict.parent.mkdir(parents=True, exist_ok=True)
         verdict.touch()
