@@ -16,7 +16,8 @@ int main(int argc, char** argv) {
   }
   for (const auto& entry : std::filesystem::directory_iterator(argv[2])) {
     std::fprintf(stderr, "%s\n", entry.path().c_str());
-    // Of the exact size, so that ASan sees a read past the end; never null, as in libFuzzer.
+    // The buffer has the exact size, so that ASan sees a read past the end. As in libFuzzer, its
+    // pointer is never null.
     std::vector<std::uint8_t> input(entry.file_size());
     input.reserve(1);
     std::ifstream file(entry.path(), std::ios::binary);

@@ -51,7 +51,8 @@ function(azimuth_program path)
       set(tier ${CMAKE_MATCH_1})
       set(options "${CMAKE_MATCH_3}")
       azimuth_entry_name(${program} "${options}" ${tier} name)
-      if(build STREQUAL "tsan" OR options MATCHES "--server")  # these repeat a program, so they take the other transport
+      # These entries repeat a program that has another entry, so they use the other I/O transport.
+      if(build STREQUAL "tsan" OR options MATCHES "--server")
         string(APPEND options " --epoll")
       endif()
       set(earlier_release "")
@@ -65,7 +66,8 @@ function(azimuth_program path)
     endif()
   endforeach()
 
-  # Entries that need no mark: each whole program on the binary that ships and under ASan, and under TSan if a part is.
+  # These entries need no comment line in the program. Each whole program runs on the release binary and under ASan, and
+  # also under TSan if a part of it does.
   if(program MATCHES "^(lab|packaging)")
     return()
   elseif(build STREQUAL "release")

@@ -15,14 +15,15 @@ extern "C" void AnnotateIgnoreWritesBegin(const char* file, int line);
 extern "C" void AnnotateIgnoreWritesEnd(const char* file, int line);
 // NOLINTEND(readability-identifier-naming)
 
-// Takes the place of libc's for all shared libraries. Like libc's, it passes on six arguments.
+// Replaces libc's syscall() for all shared libraries. Like libc's, it forwards six arguments.
 extern "C" long syscall(long number, ...) noexcept {
   long words[6];
   va_list arguments;
   va_start(arguments, number);
   for (long& word : words) word = va_arg(arguments, long);
   va_end(arguments);
-  if (number == SYS_io_uring_setup) {  // as the syscall() of proxy/base/event_loop.cpp, which this one replaces
+  if (number == SYS_io_uring_setup) {  // as the syscall() of proxy/base/event_loop.cpp, which this
+                                       // one replaces
     errno = ENOSYS;
     return -1;
   }
