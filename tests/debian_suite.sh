@@ -18,7 +18,7 @@ suite_unpack() (
   apt=(apt-get -q -o Dir::Etc::SourceList="$own/sources.list" -o Dir::Etc::SourceParts=- -o Dir::Cache="$own/cache"
     -o Dir::State::Lists="$own/lists" -o Dir::State::Status="$own/status" -o APT::Sandbox::User=)
   cd "$own/cache/archives" || exit
-  # A source that fails need not be one that is needed: the download decides.
+  # A failed update is ignored, because the failing source may not be needed. Only the download must succeed.
   { "${apt[@]}" update || true; "${apt[@]}" "${@:3}"; } >"$own/log" 2>&1 || { tail -n 20 "$own/log" >&2; exit 1; }
   rm -rf "$folder"
   for deb in *.deb; do dpkg -x "$deb" "$folder" || exit; done

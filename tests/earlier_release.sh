@@ -54,7 +54,7 @@ esac
 releases=$(azimuth_cache)/releases
 folder=$releases/$commit-$(echo "${options[@]}" | sha256sum | cut -c -8)
 mkdir -p "$releases"
-( # tests that begin at once
+( # The lock serialises tests that start at the same time.
   flock 9
   "$folder/azimuth" --version >/dev/null 2>&1 || build
   touch "$folder"

@@ -57,7 +57,7 @@ mkdir -p build/servers
 for name in "$@"; do
   source=$(source_of "$name")
   folder=$PWD/build/servers/$name
-  ( # tests that begin at once
+  ( # The lock serialises tests that start at the same time.
     flock 9
     "$folder/redis-server" --version >/dev/null 2>&1 || fetch "$name" "$source"
   ) 9>"build/servers/$name.lock"
