@@ -115,7 +115,7 @@ def remembers(voter: ClusterNode, member: ClusterNode) -> bool:
 
 
 def the_replica_without_a_vote_is_heard(stage: Stage, voters: int, persistence: Sequence[str]) -> None:
-    """The voters lose power and their latest writes. They are back before the replica's azimuth is."""
+    """The voters lose power and their latest writes. They restart before the non-voting replica's azimuth does."""
     with Cluster(stage, members=voters, redis=persistence) as cluster:
         others = list(cluster.nodes)
         cluster.wait_whole()

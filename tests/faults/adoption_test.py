@@ -134,7 +134,7 @@ def start(machine: Machine) -> None:
 
 @only_azimuth
 def a_live_redis_is_elected_in_any_order_of_starting(stage: Stage) -> None:
-    """The last order founds a cluster of one, which the others join."""
+    """In the last start order, b founds a cluster alone, and the others join it."""
     for _, order in itertools.product(range(stage.options.rounds), ("bac", "abc", "acb", "b")):
         with PlacedCluster(stage, members=0) as cluster:
             nodes = dict(zip("abc", machines(cluster)))

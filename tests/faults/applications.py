@@ -170,7 +170,8 @@ class Jobs(Application):
         return [("DEL", self.key(f"job:{job}")), ("INCR", self.key("finished"))]
 
     def holds(self, data: Data) -> bool:
-        """Each job has data, is in one place, and has an id that is not drawn again. Each event stands for one."""
+        """Checks that each job has data, is in exactly one queue, and has an id that the counter will not issue again.
+        Each event must correspond to a job."""
         listed = parts(data, self.key("wait")) + parts(data, self.key("active"))
         stored = [key.name.split(":")[-1] for key, part in data if part == "data"]
         return (sorted(listed.elements()) == sorted(stored)
@@ -383,7 +384,7 @@ class Applications:
 
 
 def run(client: Any, requests: dict[Application, list[Command]]) -> Iterator[list[Any]]:
-    """The replies to each request's commands. Several commands are a unit."""
+    """Returns the replies to each request's commands. Several commands are a unit."""
     groups = []
     for application, commands in requests.items():
         plain = [each for command in commands for each in with_database(command)]

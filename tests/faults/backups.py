@@ -69,7 +69,7 @@ def saved_file(count: int, *commands: Any, options: tuple[str, ...] = ()) -> tup
 
 
 def wait_alike(cluster: Cluster) -> str:
-    """The digest of all members, once they are in sync."""
+    """Returns the digest of all members, once they are in sync."""
     primary = cluster.wait_whole(60)
     cluster.wait_same_data()
     return digest(primary.redis)

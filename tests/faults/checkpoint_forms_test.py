@@ -67,7 +67,8 @@ def an_idle_cluster_writes_nothing(stage: Stage) -> None:
 
 
 def write_without_checkpoints(cluster: Cluster) -> Ledger:
-    """The second member misses the writes, but has the same checkpoint as the others."""
+    """Writes while checkpoints are forbidden. The second member misses the writes, but has the same checkpoint as the
+    others."""
     a, b, _ = cluster.nodes
     wait_checkpointed(cluster.nodes, cluster.lead_by(a.id))
     assert ask(a, "ACL", "SETUSER", "default", "-function", "resetkeys", "~written:*") == "OK"

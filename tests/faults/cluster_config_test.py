@@ -170,7 +170,7 @@ class Operator(Loop):
 @only_azimuth
 def a_change_during_a_failover_holds_or_is_an_error(stage: Stage) -> None:
     with reused(stage) as (cluster, primary, (one, other)):
-        # Only a client that hears errors learns that its change was refused.
+        # Only a client with AZIMUTH ERRORS on learns that its change was refused.
         with Loops([Operator(primary, "off"), Operator(other, "on")]) as operators:
             operators.progress(5)
             switch_over(cluster, one)
@@ -211,7 +211,7 @@ def a_direct_change_at_each_redis_is_not_undone(stage: Stage) -> None:
             assert not user_everywhere(cluster.members(), "dismissed")
             assert setting_everywhere(cluster.members(), "maxmemory") == str(3 << 30)
 
-        restart_redis(cluster, one)  # before azimuth has seen the change, most likely
+        restart_redis(cluster, one)  # The restart most likely comes before azimuth has seen the change.
         wait_until(lambda: "~public:*" in users_at(one).get("narrowed", []) and "dismissed" not in users_at(one)
                    and setting_at(one, "maxmemory") == str(3 << 30), 20, "the direct change follows the older values")
         check()

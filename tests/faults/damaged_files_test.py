@@ -23,7 +23,7 @@ def last_aof(folder: str | pathlib.Path) -> pathlib.Path:
 
 
 def append(folder: str | pathlib.Path, tail: bytes) -> bytes:
-    """Returns the file's new content."""
+    """Appends `tail` to the last append-only file in `folder`, and returns the file's new content."""
     with last_aof(folder).open("ab") as file:
         file.write(tail)
     return last_aof(folder).read_bytes()

@@ -162,7 +162,8 @@ def members_file(node: ClusterNode) -> str:
 
 
 def wait_written(nodes: Sequence[ClusterNode]) -> None:
-    """With `appendfsync everysec`, Redis keeps writes in memory while an fsync is under way, and a kill loses them."""
+    """Waits until each node's AOF buffer is empty. With `appendfsync everysec`, Redis keeps writes in memory during an
+    fsync, and a kill would lose them."""
     wait_until(lambda: all(node.redis_info("aof_buffer_length") in ("0", None) for node in nodes), 60, "written files")
 
 

@@ -24,7 +24,7 @@ NO_FLUSHALL = ("--rename-command", "FLUSHALL", "")
 @contextlib.contextmanager
 def unequal(stage: Stage, usual: tuple[str, ...],
             odd: tuple[str, ...]) -> Iterator[tuple[Cluster, ClusterNode, ClusterNode]]:
-    """A cluster, its primary, and the replica whose Redis has the options `odd` instead of `usual`."""
+    """Yields a cluster, its primary, and a replica whose Redis has the options `odd` instead of `usual`."""
     with Cluster(stage, redis=usual, start=False) as cluster:
         replica = cluster.nodes[-1]
         replica.redis.kill()

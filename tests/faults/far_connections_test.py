@@ -24,7 +24,8 @@ def connections(primary: PlacedNode, flags: str = "") -> set[str]:
 
 
 def push(client: Client, monitor: Client, key: str, sizes: list[int]) -> str:
-    """Runs one pipeline, which must keep its order. Returns the address of the connection that its end took."""
+    """Runs one pipeline of RPUSH and checks its order. Returns the address of the connection that carried its last
+    command."""
     replies = client.pipeline(*(("RPUSH", key, b"x" * size) for size in sizes))
     assert replies == list(range(1, len(sizes) + 1)), replies
     addresses: list[str] = []

@@ -93,7 +93,8 @@ def a_primary_stays_until_a_majority_can_save(stage: Stage) -> None:
 
 
 def blocks(obstacle: pathlib.Path) -> bool:
-    """A directory in the place of the new file fails each save, also for root."""
+    """Creates a directory where the new file belongs, which makes every save fail, even for root. Returns whether the
+    directory exists."""
     with contextlib.suppress(FileExistsError):
         obstacle.mkdir()
     return obstacle.is_dir()

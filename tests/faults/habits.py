@@ -43,7 +43,8 @@ class Broadcast(Loop):
     def __init__(self, prefix: str, clients: Sequence[Client]) -> None:
         super().__init__("the publisher", pause=0.002)
         self.prefix, self.clients = prefix, clients
-        self.sent: list[tuple[bytes, bytes]] = []  # channel and text, in their order; without `expired`
+        # The channel and text of each message, in order, without `expired` events.
+        self.sent: list[tuple[bytes, bytes]] = []
         self.keys: list[str] = []
         self.each_step: list[Callable[[], None]] = []
 
@@ -85,7 +86,7 @@ class Seat:
         return reply
 
     def block(self, *commands: Sequence[Any]) -> Client:
-        """A new client that has sent these commands, of which one blocks."""
+        """Returns a new client that has sent `commands`, one of which blocks."""
         client = self.client()
         client.send_raw(b"".join(map(encode, commands)))
         self.crowd.blocked += 1
@@ -142,7 +143,8 @@ class Crowd:
             self.on_arrival.pop(0)()
 
     def judge(self, primary: RedisServer, move: Move) -> list[Seat]:
-        """Plays each habit to its end. Returns those that were disconnected although they should have gone on."""
+        """Runs each habit to its end. Returns the Seats whose clients were disconnected although they should have
+        stayed connected."""
         self.act_meanwhile()
         self.arrive_at(primary)
         self.move = move

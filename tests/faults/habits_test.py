@@ -115,7 +115,8 @@ def switch_slowly(primary: ClusterNode, successor: ClusterNode, meanwhile: Calla
             wait_until(stands, what="a switchover that waits for the successor")
             meanwhile()
             if abandon:
-                with standing_still(successor.redis):  # or the next attempt would bring it a full copy
+                # Freeze the successor, or the next attempt would give it a full resync.
+                with standing_still(successor.redis):
                     return str(operator.read())
         return str(reply_or_disconnect(operator))
 
@@ -381,7 +382,7 @@ def a_failover_disconnects_only_who_may_have_popped_or_missed_a_message(stage: S
 @only_azimuth
 @needs((6, 2))
 def a_failover_in_the_middle_of_a_switchover_leaves_nobody_deaf(stage: Stage) -> None:
-    """A subscriber is disconnected, as one that cannot be moved."""
+    """A subscriber cannot be moved in this case, so it must be disconnected."""
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
         with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
             cluster.wait_same_data()
@@ -442,7 +443,8 @@ def the_same_when_following(stage: Stage) -> None:
         wait_all_gone(servers)
         servers.reverse()
         replicate(new, old)
-        # A worker may learn of the new roles before it has read how Redis ended a pop. So not all of them need go on.
+        # A worker may learn of the new roles before it reads Redis's reply that unblocks a pop. So some blocked clients
+        # may be disconnected.
         others = [seat for seat in cut if seat.habit not in habits.POPS]
         staged(others or len(cut) < 2 * len(habits.POPS), "the new roles were known before Redis had ended any pop")
         return others

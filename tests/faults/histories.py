@@ -45,7 +45,7 @@ class Write(NamedTuple):
 class State(NamedTuple):
     type: str = "none"
     value: Any = None  # a dict for hashes, sets and sorted sets; a list for lists, and of a stream's payloads
-    expires: Any = None  # in hours, since Redis 6 tells it only roughly
+    expires: Any = None  # The expiry in hours, because Redis 6 reports it only approximately.
 
 
 class Case(NamedTuple):
@@ -136,7 +136,7 @@ class Histories:
                     self.done[side, step.words[1]].append(Write(step.how, step.part, self.turn, is_unit))
 
     def snapshot(self, client):
-        """key -> State"""
+        """Returns a dict from each key to its State."""
         states = {}
         for database in DATABASES:
             keys = [prefix + name for prefix, home in self.homes.items() if home == database for name in TYPES]
@@ -198,12 +198,13 @@ def hows(done):
 
 
 def last(done, kinds=None):
-    """The turn of the last write of these kinds, by default of any that changes the value; 0 if there is none."""
+    """Returns the turn of the last write of these kinds, by default of any that changes the value; 0 if there is
+    none."""
     return max((write.turn for write in done if write.how in (kinds or hows(done))), default=0)
 
 
 def is_protected(done, replacing=WHOLE):
-    """Whether a unit wrote the value, and no single write has replaced it since."""
+    """Returns whether a unit wrote the value, and no single write has replaced it since."""
     decisive = [write for write in done if write.how in replacing or (write.in_unit and write.how != "ttl")]
     return bool(decisive) and decisive[-1].in_unit
 
@@ -227,7 +228,7 @@ def may_be_expiry(case):
 
 
 def rule_for(case):
-    """The row of the table in health/merge/rules.md that the key falls under."""
+    """Returns the row of the table in health/merge/rules.md that the key falls under."""
     ours, theirs = hows(case.ours), hows(case.theirs)
     if not ours:
         return "winner"
@@ -254,7 +255,7 @@ def rule_for(case):
 
 
 def judge(case):
-    """What is wrong with the result, or None."""
+    """Returns what is wrong with the result, or None."""
     if any(value.startswith(b"WRONGTYPE") for _, value in case.displaced if value):
         return "an error is filed as the winner's value"
     rule = rule_for(case)
@@ -382,7 +383,8 @@ MISTAKES_OF_TIME = {
 
 
 def check_keys(histories, snapshots, losers, by_time=False):
-    """`snapshots`: of the fork, the loser, the winner and the result. `losers`: the lines of the file."""
+    """Checks each key's merge result. `snapshots` are those of the fork, the loser, the winner and the result. `losers`
+    has the lines of the conflict log."""
     lines = collections.defaultdict(set)
     for line in losers:
         lines[line["key"], line["side"]].add((line["field"], line["value"]))

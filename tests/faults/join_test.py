@@ -24,7 +24,7 @@ def token_in(output: str) -> str:
 
 
 def refuses(machine: Machine, *words: str, saying: str, code: int = 1, **named: Any) -> None:
-    """The command fails with that reason, shows no token, and leaves the machine's files as they were."""
+    """Checks that the command fails with a message that matches `saying`, prints no token, and changes no file."""
     before = machine.files()
     program = machine.start("azimuth", *words, **named)
     assert program.exit_code() == code and re.search(saying, program.output(), re.S), program.output()
@@ -115,7 +115,8 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         writes(b, password)
         assert c.ask("GET", "k", password=password) == b"v"
 
-        # A new machine takes the dead one's place, by the dead one's token. A suspected node keeps its name.
+        # A new machine replaces the dead one, using the dead one's token. A node's name is not free while the node is
+        # only suspected.
         wait_until(lambda: all("event=node_dead node=a " in each.journal() for each in (b, c)), what="a is dead")
         spare = machines.add("spare")
         assert "a is a member" in spare.run("azimuth", "join", founders, "--name", "a")

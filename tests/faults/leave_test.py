@@ -50,7 +50,7 @@ def counter_at(node: Any, durability: str) -> Counter:
 
 
 def ask(server: Any, *words: Any, **login: Any) -> Any:
-    """One command at a Redis, or through a node."""
+    """Runs one command at `server`, which is a Redis or a node, and returns the reply."""
     with (server.connect if hasattr(server, "connect") else server.client)(timeout=30) as client:
         if login:
             assert client.cmd("AUTH", login["password"]) == "OK"
@@ -69,7 +69,7 @@ def leave(stage: Stage, node: Any, *words: str, **more: Any) -> subprocess.Compl
 
 
 def assert_plain(cluster: Cluster, primary: Any, host: str) -> None:
-    """The primary takes a write, which arrives at each replica, straight from it."""
+    """Checks that the primary accepts a write, and that each replica gets it by direct replication."""
     mark = os.urandom(8)
     assert ask(primary.redis, "SET", "mark", mark) == "OK"
     for node in cluster.members():

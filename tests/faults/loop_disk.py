@@ -17,7 +17,8 @@ from harness import LIBC, Skipped, wait_until
 
 DISK_BYTES = 64 << 20
 LOOP_CTL_GET_FREE, LOOP_CONFIGURE, LO_FLAGS_AUTOCLEAR = 0x4C82, 0x4C0A, 4
-LOOP_CONFIG = struct.Struct("=I56xI240x")  # of struct loop_config, only `fd` and `info.lo_flags`
+# The layout of struct loop_config, with only `fd` and `info.lo_flags` filled in.
+LOOP_CONFIG = struct.Struct("=I56xI240x")
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
 MNT_DETACH = 2
 
@@ -44,7 +45,7 @@ def enter_mount_namespace() -> None:
 
 
 class LoopDisk:
-    """Mounted at the new `folder`. Call enter_mount_namespace() first."""
+    """An ext4 disk that is mounted at `folder`, which it creates. Call enter_mount_namespace() first."""
 
     def __init__(self, folder: str) -> None:
         self.folder = folder

@@ -56,7 +56,8 @@ def replicate(client: Client, _key: str, turn: int) -> None:
 
 
 def under_load(cluster: Regions, seconds: float, begin: Callable[[], None]) -> None:
-    """Each client keeps its one connection from before `begin` to the end, and the primary stays."""
+    """Runs clients, and checks that each keeps its connection from before `begin()` to the end, and that the primary
+    does not change."""
     epoch = cluster["eu1"].status()["epoch"]
     far = [cluster["ap1"], cluster["ap1s"]]
     jobs = [(node, step) for node in far for step in (write_and_read, transact, read_onward())]

@@ -184,7 +184,7 @@ class Machine:
         return server
 
     def status(self) -> dict[str, Any]:
-        """Empty while the node does not answer."""
+        """Returns the node's status, or {} if the node does not answer."""
         program = self.start("azimuth", "status", "--json")
         return json.loads(program.output()) if program.exit_code() == 0 else {}
 

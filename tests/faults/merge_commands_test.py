@@ -172,7 +172,8 @@ def every_write_command_has_a_rule_on_either_side(stage: Stage) -> None:
 # --- both sides write one key --------------------------------------------------------------------
 
 class Case(NamedTuple):
-    """In the notation of the samples. `result` has the words of the replies to `read`."""
+    """A conflict, written in the notation of command_samples.py. `result` has the expected words of the replies to
+    `read`."""
     loser: str
     winner: str
     read: str
@@ -229,7 +230,7 @@ FIELDS = [
          "HGET $fading a; HPEXPIRETIME $fading FIELDS 1 a", "loser -1"),
     Case(EXPIRE, "HSET $hash a winner", FIELD, "winner -1"),
     Case(EXPIRE, PROLONG, FIELD, f"1 {FAR}"),
-    Case(f"HDEL $hash b c; {EXPIRE}", PROLONG, FIELD, f"1 {FAR}"),  # the last field takes the key along
+    Case(f"HDEL $hash b c; {EXPIRE}", PROLONG, FIELD, f"1 {FAR}"),  # Removing the last field also deletes the key.
     Case(EXPIRE, "HSET $hash b winner", "HMGET $hash a b", "None winner"),
 ]
 

@@ -1,4 +1,4 @@
-"""Before a member's Redis is overwritten, what only it holds is kept, and nothing else is (I5, I10)."""
+"""Before a member's Redis is overwritten, data that no other member has is saved, and nothing else is (I5, I10)."""
 # load: 50 s, 28 % of a core
 # checks: release --server redis-8.8 --only a_crash
 # full: release --server valkey-9

@@ -99,7 +99,7 @@ class Side(contextlib.ExitStack):
         return producer
 
     def order(self, origin: str) -> None:
-        """One job of each kind."""
+        """Tells the producers to add one job of each kind."""
         for library, producer in self.producers.items():
             assert producer.stdin
             for kind in KINDS[library]:
@@ -237,12 +237,13 @@ class Cut:
             wait_until(self.majority.is_stuck, 90, "the workers are through their part")
 
     def drain(self) -> Counter[int]:
-        """How often the majority runs each job. Celery would deliver the postponed ones in an hour."""
+        """Drains the queues, and returns how often the majority runs each job. Celery would deliver postponed jobs only
+        an hour later."""
         side, last = self.majority, len(self.jobs)
         in_time(self.cluster.wait_primary() is side.node, "the majority keeps its primary")
         side.allow(ALL)
         side.ordered.clear()
-        side.order("majority")  # behind all that was merged
+        side.order("majority")  # These jobs queue up behind all merged jobs.
         wait_until(lambda: side.has_worked() and set(unfinished(side.node)) <= side.postponed(), 90, "all is done")
         return Counter(number for number in (*side.read("done"), *side.postponed()) if number < last)
 

@@ -48,7 +48,8 @@ def connected_clients_follow_while_the_old_server_takes_writes(stage: Stage) -> 
     """I6, I7: each write runs once, and none at the old server after one at the new."""
     with named(stage) as site:
         writer, subscriber, watcher = site.client("PING"), site.client("SUBSCRIBE", "news"), site.client("WATCH", "w")
-        assert writer.cmd("AZIMUTH", "ERRORS", "on") == "OK"  # so that each write gets its verdict
+        # With errors on, each write gets a reply instead of a disconnect.
+        assert writer.cmd("AZIMUTH", "ERRORS", "on") == "OK"
         site.point_at(site.new.host)
         replies: list[Any] = []
 
@@ -97,7 +98,7 @@ def a_followed_name_that_rotates_moves_nobody(stage: Stage) -> None:
         wait_until(lambda: info(site.old, "clients")["blocked_clients"] == "1", what="blocked")
         for _ in range(200):
             site.point_at(random.choice(("127.0.0.4", site.old.host)))
-            time.sleep(0.02)  # the fault
+            time.sleep(0.02)  # The name keeps this address only briefly.
         assert node.session().cmd("RPUSH", "q", "1") == 1 and blocked.read() == [b"q", b"1"]
         assert node.status()["epoch"] == 1
 

@@ -131,7 +131,7 @@ def i5_a_snapshot_beats_the_file_of_the_primary_if_that_has_lost_its_end(stage: 
 
 
 def a_file_beats_the_member_that_was_cut_off(stage: Stage, primary: Sequence[str], replica: Sequence[str]) -> None:
-    """Of the two that crash, one has an append-only file and one an old snapshot. The third Redis runs all the time."""
+    """Two members crash: one has an append-only file, and the other an old snapshot. The third Redis keeps running."""
     with Cluster(stage, start=False) as cluster:
         start_with(cluster, primary, replica, ())
         a, b, c = cluster.nodes
@@ -285,7 +285,7 @@ def i5_a_removed_member_whose_redis_was_put_to_another_use_stays_out(stage: Stag
         wait_until(lambda: command_line(primary, "member", "remove", gone.id).returncode == 0, what="removed")
         wait_until(lambda: "taken out" in why(gone), what="it has heard of that")
         shut_down([gone])
-        assert os.path.exists(os.path.join(gone.redis.dir, "dump.rdb"))  # which keeps the replication id
+        assert os.path.exists(os.path.join(gone.redis.dir, "dump.rdb"))  # The RDB file preserves the replication id.
         write_own_key(gone.redis.restart())
         gone.start()
         wait_until(lambda: command_line(primary, "member", "add", gone.id).returncode == 0, what="added")

@@ -29,7 +29,7 @@ def move(cluster: Cluster, primary: ClusterNode) -> Any:
 
 
 def begin_script(node: ClusterNode, primary: ClusterNode, name: str) -> Any:
-    """A client whose script waits in the paused primary. No script is ever sent twice."""
+    """Returns a client whose script is waiting in the paused primary. Azimuth never sends a script twice."""
     def waiting() -> int:
         with primary.redis.connect() as redis:
             return int(redis.cmd("CLIENT", "LIST").count(b" cmd=eval "))

@@ -180,7 +180,8 @@ def i5_mixed_the_primary_kept_nothing(stage):
 
 @only_azimuth
 def the_append_only_file_of_a_primary_that_stopped_in_order_wins_beside_one_intact_member(stage):
-    """As when all restart at once, and one is back and has copied before the primary stops."""
+    """This happens when all members restart together, and one replica is back and has resynced before the primary
+    stops."""
     with Cluster(stage, redis=AOF) as cluster:
         primary = cluster.wait_whole()
         restarted, intact = (node for node in cluster.nodes if node is not primary)
@@ -245,7 +246,7 @@ def a_voter_that_stays_away_is_waited_for_as_long_as_the_settings_say(stage):
 
 @only_azimuth
 def a_sidecar_finds_the_group_that_its_members_have_founded_anew(stage):
-    """No files at all, as in containers without volumes."""
+    """The members lose all their files, as containers without volumes do."""
     with Cluster(stage, sidecars=1) as cluster:
         sidecar = cluster.by_id("s1")
         for _ in range(2):

@@ -127,7 +127,8 @@ def a_login_at_a_replica_that_is_cut_off_does_not_count_at_the_primary(stage: St
             cluster.cut(primary, replica)
             assert ask_anew(primary, "ACL", "SETUSER", "app", "off") == "OK"
             wait_until(lambda: refused(ask_anew(node, "AUTH", "app", "app"), "WRONGPASS"), what="the primary judges")
-            assert direct.cmd("CONFIG", "SET", "maxclients", "1") == "OK"  # the node can no longer ask it
+            # The node can no longer open a connection to the primary's Redis.
+            assert direct.cmd("CONFIG", "SET", "maxclients", "1") == "OK"
             wait_until(intrude, 30, "the replica judges")
             assert direct.cmd("GET", "intruder") is None
 

@@ -24,7 +24,7 @@ def write_steadily(node: PlacedNode, stop: threading.Event) -> None:
 
 
 def keep_busy(node: PlacedNode, stop: threading.Event) -> None:
-    """Makes its Redis answer late, so that some request is always under way."""
+    """Makes the node's Redis answer late, so that some request is always in flight."""
     with node.redis.connect(timeout=60) as client:
         while not stop.is_set():
             client.cmd("DEBUG", "SLEEP", "0.015")

@@ -83,13 +83,14 @@ class Lines:
 
     def shape_way(self, source: str, target: str, delay_ms: float = 0, jitter_ms: float = 0, loss: float = 0,
                   mbit: float = 0, queue_ms: float = 100, packet_bytes_max: float = 0) -> None:
-        """One direction between two sites. Jitter also reorders; `mbit` 0 is no limit; a full queue drops.
-        Packets above `packet_bytes_max` vanish, and no ICMP message tells the sender."""
+        """Shapes one direction between two sites. Jitter also reorders packets, `mbit` 0 means no limit, and a full
+        queue drops packets. Packets above `packet_bytes_max` are dropped without an ICMP message."""
         self._ask("shape", source, target, delay_ms * 1e3, jitter_ms * 1e3, loss * 1e6, mbit * 125e3, queue_ms * 1e3,
                   packet_bytes_max)
 
     def shape(self, site: str, round_trip_ms: float = 0, to: str = "", **way: float) -> None:
-        """Both directions between `site` and `to`, or all others. What is not given is as on a perfect line."""
+        """Shapes both directions between `site` and `to` (by default, all other sites). Omitted parameters are reset to
+        those of a perfect link."""
         for other in [to] if to else set(self.sites) - {site}:
             self.shape_way(site, other, round_trip_ms / 2, **way)
             self.shape_way(other, site, round_trip_ms / 2, **way)
@@ -99,7 +100,7 @@ class Lines:
         self.shape(site, loss=1)
 
     def carried(self, source: str, target: str) -> int:
-        """Bytes so far from one site to another, with the headers of IP and TCP."""
+        """Returns bytes so far from one site to another, with the headers of IP and TCP."""
         return self._ask("bytes", source, target)
 
     def _ask(self, verb: str, source: str, target: str, *numbers: float) -> int:
@@ -158,7 +159,7 @@ class Regions(Cluster, Lines):
         wait_until(lambda: node.get(page)[0] == 200, seconds, f"{node.id} in sync")
 
     def set_user(self, user: str, rules: str) -> None:
-        """ACL SETUSER, again until every member has confirmed it."""
+        """Repeats ACL SETUSER until every member has confirmed it."""
         wait_until(lambda: ask_anew(self.nodes[0], "ACL", "SETUSER", user, *rules.split()) == "OK", 60,
                    f"all members have {user}")
 

@@ -75,7 +75,7 @@ def stop_all(cluster: Cluster) -> None:
 
 
 def restart(node: ClusterNode, binary: str) -> None:
-    """As "Restart or upgrade the nodes" in the manual says."""
+    """Restarts the node with `binary`, following "Restart or upgrade the nodes" in the manual."""
     node.end()
     node.binary = binary
     node.start()
@@ -328,7 +328,7 @@ def release_without_checkpoints(stage: Stage) -> str:
 
 
 def boot_with(cluster: Cluster, *binaries: str) -> None:
-    """One binary for all nodes, or one for each."""
+    """Boots the cluster. `binaries` is either one binary for all nodes, or one for each node."""
     for node, binary in zip(cluster.nodes, itertools.cycle(binaries)):
         node.binary = binary
     boot(cluster.nodes)
@@ -485,8 +485,9 @@ def conflict_log(node: ClusterNode) -> bytes:
 
 @only_azimuth
 def a_merge_that_the_earlier_release_began_is_finished_and_its_conflict_log_is_kept(stage: Stage) -> None:
-    """merge-ID.tail, merge-ID.spool and losers.jsonl. The former primary takes a full copy and leads again while its
-    merge waits. So only the tail has its own writes, and only the spool has the other side's."""
+    """Covers the files merge-ID.tail, merge-ID.spool and losers.jsonl. The former primary does a full resync and leads
+    again while its merge waits. So its own writes survive only in the .tail file, and the other side's only in the
+    .spool file."""
     previous = earlier_release(stage)
     with cluster_of(stage) as cluster:
         loser = start_all(cluster, previous)
@@ -523,7 +524,7 @@ def a_merge_that_the_earlier_release_began_is_finished_and_its_conflict_log_is_k
 
 @only_azimuth
 def what_the_earlier_release_set_up_runs_on_and_its_join_token_admits_a_member(stage: Stage) -> None:
-    """The settings, key and password that `init` and `join` write."""
+    """Covers the settings, key and password that `init` and `join` write."""
     previous = earlier_release(stage)
     if lacking := netns.available():
         raise Skipped(f"no network namespaces here: {lacking}")

@@ -115,8 +115,8 @@ class Pair:
         wait_until(lambda: ask(self.node, "GET", "count") == b"%d" % self.count, what="the write arrives")
 
     def start_alone(self) -> int:
-        """Starts the replica while the primary's node is frozen, and returns what it has loaded from disk. Then lets it
-        catch up."""
+        """Starts the replica while the primary's node is frozen, then lets it catch up. Returns the value of `count`
+        that it loaded from disk."""
         self.node.redis.command = ["redis-server"]
         harness.freeze(self.primary.process)
         try:

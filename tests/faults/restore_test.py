@@ -112,7 +112,7 @@ def i3_nothing_counts_as_copied_before_the_first_copy(stage: Stage) -> None:
         primary, loader = wait_seen_whole(cluster), replica_of(cluster)
         ask(primary, "ACL SETUSER plain on nopass ~* +@all -role", "ACL SETUSER mute on nopass ~* +@all -spublish")
         at_redis(loader, "CONFIG SET rdb-key-save-delay 500000")  # no copy ends during this test
-        stack.callback(loader.redis.kill, signal.SIGTERM)  # which also ends its child
+        stack.callback(loader.redis.kill, signal.SIGTERM)  # SIGTERM also ends the child that Redis has forked.
         command = stack.enter_context(subprocess.Popen(command_line(stage, loader, "restore", file, "--yes"),
                                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
         stack.callback(command.kill)

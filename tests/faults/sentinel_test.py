@@ -65,7 +65,8 @@ class Counter(threading.Thread):
         wait_until(lambda: value() > before + 20, 90, "writes at the primary")
 
     def figures(self, began, promoted):
-        """Milliseconds from the promotion to the first write that lasted; writes lost; connections cut."""
+        """Returns the milliseconds from the promotion to the first surviving write, the number of lost writes, and the
+        number of disconnects."""
         return (1000 * (min(at for _, at in self.kept if at > promoted) - promoted),
                 sum(at > began for _, at in self.lost), sum(at > began for at in self.cuts))
 
@@ -83,7 +84,8 @@ class Watched:
                 sentinel.watch(self.servers[0], self.sentinels, 1000).start()
 
     def named(self, without=None):
-        """The primary, if the Sentinels agree and are at rest. `without`: the server whose Sentinel is not asked."""
+        """Returns the primary, if the Sentinels agree and are at rest. `without`: the server whose Sentinel is not
+        asked."""
         words = [ask(sentinel, "SENTINEL", "MASTER", NAME)
                  for sentinel, server in zip(self.sentinels, self.servers) if server is not without]
         words = {(int(each[each.index(b"port") + 1]), each[each.index(b"flags") + 1]) for each in words}

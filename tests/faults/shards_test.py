@@ -62,7 +62,7 @@ class Model:
             self.values[step[1]] |= {value for value, _ in self._outcomes(*step)}
 
     def has_run(self, operation, reply):
-        """Whether the reply is possible."""
+        """Returns whether the reply is possible."""
         _, steps, join = operation
         if join == "list" and not (isinstance(reply, list) and len(reply) == len(steps)):
             return False
@@ -80,7 +80,7 @@ class Model:
 
 
 def outages(cluster):
-    """How often a server has counted the cluster as down."""
+    """Returns how often a server has counted the cluster as down."""
     return sum(node.log().count(b"Cluster state changed: fail") for node in cluster.nodes)
 
 
@@ -163,7 +163,7 @@ class Player:
         return replies + [UNCERTAIN] * (len(operations) - len(replies))
 
     def play(self, operations):
-        """Whether all were answered."""
+        """Returns whether all were answered."""
         doubts, replies = self.doubts, self.exchange(operations)
         self.history.extend(zip(operations, replies))
         for operation, reply in zip(operations, replies):

@@ -44,7 +44,7 @@ def paced_writers(stage: Stage, *nodes: PlacedNode) -> Writers:
 
 
 def bulk_writer(node: PlacedNode, value_bytes: int) -> Loops:
-    """Its values are random, so that they keep their size on a compressed link."""
+    """Returns a writer of random values, which keep their size on a compressed link."""
     return Loops([Repeater("bulk writer", lambda: node.client(timeout=PATIENCE_S),
                            lambda client: client.cmd("SET", "bulk", os.urandom(value_bytes)) == "OK",
                            PAUSE_S, reconnects=True)])
@@ -226,7 +226,8 @@ def a_lossy_replica_delays_no_write_and_moves_nothing(stage: Stage) -> None:
 
 @only_azimuth
 def a_switchover_leaves_a_thin_line(stage: Stage) -> None:
-    with Zones(stage, text=ONLY_REPORT) as cluster:  # or the primary would leave before the operator asks
+    # With the default setting, the primary would move before the operator asks.
+    with Zones(stage, text=ONLY_REPORT) as cluster:
         thin, *others = cluster.nodes
         with paced_writers(stage, thin) as writers, bulk_writer(thin, 60_000) as bulk:
             cluster.shape(thin.id, mbit=4)

@@ -1,4 +1,4 @@
-"""Parts a cluster in network namespaces into sides that all go on, and heals it."""
+"""Partitions a cluster in network namespaces into sides that all keep taking writes, and heals the partition."""
 import contextlib
 import itertools
 import time
@@ -35,7 +35,7 @@ def parted(cluster, *sides):
 
 
 def cast(cluster):
-    """The members, the primary first."""
+    """Returns the members, the primary first."""
     primary = wait_healed(cluster)
     return sorted(cluster.members(), key=lambda node: node is not primary)
 

@@ -67,7 +67,8 @@ class Site:
         return {row.split()[2].rsplit(":", 1)[1] for row in listed.splitlines()}
 
     def forget_flows(self) -> None:
-        """Redis's packets on the present connections are lost from now on. What azimuth sends still runs."""
+        """Drops Redis's packets on the existing connections from now on. Commands that azimuth sends still arrive and
+        run."""
         self.forgotten = self.flows()
         ports = ", ".join(self.forgotten)
         drop(f"tcp sport {self.redis.port} tcp dport {{ {ports} }}")
@@ -107,11 +108,12 @@ def forgotten_connections_are_replaced(stage: Stage) -> None:
 def a_frozen_redis_with_full_buffers_keeps_its_connections(stage: Stage) -> None:
     count = 100
     with own_network():
-        site = Site(stage, "single", ["cluster.hold_timeout_ms=3000"])  # which the freeze must outlast
+        # The freeze below must last longer than this timeout.
+        site = Site(stage, "single", ["cluster.hold_timeout_ms=3000"])
         site.redis.freeze()
         site.writer.send_raw(encode(["APPEND", "long", "v" * 4000]) * count)
         site.reader.send("GET", "k")
-        time.sleep(5)  # the fault
+        time.sleep(5)  # This is the duration of the freeze.
         site.redis.thaw()
         assert site.writer.read_n(count)[-1] == 4000 * count and site.reader.read() == b"v"
         wait_until(site.subscriber_hears, what="a message")

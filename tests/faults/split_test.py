@@ -51,7 +51,8 @@ class Books(Loops):
 
 
 def answer(node, *commands):
-    """The last reply, once the session has been told of any loss, by an error or a disconnect."""
+    """Returns the last command's reply. Retries after TRYAGAIN or a disconnect, by which azimuth reports lost writes to
+    a session."""
     def replied():
         with contextlib.suppress(Closed), node.client(timeout=60) as client:
             reply = client.pipeline(["AZIMUTH", "SESSION", "connection"], *[each.split() for each in commands])[-1]

@@ -48,7 +48,7 @@ def refusals_in(reply):
 
 
 def pipeline(client, *commands):
-    """The replies, none of which may say that there is no primary."""
+    """Returns the replies, none of which may say that there is no primary."""
     began = time.time()
     try:
         replies = client.pipeline(*commands, timeout=120)
@@ -130,7 +130,7 @@ def azimuth_losers(node, *options, check=True):
 
 
 def losers_of(node, *filters, check=True):
-    """The lines of its file of losers, with their values decoded."""
+    """Returns the lines of its file of losers, with their values decoded."""
     lines = [json.loads(line) for line in azimuth_losers(node, "--json", *filters, check=check).stdout.splitlines()]
     return [{**line, "value": None if line["value"] is None else base64.b64decode(line["value"])} for line in lines]
 
@@ -148,7 +148,8 @@ def at_redis(node, *commands):
 
 
 def next_checkpoint(node):
-    """The commands with which its azimuth would store a checkpoint now: as a library, if it has one, and as a key."""
+    """Returns the commands with which its azimuth would store a checkpoint now: as a library, if it has one, and as a
+    key."""
     with node.redis.connect() as client:
         said = client.pipeline(["FUNCTION", "LIST"], ["SELECT", 15], ["GET", "azimuth:checkpoint"])
     head, replid = re.findall(r"(azimuth_\d+_\d+)_\d+_([0-9a-f]{40})", str(said))[0]
@@ -203,7 +204,8 @@ class Split:
         return self
 
     def heal(self, state="done"):
-        """Starts the loser's azimuth, if it is dead. Returns what it says of its merge, once it has rejoined."""
+        """Starts the loser's azimuth if it is not running, and waits until it has rejoined. Returns its merge
+        status."""
         if not self.loser.runs():
             self.loser.start()
         status = wait_merge(self.loser, state)

@@ -52,7 +52,7 @@ class Case:
 
     @functools.cached_property
     def authors(self) -> dict[Cell, Act]:
-        """Who wrote each value that the loser has in the end."""
+        """Maps each of the loser's final values to the Act that wrote it."""
         last = {(effect.key, effect.part): (act, effect) for act, effect in self.ours}
         return {cell: act for cell, (act, effect) in last.items()
                 if effect.how in ("put", "push") and effect.value and self.loser[cell]}
@@ -73,7 +73,7 @@ def covers(effect: Effect, cell: Cell) -> bool:
 
 
 def collide(ours: Effect, theirs: Effect) -> bool:
-    """Both wrote the same key, field or member, and not only by increments."""
+    """Returns both wrote the same key, field or member, and not only by increments."""
     hows = {ours.how, theirs.how}
     return covers(ours, (theirs.key, theirs.part)) and "put" in hows and not hows & {"ttl", "expire"}
 
@@ -264,7 +264,8 @@ def describe(case: Case) -> str:
 
 
 def check_units(applications: Applications, snapshots: list[dict[int, Data]], losers: list[dict[str, Any]]) -> None:
-    """`snapshots`: of the fork, the loser, the winner and the result. `losers`: the lines of the file."""
+    """Checks each application's merge result. `snapshots` are those of the fork, the loser, the winner and the result.
+    `losers` has the lines of the conflict log."""
     refused = [line for line in losers if line["reason"] == "refused"]
     assert not refused, refused[0]
     lines = collections.defaultdict(list)

@@ -47,7 +47,7 @@ class Rack:
         self.acknowledged: dict[bytes, tuple[float, float]] = {}  # by key: when sent, and when answered
 
     def write(self, client: Client) -> bool:
-        """A transaction, so that a file may end inside one. Its value ends in zeros."""
+        """Writes in a transaction, so that a cut may leave half of one in a file. The value ends in zero bytes."""
         key, sent = b"key:%d" % next(self.serials), time.monotonic()
         replies = client.pipeline(["MULTI"], ["SET", key, bytes(100)], ["INCR", "count"], ["EXEC"])
         if isinstance(replies[-1], list):
@@ -102,7 +102,7 @@ def wait_synced(node: ClusterNode) -> None:
     wait_until(lambda: node.get("/readyz/synced")[0] == 200, 60, f"{node.id} is in sync")
 
 
-# Each of these leads up to the cut. It gets the members, with the primary first.
+# A Moment sets up the situation in which the power is cut. It is given the members, with the primary first.
 Moment = Callable[[Rack, list[ClusterNode]], None]
 
 

@@ -36,7 +36,7 @@ def is_busy(redis):
 
 
 def admitted(cluster, node, count):
-    """Clients that `node` has served. Its first link to the primary may take longer than HOLD."""
+    """Returns clients that `node` has served. Its first link to the primary may take longer than HOLD."""
     cluster.write(node, "linked", "1")
 
     def served():
@@ -62,14 +62,14 @@ def apart(*options):
 
 @only_azimuth
 def a_busy_redis_is_waited_for_and_a_vanished_machine_is_not(stage):
-    """First Redis is busy for longer than azimuth waits for a machine that is gone, with more in its sockets than
-    they hold."""
+    """First Redis stays busy, with its socket buffers full, for longer than azimuth would wait for a vanished
+    machine."""
     with apart() as redis:
         azimuth = stage.azimuth(redis, settings=[f"cluster.hold_timeout_ms={HOLD}"])
         blocked, busy, *others = clients = [azimuth.connect(timeout=20) for _ in range(6)]
         blocked.send("BLPOP", "q", "0")
         for client in others:
-            assert client.cmd("WATCH", "q") == "OK"  # it has a connection of its own from now on
+            assert client.cmd("WATCH", "q") == "OK"  # WATCH gives the client a dedicated connection to Redis.
         busy.send("EVAL", BUSY, "0")
         wait_until(lambda: is_busy(redis), what="busy")
         for client in others:
