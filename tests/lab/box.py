@@ -105,7 +105,8 @@ class Host:
 
     def run(self, *words: Word, input: str | None = None, check: bool = True, env: Mapping[str, Word] | None = None,
             timeout: float = COMMAND_SECONDS_MAX) -> str:
-        """The standard output of a command. Without `check` it may fail, and its standard error is then appended."""
+        """Returns the standard output of a command. Without `check` it may fail, and its standard error is then
+        appended."""
         done = self.attempt(*words, input=input, env=env, timeout=timeout)
         if done.returncode == 0:
             return done.stdout
@@ -182,7 +183,7 @@ class Host:
         return client
 
     def http_get(self, address: Address, path: str, timeout: float = 20) -> tuple[int, str]:
-        """The status and the body; status 0 and the reason if nothing answers."""
+        """Returns the status and the body; status 0 and the reason if nothing answers."""
         with contextlib.closing(http.client.HTTPConnection(*address)) as connection:
             try:
                 connection.sock = self.connect(address, timeout)
@@ -276,7 +277,7 @@ class Box(Host):
 
 
 def check_machine() -> dict[str, Path]:
-    """The caller's cgroups. Raises Unusable where no lab can run."""
+    """Returns the caller's cgroups. Raises Unusable where no lab can run."""
     if os.geteuid() != 0:
         raise cgroups.Unusable("it takes root")
     tried = subprocess.run(["unshare", *NAMESPACES, "--fork", "true"], capture_output=True, text=True)

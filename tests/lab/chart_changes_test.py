@@ -15,7 +15,7 @@ CHART_0_1, CHART_0_2 = "3bb39f7", "f9634793"
 
 
 def admits(release: Release, password: str, user: str = "default") -> set[bool]:
-    """What the pods say to a login: {True} if all accept it."""
+    """Tries a login at every pod, and returns the set of outcomes: {True} if all accept it."""
     answers = set()
     for pod in release.pods().values():
         with release.kube.nodes["n1"].client((pod["status"]["podIP"], 6380)) as client:
@@ -201,7 +201,7 @@ def an_upgrade_from_the_former_chart_keeps_data_and_claims_and_adds_no_password(
 
 @test
 def an_upgrade_from_chart_0_2_keeps_data_password_images_and_endpoints(stage: Any) -> None:
-    """That chart ignored the global values, and its pods lack the label that the Services select now."""
+    """Chart 0.2 ignored the global values, and its pods lack the label that the Services select now."""
     def keeps_endpoints_until_rolled_out() -> bool:
         found = release.endpoints()
         seen.append([len(found[f"orders-{each}"] & members) for each in ("redis", "nodes")])

@@ -7,7 +7,7 @@ from images import ContainerHost
 
 
 class Docker(ContainerHost):
-    """Published ports are at 127.0.0.1 for this host's connect(), and containers at their own addresses."""
+    """A Docker host. Its connect() reaches published ports at 127.0.0.1, and containers at their own addresses."""
 
     importer = ("docker", "load", "--quiet", "--input")
 

@@ -195,7 +195,7 @@ def what_cannot_work_is_refused_with_the_reason(stage: Stage) -> None:
 
 @only_azimuth
 def azimuth_in_front_of_the_stock_image_keeps_its_data(stage: Stage) -> None:
-    """compose.yaml, begun with the earlier release if there is one."""
+    """Runs compose.yaml, starting with the earlier release if `--previous` gives one."""
     docker, file = Lab.shared(stage).docker(), SAMPLES / "compose.yaml"
     earlier = new_folder() / "compose.yaml"
     image = "azimuth:previous" if stage.options.previous else "azimuth:next"

@@ -83,7 +83,8 @@ class Image:
         return Image(tag, self.layers + added, {**self.config, **config}, everybody)
 
     def description(self) -> str:
-        """The label gives each tag an id of its own, as two releases would have."""
+        """Returns the image's configuration as JSON. The label gives each tag its own image id, as two releases would
+        have."""
         return json.dumps({
             "architecture": "amd64", "os": "linux", "config": {**self.config, "Labels": {"lab": self.tag}},
             "rootfs": {"type": "layers", "diff_ids": ["sha256:" + each.digest for each in self.layers]}})
@@ -94,7 +95,7 @@ class Image:
 
 
 def write_archive(images: list[Image], path: Path) -> None:
-    """In the format of `docker save`, which containerd reads too."""
+    """Writes the images to `path` in the format of `docker save`, which containerd reads too."""
     blobs = {layer.digest: layer.content for image in images for layer in image.layers}
     blobs |= {image.digest: image.description().encode() for image in images}
     blobs["manifest.json"] = json.dumps([
@@ -136,7 +137,7 @@ class Catalogue(dict[str, Image]):
         return files
 
     def add_azimuth(self, binary: Path, *tags: str) -> None:
-        """What examples/docker/Dockerfile makes."""
+        """Adds an image like the one that examples/docker/Dockerfile builds."""
         image = self.debian.derive(
             tags[0], {**self.program("azimuth", binary), f"{BIN}/azimuth-drain": DOCKER_EXAMPLES / "drain.sh",
                       "/etc/azimuth": Folder(), "/etc/azimuth/azimuth.toml": DOCKER_EXAMPLES / "azimuth.toml",

@@ -53,7 +53,7 @@ STORAGE_CLASS = {
 
 
 class Node(ContainerHost):
-    """Its connect() reaches pods and the addresses of Services."""
+    """A Kubernetes node. Its connect() reaches pods and the addresses of Services."""
 
     importer = ("ctr", "--namespace=k8s.io", "images", "import")
 

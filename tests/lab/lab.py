@@ -21,12 +21,12 @@ RUNNING_LAB = "AZIMUTH_LAB"
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """For harness.run()."""
+    """Adds the lab's command-line options. Pass this function to harness.run()."""
     parser.add_argument("--previous", metavar="BINARY", help="an earlier release, for the image azimuth:previous")
 
 
 def running_box() -> Box:
-    """The box that the environment names."""
+    """Returns the box that the environment names."""
     folder = Path(os.environ.get(RUNNING_LAB, ""))
     if not (folder / "memory.pid").exists():
         sys.exit(f"{RUNNING_LAB}={os.environ.get(RUNNING_LAB, '')} names no running lab: run by_hand.py up anew")
@@ -34,7 +34,8 @@ def running_box() -> Box:
 
 
 class Lab:
-    """A context manager: a new box, or the running one that AZIMUTH_LAB names. Exits 77 where there can be none."""
+    """A context manager for a new lab, or for the running one that AZIMUTH_LAB names. Exits with 77 (skipped) if the
+    machine cannot run a lab."""
 
     _shared: ClassVar["Lab | None"] = None
 

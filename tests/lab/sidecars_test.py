@@ -143,7 +143,7 @@ def in_front_of_a_redis_cluster(stage: Stage) -> None:
             primary, [replica] = owner(writers.key)
             [lost] = (server for server in servers if server.ip == primary)
             servers.remove(lost)
-            # Its next pod stays pending, so the replica must take over.
+            # Cordoning keeps the replacement pod pending, so the replica must take over.
             ns.kubectl("cordon", lost.node.name)
             ns.kubectl("delete", "pod", lost.name)
             wait_patiently(lambda: owner(writers.key)[0] == replica, "the replica is promoted")

@@ -42,7 +42,7 @@ def pods_of(ns: Namespace, app: str) -> list[Any]:
 
 
 def ready_pods(kube: Kubernetes, ns: Namespace, app: str, count: int) -> list[Pod]:
-    """Waits until `app` has so many pods, all ready."""
+    """Waits until `app` has exactly `count` pods, all ready, and returns them."""
     def all_ready() -> list[Any]:
         pods = pods_of(ns, app)
         return pods if len(pods) == count and all(map(is_ready, pods)) else []

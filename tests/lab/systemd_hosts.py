@@ -32,7 +32,7 @@ class SystemdHost:
         self.address: str = self.place.address
         self.folder, self.group = hosts.folder / str(number), hosts.group / str(number)
         self.folder.mkdir()
-        self.pid = 0  # of systemd, while the host is on
+        self.pid = 0  # The pid of systemd while the host is on.
 
     def power_on(self) -> None:
         self.group.mkdir()
