@@ -172,7 +172,8 @@ def gets_whole(side: Side) -> bool:
 
 
 def play(side: Side, row: str, results: Results) -> bool:
-    """One fault, under clients on another node than the primary's. Returns whether the side is whole again."""
+    """Injects one fault while clients write from a node other than the primary's. Returns whether the side has fully
+    recovered."""
     primary = side.primary()
     node = side.ns.get("pod", primary)["spec"]["nodeName"]
     clients = side.clients(min(side.kube.nodes.keys() - {node}))

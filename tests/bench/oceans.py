@@ -42,7 +42,7 @@ class Azimuths:
         self.world[name].start()
 
     def writer(self, name: str) -> Client:
-        """A client on that machine that may write."""
+        """Returns a client on that machine that may write."""
         return self.world[name].client(timeout=60)
 
     def reader(self, name: str) -> Client:
@@ -65,7 +65,7 @@ class Azimuths:
 
 
 class Plain(Azimuths):
-    """The same without azimuth: writers connect to eu, readers to their replica."""
+    """The same layout as Azimuths with plain Redis: writers connect to eu, and readers to their local replica."""
 
     OPEN = ("--bind", "0.0.0.0", "--protected-mode", "no", "--repl-diskless-sync-delay", "0")
 
@@ -110,7 +110,7 @@ def compare(stage: Stage, rows: Sequence[str], measure: Callable[[Azimuths], Seq
 
 @functools.cache
 def realistic() -> list[Batch]:
-    """Batches of 100 kB, more in all than any compressor's window holds."""
+    """Returns batches of 100 kB, more in all than any compressor's window holds."""
     commands, batches = map(encoded, Values()), []
     for _ in range(200):
         batch = list(itertools.islice(commands, 180))
@@ -119,7 +119,7 @@ def realistic() -> list[Batch]:
 
 
 def noise(count: int, prefix: str = "k") -> Batch:
-    """Values of 10 kB that do not compress."""
+    """Returns values of 10 kB that do not compress."""
     return b"".join(encode(["SET", f"{prefix}{index}", os.urandom(10_000)]) for index in range(count)), count
 
 

@@ -61,7 +61,8 @@ struct Client {
   size_t step = 0;
   std::string_view unsent;
   std::string unread;
-  int64_t values_owed = 0;  // replies, and the elements of arrays that have begun
+  // The RESP values still expected: replies, and elements of partly read arrays.
+  int64_t values_owed = 0;
   int64_t began_us = 0;
   int64_t due_us = 0;
 };

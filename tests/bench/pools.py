@@ -70,11 +70,11 @@ class Figures:
 
     def __init__(self) -> None:
         self.ms: dict[str, list[float]] = collections.defaultdict(list)  # by command, and for "message"
-        self.elsewhere = 0  # GETs that another Redis than the nearest has run
+        self.elsewhere = 0  # The number of GETs that ran at a Redis other than the nearest.
         self.reasons: collections.Counter[str] = collections.Counter()
         # For each turn, the CPU time of all azimuth processes divided by the requests at all nodes.
         self.cpu_us: list[float] = []
-        self.idle: list[float] = []  # share of the machine's cores; one for each turn
+        self.idle: list[float] = []  # For each turn, the idle share of the machine's cores.
 
     def median(self, kind: str) -> float:
         return statistics.median(self.ms[kind])
@@ -153,7 +153,7 @@ class Traffic(contextlib.ExitStack):
             self.later(due, again)
 
     def play(self, seconds: float, figures: Figures) -> None:
-        """Sends for so long, and waits for all replies and messages."""
+        """Sends requests for `seconds`, then waits for all replies and messages."""
         now = time.monotonic()
         self.end, self.requests, self.figures = now + seconds, 0, figures
         for client in self.pools:

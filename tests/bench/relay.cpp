@@ -77,7 +77,7 @@ size_t reply_size(const std::string& replies, size_t at) {
 [[noreturn]] void serve(int listener, int redis) {
   std::deque<int> waiting;
   std::string requests, replies;
-  size_t answered = 0;  // bytes of `replies`
+  size_t answered = 0;  // The number of bytes of `replies` already passed to clients.
   for (;;) {
     io_uring_submit_and_wait(&ring, 1);
     // The kernel can leave this flag set while it has no work, so the loop has a bound.

@@ -31,7 +31,7 @@ from sharded import Sharded, SimulatedCluster, expect  # noqa: E402
 KEYS, KEY, VALUE = 10_000, "key:__rand_int__", "x" * 16
 
 Load = collections.namedtuple("Load", "name clients depth command direct")
-Target = collections.namedtuple("Target", "name port pid")  # without a pid: no proxy
+Target = collections.namedtuple("Target", "name port pid")  # A target without a pid is direct access.
 Sample = collections.namedtuple("Sample", "proxy_us servers_us rate")
 
 LOADS = [Load("GET, P=1", 50, 1, ["GET", KEY], True),
@@ -89,7 +89,7 @@ def measure(cluster, target, load, requests):
 
 
 def compare(cluster, targets, load, options):
-    """The samples of each target. Two runs come first, which warm it up and find its rate."""
+    """Returns the samples of each target. Two runs come first, which warm it up and find its rate."""
     samples = {target: [measure(cluster, target, load, 20_000 / len(load.command))] for target in targets}
     for seconds in [options.seconds / 2] + [options.seconds] * options.rounds:
         for target, taken in samples.items():

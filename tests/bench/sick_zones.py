@@ -101,7 +101,8 @@ class PacedWriter(Loop):
         super().__init__(f"{host}:{value_bytes}")
         self.world, self.host, self.value_bytes = world, host, value_bytes
         self.due = time.monotonic()
-        self.writes: list[tuple[float, float, float]] = []  # when each acknowledged one was due, sent and answered
+        # For each acknowledged write, the times at which it was due, sent and answered.
+        self.writes: list[tuple[float, float, float]] = []
 
     def step(self) -> None:
         value = os.urandom(self.value_bytes)  # Random bytes keep compression from hiding a link's bandwidth limit.
@@ -218,7 +219,7 @@ def promotions(world: World) -> int:
 
 
 def measure_fault(world: World, row: Row) -> list[str]:
-    """The cells of one system in one row."""
+    """Returns the cells of one system in one row."""
     usual_findings = world.findings()
     writers = [PacedWriter(world, host, 100) for host in (HEALTHY, SIDECAR)]
     bulk = [PacedWriter(world, HEALTHY, row.bulk_bytes)] if row.bulk_bytes else []

@@ -116,15 +116,15 @@ class Turn(NamedTuple):
     rate: int
     median_us: int
     threads_us: list[float]  # CPU time of each thread of the servers and proxies
-    client_share: float  # of a core
+    client_share: float  # The share of one core that the clients used.
 
 
 class Workload(NamedTuple):
     title: str
-    scripts: Callable[[str], list[Script]]  # by the route's name
+    scripts: Callable[[str], list[Script]]  # Takes the route's name, and returns the clients' scripts.
     figure: Callable[[Turn], float] = lambda turn: turn.rate
     host: str = MEMBER
-    background: Callable[[], list[Script]] | None = None  # on the primary's host
+    background: Callable[[], list[Script]] | None = None  # Background clients, which run on the primary's host.
 
 
 IN_ALL_MODES = {

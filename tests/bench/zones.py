@@ -21,7 +21,7 @@ REQUESTS = {1: 30_000, 16: 250_000}  # by the depth of the pipelines
 
 
 def cost(port: int, depth: int, *groups: list[int]) -> list[float]:
-    """Microseconds a request, for each group of processes."""
+    """Returns the CPU microseconds per request for each group of processes."""
     def clocks() -> list[int]:
         return [sum(map(cpu_ns, pids)) for pids in groups]
 
