@@ -50,7 +50,8 @@ AzimuthProcess::AzimuthProcess(Simulation& simulation, std::size_t machine, Node
   if (has_own_redis(settings)) redis_ = *numeric_address(settings.redis->address);
 }
 
-// The others have seen its end already. Then it stops in order, so that all its memory is freed.
+// Kills the program first, so that its peers see a crash. The orderly shutdown that follows only
+// frees its memory.
 AzimuthProcess::~AzimuthProcess() {
   const Program::Running running(program_);
   program_.kill(false);

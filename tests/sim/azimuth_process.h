@@ -19,7 +19,8 @@
 
 namespace azimuth::sim {
 
-// One or two workers, a client port, and limits so low that a few megabytes reach them.
+// Returns settings with one or two workers (chosen at random), a client port, and buffer limits so
+// low that a few megabytes reach them.
 Settings draw_settings(Simulation& simulation, std::size_t machine);
 
 class AzimuthProcess {
@@ -28,14 +29,15 @@ class AzimuthProcess {
                  Standstill& standstill, const Settings& settings);
   ~AzimuthProcess();
 
-  // In front of servers that are no cluster of azimuth's.
+  // Starts as a proxy for a single Redis, a followed group or a Redis Cluster.
   void start();
-  // As a node of a cluster, with program().disk as its data_dir. `on_turn` is called after each
-  // turn of the control thread. An error means that the node does not start.
+  // Starts as a node of azimuth's own cluster, with program().disk as its data_dir. `on_turn` is
+  // called after each iteration of the control thread's loop. Returns an error if the node cannot
+  // start.
   Outcome start_node(const KeyList& keys, std::function<void()> on_turn);
 
   Program& program() { return program_; }
-  // What its threads share.
+  // The state that the process's threads share.
   azimuth::Process& shared() { return shared_; }
   // Null unless start_node() has succeeded.
   Group* group() { return wiring_ ? &wiring_->group() : nullptr; }
@@ -43,7 +45,8 @@ class AzimuthProcess {
   void call(const std::function<void()>& task);
   void keep_control_busy(Time until);
 
-  // As the watch of a single Redis does when it has found that process.
+  // Tells the workers the run_id of the single Redis, as the product does once it has found that
+  // process.
   void name_redis(const std::string& run_id);
 
  private:
@@ -58,7 +61,7 @@ class AzimuthProcess {
   std::shared_ptr<const Topology> topology_;
   SocketAddress redis_;
 
-  // The control thread, except in front of a single Redis.
+  // The control thread's event loop. It is null when azimuth proxies a single Redis.
   std::unique_ptr<EventLoop> control_;
   Mailbox<> control_mail_;
   Timer tick_;

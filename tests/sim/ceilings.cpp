@@ -8,7 +8,7 @@
 namespace azimuth::sim {
 namespace {
 
-// The chance, at most, that a count exceeds its ceiling although the outcome is as likely as ever.
+// The highest acceptable probability that a count exceeds its ceiling by bad luck alone.
 constexpr double kFalseAlarmChance = 1e-4;
 
 // Counts of runs. The columns are cluster plain, cluster stateful, following plain and following

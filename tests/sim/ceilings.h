@@ -21,11 +21,11 @@ class Ceilings {
  private:
   struct Tally {
     unsigned runs = 0;
-    std::vector<unsigned> runs_with;  // by outcome
+    std::vector<unsigned> runs_with;  // for each forgiven outcome, how many runs had it
   };
 
-  // By mode and RunOptions::stateful. One seed's runs share a plan, so only the runs within one
-  // tally are independent of each other.
+  // The key is the mode and RunOptions::stateful. The tallies are kept apart because all runs of
+  // one seed share a plan, and so are not statistically independent.
   std::map<std::pair<Mode, bool>, Tally> tallies_;
 };
 

@@ -68,7 +68,7 @@ class ScriptedClient {
   std::size_t unanswered_ = 0;
 };
 
-// A new write of a key. The first key's values are short.
+// A write with a fresh id for the given key. The default is key 0, whose values are short.
 struct ScriptedWrite {
   explicit ScriptedWrite(Simulation& simulation, std::size_t key = 0) : id(simulation.new_write()) {
     while (key_of(id) != key) id = simulation.new_write();
@@ -90,7 +90,8 @@ void expect_staged(Simulation& simulation, bool is_so, const std::string& what) 
   if (!is_so && simulation.going()) simulation.fail(0, "stage", "expected that " + what);
 }
 
-// The leader must lack `write`, which `client` has made, and the client must be told so.
+// Waits for a leader that lacks `write`, then checks that `client`, which made the write, is told
+// of the loss.
 void expect_notice_of_loss(World& world, ScriptedClient& client, const ScriptedWrite& write) {
   const auto is_lost = [&] {
     return world.leader() && world.running_are_whole() &&
@@ -104,7 +105,8 @@ void expect_notice_of_loss(World& world, ScriptedClient& client, const ScriptedW
 
 // --- at a node that knows of no epoch yet --------------------------------------------------------
 
-// A node admits clients only while some Redis answers. So that node is a reader, not a sidecar.
+// Plans three voters and a reader (a member with a Redis but no vote). A sidecar, which has no
+// Redis, would not do, because a node admits clients only while some Redis answers.
 void three_and_a_near_reader(Plan& plan, Random& random) {
   three_and_a_sidecar(plan, random);
   plan.machines.back().node.member = true;
@@ -125,7 +127,8 @@ std::unique_ptr<ScriptedClient> client_before_first_epoch(Stage& stage, const St
   return client;
 }
 
-// Lets the reader take its client's requests, and only then hear of the primary.
+// Gives the isolated reader time to receive its client's requests, and only then reconnects it to
+// the cluster.
 void reconnect_reader(Stage& stage, std::size_t reader) {
   stage.pass(ms(20));
   expect_staged(stage.world, stage.world.epoch_at(reader) == 0, "the reader knows of no epoch");
@@ -174,7 +177,8 @@ void takeover_without_disks(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
 }
 
-// The client is idle from before the takeover until every Redis has restarted empty.
+// A client writes to the source Redis before azimuth takes it over, and stays idle until every
+// member's Redis has restarted empty. The client must then be told of the loss.
 void write_at_source_is_lost(Stage& stage) {
   World& world = stage.world;
   stage.pass(seconds_of(4));
@@ -189,7 +193,8 @@ void write_at_source_is_lost(Stage& stage) {
   expect_notice_of_loss(world, client, write);
 }
 
-// A transaction is carried over to the successor. The WATCH behind it must not make its EXEC fail.
+// A switchover moves an open transaction to the new primary. A WATCH that is pipelined after the
+// EXEC must not make that EXEC fail.
 void watch_follows_moved_transaction(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -226,7 +231,7 @@ struct ScriptedTransaction {
 
 constexpr std::string_view kCommitted = "+OK +QUEUED +QUEUED *2 +OK +OK";
 
-// `expected` has the first word of each line.
+// Checks the client's replies against `expected`, which lists the first word of each reply line.
 void expect_replies(Simulation& simulation, ScriptedClient& client, std::string_view expected) {
   std::istringstream lines(client.receive());
   std::string got;
@@ -236,7 +241,8 @@ void expect_replies(Simulation& simulation, ScriptedClient& client, std::string_
     simulation.fail(0, "I7", "a client gets " + got + " instead of " + std::string(expected));
 }
 
-// So many that some have the same worker. Each has run a transaction, so its next may be shared.
+// Returns twelve clients, so that some share a worker. Each has already run a transaction, so its
+// next transaction may use a shared connection.
 std::deque<ScriptedClient> transacting_clients(FrontWorld& world) {
   world.tcp.whole_bytes = 4096;
   world.pass(seconds_of(1));
@@ -249,13 +255,15 @@ std::deque<ScriptedClient> transacting_clients(FrontWorld& world) {
   return clients;
 }
 
-// For 20 ms. Azimuth stands still at first, so it reads whole what clients send now.
+// Pauses the primary's Redis for 20 ms. Azimuth is paused for the first 3 ms, so that it reads the
+// clients' next requests in one piece.
 void pause_primary(FrontWorld& world) {
   world.pause_proxy(0, world.scheduler.now() + ms(3));
   world.server(world.shards[0].primary()).pause(world.scheduler.now() + ms(20));
 }
 
-// Redis stands still until the first client has sent the transaction, and each other one a write.
+// While Redis is paused, the first client sends `transaction` and every other client sends a write.
+// Checks that the transaction gets `expected`, and each write +OK.
 void expect_among_writes(FrontWorld& world, std::deque<ScriptedClient>& clients,
                          const ScriptedTransaction& transaction, std::string_view expected) {
   pause_primary(world);
@@ -280,7 +288,8 @@ void transactions_share_a_connection(FrontWorld& world) {
 void shared_transaction_is_refused(FrontWorld& world) {
   using enum Obstacle;
   struct Case {
-    std::map<std::size_t, Obstacle> refusals;  // once each, by the command's place
+    // Maps a command's index in the transaction (0 is MULTI) to the obstacle that refuses it once.
+    std::map<std::size_t, Obstacle> refusals;
     std::string_view replies;
   };
   const Case cases[] = {
@@ -293,7 +302,7 @@ void shared_transaction_is_refused(FrontWorld& world) {
       {{{3, kBusy}}, "+OK +QUEUED +QUEUED -EXECABORT"},
       {{{3, kExecRevoked}}, "+OK +QUEUED +QUEUED -EXECABORT"},
       {{{0, kMultiRevoked}}, "-NOPERM +OK +OK -ERR"},
-      // A write has run in spite of -EXECABORT.
+      // MULTI is refused, so the second write runs by itself although EXEC answers -EXECABORT.
       {{{0, kMultiRevoked}, {1, kLoading}, {3, kExecRevoked}}, "-NOPERM -LOADING +OK -EXECABORT"},
   };
   for (Case each : cases) {
@@ -360,7 +369,8 @@ void read_is_lost_while_slot_moves(FrontWorld& world) {
   world.server(target).pause(world.scheduler.now() + ms(60));
   const ScriptedWrite write(world);
   client.send({ScriptedWrite(world).set(), ScriptedWrite::get(), write.set()});
-  // The first call goes alone. Its reply gets through, while the other two are kept on their way.
+  // Azimuth sends the first command to the target alone. Let its reply through, but hold the other
+  // two commands in the network.
   world.pass(ms(50));
   world.network.cut(0, target, true);
   world.pass(ms(50));
@@ -375,8 +385,9 @@ void read_is_lost_while_slot_moves(FrontWorld& world) {
   expect_staged(world, replies.find("-UNCERTAIN") != std::string::npos, "the replies are lost");
 }
 
-// A transaction is redirected for one of its two keys, and the source answers a later read of the
-// other. That key changes and moves before the target runs the transaction.
+// A transaction reads keys A and B, and is redirected because A has moved. The source shard answers
+// a pipelined GET of B. Then B changes and moves before the target runs the transaction. The GET
+// must not show an older value than the transaction.
 void read_passes_redirected_transaction(FrontWorld& world) {
   constexpr std::size_t kEarly = 0, kLate = kKeySlots;
   world.tcp.whole_bytes = 512;
@@ -409,7 +420,8 @@ void run_failing_script(FrontWorld& world, ScriptedClient& client, std::size_t k
   expect_staged(world, world.wait_for(ms(500), has_run), "the script runs");
 }
 
-// The script's own redirect is under way while its slot moves to another shard than it names.
+// A script writes and then returns a made-up MOVED or ASK. While that reply is in flight, the slot
+// really moves, but not to the shard that the reply names. The client must get -UNCERTAIN.
 void script_redirects_while_slot_moves(FrontWorld& world) {
   constexpr std::size_t kKey = 2;
   world.tcp.whole_bytes = 512;
@@ -430,7 +442,8 @@ void script_redirects_while_slot_moves(FrontWorld& world) {
   }
 }
 
-// A failover explains -CLUSTERDOWN, but not an error about a slot that moves.
+// A script returns a made-up -TRYAGAIN soon after a failover. A failover could cause -CLUSTERDOWN,
+// but not this error about a moving slot, so the error must reach the client.
 void script_refuses_after_a_failover(FrontWorld& world) {
   world.pass(seconds_of(1));
   ScriptedClient client(world, 0);

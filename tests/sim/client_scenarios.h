@@ -1,5 +1,5 @@
 // Scenarios in which a scripted client sends one pipeline at a moment that random sessions hardly
-// ever hit. Each fails as "stage" if its moment does not come about.
+// ever hit. A scenario that cannot set up its situation reports a failure of the kind "stage".
 #pragma once
 
 #include <vector>

@@ -28,7 +28,8 @@ FOLLOWING = """
 4 HELLO 3; 4 GET {a}3; 4 MGET {a}3 {b}0; 4 INFO replication; 4 HELLO
 """
 
-# Each obstacle meets a whole transaction, one that only reads, only a queued command, and only EXEC.
+# Each obstacle (a reason for Redis to refuse commands) is tried on a writing transaction, on a read-only transaction,
+# on a queued command alone, and on EXEC alone.
 OBSTACLES = "".join(f"""
 obstacles {names}; 2 MULTI; 2 SET s{{b}}0 #{800 + 8 * index}; 2 EXEC; 2 MULTI; 2 GET s{{b}}0; 2 EXEC; 2 EXEC; 2 DISCARD
 2 MULTI; 2 SET s{{b}}0 #{801 + 8 * index}; obstacles; 2 EXEC
@@ -136,7 +137,8 @@ class RealServers:
 
     def __init__(self, mode: str, has_obstacles: bool) -> None:
         self.shards: list[Any]
-        self.replicates = not has_obstacles  # a busy primary would not tell its offset
+        # With obstacles there is no replication, because a busy primary would not report its offset.
+        self.replicates = not has_obstacles
         if mode == "shards":
             self.cluster = redis_cluster.RedisCluster(shards=3, replicas=1)
             self.shards = self.cluster.shards
@@ -179,7 +181,8 @@ class RealServers:
         """The frame that the line reads, if any."""
         for shard in self.shards if self.replicates else ():
             shard.wait_in_sync()
-        if words == ("CLUSTER", "NODES"):  # after CLUSTER MEET it lists a known node twice, until they have talked
+        # After CLUSTER MEET, Redis lists an already known node twice until the handshake has ended.
+        if words == ("CLUSTER", "NODES"):
             harness.wait_until(lambda: b"handshake" not in self.nodes[int(verb) - 2].do(*words), 60, "the handshakes")
         if verb == "promote":
             self.promote(self.nodes[int(words[0]) - 2])

@@ -1,5 +1,5 @@
-// The faults after which it matters what disks hold: orderly stops, the end of all machines at
-// once, and files that go back in time.
+// Faults whose outcome depends on the contents of the disks: orderly stops, all machines going down
+// at once, and files that are replaced by older copies.
 #include <algorithm>
 
 #include "tests/sim/faults.h"
@@ -74,8 +74,9 @@ void Faults::take_images() {
     images_[machine] = image_of(machine);
 }
 
-// A voter that forgets a promise or a voter can break any protocol of this kind. So the whole disk
-// goes back only if it forgets neither, or if all else is sound and other voters remember.
+// Injects a random disk-related fault. No consensus protocol survives a voter that forgets its
+// promises or the set of voters. So the whole disk is rolled back only if the saved election state
+// is unchanged, or if this is the only fault (`alone`) and the same two or more voters remain.
 void Faults::any_of_disk(std::size_t machine, Time how_long, bool alone) {
   Node& node = world_.node(machine);
   const auto image = images_.find(machine);

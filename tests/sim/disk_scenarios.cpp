@@ -11,7 +11,7 @@ namespace {
 using RedisEnd = Faults::RedisEnd;
 
 constexpr Time kUntilTheEnd = seconds_of(200);
-// By then the disks hold what was written before.
+// A write has reached the disks after this time.
 constexpr Time kFlushedAfter = seconds_of(2);
 
 void give_disks(Plan& plan, Random& random, Persistence persistence) {
@@ -40,7 +40,8 @@ void stop_one_by_one(Stage& stage, const std::vector<std::size_t>& machines) {
     stage.faults.stop_in_order({machine}, kUntilTheEnd, RedisEnd::kSaves);
 }
 
-// The nodes that run become whole by themselves, in an epoch after `epoch`.
+// Fails the run unless the running nodes recover without an operator, in an epoch after `epoch`.
+// Returns false if the run has failed.
 bool recovers_unaided(Stage& stage, std::uint64_t epoch) {
   World& world = stage.world;
   const auto whole = [&] {
@@ -56,8 +57,8 @@ void all_return_unaided(Stage& stage) {
   recovers_unaided(stage, *stage.world.checker.ready_epochs().rbegin());
 }
 
-// The first replica misses the last writes, and would win among equals. Then the second one's file
-// is the only one that has them.
+// Crashes all processes so that only the second replica's file has the last writes. The leader
+// loses its files. The first replica, which would win a tie, has missed those writes.
 void leave_one_file_with_all(Stage& stage, const Stage::Cast& cast) {
   stage.origin = cast.leader;
   stage.pass(ms(50));
@@ -119,7 +120,8 @@ void one_and_a_reader_without_disks(Plan& plan, Random& random) {
   make_last_a_reader(plan);
 }
 
-// No session writes to the founder while it takes itself for the whole cluster.
+// There are no sessions, so that none writes to the founder while it believes that it is the whole
+// cluster.
 void founder_and_two_that_join(Plan& plan, Random& random) {
   append_only(plan, random);
   plan.sessions = 0;
@@ -135,7 +137,8 @@ void long_leases(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.node.lease = seconds(4);
 }
 
-// The first member is stopped while there are keys, and the others when all keys are deleted.
+// One member stops while keys still exist. The other members stop after all keys have been deleted,
+// so their empty data is the newer.
 void emptied_and_stopped(Stage& stage) {
   const auto cast = cast_led_by(stage, 2);
   if (!cast) return;
@@ -149,8 +152,8 @@ void emptied_and_stopped(Stage& stage) {
   recovers_unaided(stage, epoch);
 }
 
-// A member returns, takes a full copy and is elected. Its file is still the one from before its
-// absence when the power fails.
+// A member returns, does a full resync and is elected. The power fails before its AOF rewrite ends,
+// so its file still dates from before its absence.
 void leader_has_not_rewritten(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -170,7 +173,7 @@ void leader_has_not_rewritten(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// Its node stops in order, and all that its Redis leaves is an old snapshot.
+// The leader's azimuth stops cleanly, but its Redis is killed and leaves only an old snapshot.
 void leader_is_killed_before_it_saves(Stage& stage) {
   const auto cast = cast_led_by(stage, 0);
   if (!cast) return;
@@ -180,7 +183,8 @@ void leader_is_killed_before_it_saves(Stage& stage) {
   stage.faults.stop_in_order({cast->leader}, kUntilTheEnd, RedisEnd::kKilled);
 }
 
-// It is intact and far behind. Of the others one has an old snapshot, and one an AOF.
+// An isolated replica keeps running and falls far behind. The other two members crash, leaving an
+// old snapshot at one and an AOF at the other.
 void cut_off_one_outlives_the_others(Stage& stage) {
   const auto cast = cast_led_by(stage, 0);
   if (!cast) return;
@@ -203,8 +207,9 @@ void leader_gets_an_older_file(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// Its disk is from when it was the only voter. It restarts until its epoch is the highest, and then
-// meets the replica before the primary.
+// The founder's disk is rolled back to when it was the only voter. The isolated founder restarts
+// until it has the highest epoch. It is then reconnected to the replica first, and to the primary
+// later.
 void founder_is_put_back(Stage& stage) {
   World& world = stage.world;
   if (!stage.cast()) return;
@@ -231,7 +236,8 @@ void founder_is_put_back(Stage& stage) {
   recovers_unaided(stage, 0);
 }
 
-// The reader, which is the last machine, has all that the voters have lost.
+// All voters crash and return while the reader (the last machine, which has no vote) is cut off.
+// The reader still has the data that the voters have lost.
 void voters_return_before_the_reader(Stage& stage) {
   if (!stage.cast()) return;
   const std::size_t reader = stage.world.size() - 1;
@@ -243,8 +249,8 @@ void voters_return_before_the_reader(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
-// The leader has given up a voter whose datagrams are lost, and which goes on replicating. For a
-// moment the other voter gets nothing. Then that one is elected without the first.
+// Voter A's datagrams are lost, so the leader gives up on A, although A still replicates. Voter B
+// is briefly cut off from the leader. Then A and the leader crash, and B is elected without A.
 void silent_one_has_the_only_copy(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -260,8 +266,8 @@ void silent_one_has_the_only_copy(Stage& stage) {
   recovers_unaided(stage, world.epoch_at(cast->others[1]));
 }
 
-// The same voter is heard again while the other one gets nothing. At the first `quorum` reply, both
-// nodes that have the write crash.
+// As in silent_one_has_the_only_copy(), but the silent voter's datagrams arrive again while the
+// other voter is cut off. At the first `quorum` reply, both nodes that have the write crash.
 void silent_one_is_heard_again(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -282,8 +288,9 @@ void silent_one_is_heard_again(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
-// One member goes, and the leader loses power before it has given that one up. The third one is
-// intact, and has what the leader's AOF has lost.
+// One member crashes, and the leader loses power before it has given up on that member. The third
+// member still has the writes that the leader's AOF has lost. If no leader emerges, the forced
+// election that status advises must work.
 void advice_is_followed(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -301,8 +308,8 @@ void advice_is_followed(Stage& stage) {
     world.fail(0, "liveness", "no advice helps: " + world.why_not_whole(false));
 }
 
-// Its Redis restarts from a snapshot, which has the cluster's replication id, and is put to another
-// use. Then it is let in again.
+// A removed member's Redis restarts from a snapshot with the cluster's replication id, and takes an
+// unrelated write. Adding the member again must not erase that write.
 void removed_one_gets_other_data(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -337,7 +344,8 @@ void lease_is_lowered(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
-// A power cut takes more from the leader's file than from the others.
+// After all processes crash, the leader's AOF is shorter than the others, as a power cut may leave
+// it.
 void leaders_file_is_shorter(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -349,7 +357,8 @@ void leaders_file_is_shorter(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// The reader leads until the voters have its data.
+// After a crash, the member without a vote has the longest AOF. It must lead until the voters have
+// its data, and then hand over.
 void readers_file_is_longest(Stage& stage) {
   World& world = stage.world;
   if (!stage.cast()) return;
@@ -367,7 +376,8 @@ void readers_file_is_longest(Stage& stage) {
     world.fail(reader, "liveness", "does not hand over to a voter");
 }
 
-// Its AOF is rewritten while there is no key, and is lost just after the next writes.
+// The leader's AOF is rewritten while the data set is empty, and is lost just after the next
+// writes.
 void emptied_leader_loses_its_file(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -382,7 +392,7 @@ void emptied_leader_loses_its_file(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// Redis takes the clients' writes, and is busy whenever a checkpoint comes.
+// Redis accepts the clients' writes, but answers -BUSY to each checkpoint that azimuth writes.
 void checkpoint_is_late(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -395,7 +405,8 @@ void checkpoint_is_late(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// Both replicas have taken a full copy, and no write reaches their files yet. The leader's is lost.
+// The power fails after both replicas have done a full resync, but before their AOF rewrites end.
+// So their files lack the recent writes. The leader's file is lost.
 void power_cut_in_a_rolling_restart(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -411,7 +422,8 @@ void power_cut_in_a_rolling_restart(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// All files have the same stale checkpoint, so only an operator may choose.
+// Redis refuses checkpoints, and then all processes crash. All files have the same stale
+// checkpoint, so only an operator may choose the leader.
 void crash_without_checkpoints(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -436,7 +448,8 @@ void stop_without_checkpoints(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// The leader stops before it has given that member up.
+// All members stop together, before the leader has given up on any of them. Two return, and must
+// recover without the third.
 void one_stays_away_after_a_stop(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -450,7 +463,8 @@ void one_stays_away_after_a_stop(Stage& stage) {
   recovers_unaided(stage, epoch);
 }
 
-// Clients go on reading, and Redis pings its replicas. That holds for the library and for the key.
+// Azimuth must write no checkpoints while clients only read and Redis pings its replicas. Both
+// forms of checkpoint are tested, the function library and the key.
 void idle_cluster_writes_nothing(Stage& stage) {
   for (const auto refused : {RefusedCheckpoints::kNone, RefusedCheckpoints::kLibrary}) {
     const auto cast = stage.cast();
@@ -468,7 +482,8 @@ void idle_cluster_writes_nothing(Stage& stage) {
   }
 }
 
-// In each of the three ways, under load.
+// All nodes go down together under load: by a crash, a power cut, an orderly stop and another
+// crash.
 void all_end_again_and_again(Stage& stage) {
   using End = Faults::End;
   for (const End how : {End::kProcesses, End::kPowerCut, End::kInOrder, End::kProcesses}) {
@@ -493,7 +508,8 @@ void one_is_away_and_redis_restarts(Stage& stage) {
   recovers_unaided(stage, epoch);
 }
 
-// A step of a rolling restart, in which first the leader's Redis dies, and then its machine.
+// The leader dies while a restarted replica does a full resync, as in a rolling restart. The first
+// round kills only the leader's Redis, and the second its machine.
 void one_copies_and_leader_dies(Stage& stage) {
   for (const bool machine_too : {false, true}) {
     const auto cast = stage.cast();

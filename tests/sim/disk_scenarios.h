@@ -1,4 +1,4 @@
-// Troubles around restarts, in which disks decide; rows of scenarios().
+// Restart scenarios whose outcome depends on the contents of the disks. scenarios() lists them.
 #pragma once
 
 #include "tests/sim/scenarios.h"
@@ -18,7 +18,7 @@ void one_and_a_reader_without_disks(Plan& plan, Random& random);
 void founder_and_two_that_join(Plan& plan, Random& random);
 void long_leases(Plan& plan, Random& random);
 
-// An older Redis must not overwrite a newer one.
+// These scenarios check that a Redis with older data never overwrites one with newer data.
 void emptied_and_stopped(Stage& stage);
 void leader_has_not_rewritten(Stage& stage);
 void leader_is_killed_before_it_saves(Stage& stage);
@@ -33,7 +33,7 @@ void removed_one_gets_other_data(Stage& stage);
 
 void lease_is_lowered(Stage& stage);
 
-// Checkpoints.
+// These scenarios test checkpoints, the replication positions that azimuth stores in Redis's data.
 void leaders_file_is_shorter(Stage& stage);
 void readers_file_is_longest(Stage& stage);
 void emptied_leader_loses_its_file(Stage& stage);
@@ -44,7 +44,7 @@ void stop_without_checkpoints(Stage& stage);
 void one_stays_away_after_a_stop(Stage& stage);
 void idle_cluster_writes_nothing(Stage& stage);
 
-// No operator must be needed.
+// In these scenarios the cluster must recover without an operator.
 void all_end_again_and_again(Stage& stage);
 void one_is_away_and_redis_restarts(Stage& stage);
 void one_copies_and_leader_dies(Stage& stage);

@@ -13,7 +13,8 @@
 
 namespace azimuth::sim {
 
-// Changes are numbered as they run, on whatever Redis. 0: what the files hold at first.
+// Changes are numbered in the order in which they run, across all servers. 0 stands for the initial
+// contents of the files.
 using ChangeId = std::uint32_t;
 using UserTable = std::map<config::Name, ChangeId>;
 
@@ -25,13 +26,13 @@ class FakeUsers {
   // Without an ACL file, CONFIG REWRITE saves the users, too.
   explicit FakeUsers(bool has_acl_file) : has_acl_file_(has_acl_file) { lose_files(); }
 
-  // A new process, which reads the files.
+  // Simulates the start of a Redis process, which loads users and settings from its files.
   void start();
   void lose_files();
   // Whether the command is about users or shared settings.
   bool knows(const config::Command& command) const;
-  std::string command_stats() const;  // of INFO
-  // Of such a command. Nothing: this Redis does not know it.
+  std::string command_stats() const;  // Returns the text of INFO commandstats.
+  // Runs a command for which knows() is true. Returns nullopt for an unsupported subcommand.
   std::optional<config::Reply> execute(const config::Command& command);
 
   const UserTable& table() const { return table_; }
@@ -45,7 +46,7 @@ class FakeUsers {
 
   bool has_acl_file_;
   UserTable table_, files_;
-  std::uint64_t acl_saves_ = 0, rewrites_ = 0;  // of this process
+  std::uint64_t acl_saves_ = 0, rewrites_ = 0;  // calls since this Redis process started
 };
 
 }  // namespace azimuth::sim

@@ -27,14 +27,16 @@ Electorate newest_electorate(const World& world) {
   return newest;
 }
 
-// A majority has lost its state or its memory.
+// Whether fewer than a majority of the voters still have both their election state and their
+// Redis's data.
 bool too_few_are_fit(const World& world, const Electorate& electorate) {
   std::size_t fit = 0;
   for (const std::string& voter : electorate.voters) {
     const std::size_t i = world.index_of(voter);
     if (!remembers_group(world.node(i))) continue;
     const GroupState& state = *world.node(i).state();
-    // The first voters of an era may be readers that had never caught up.
+    // After an operator has given up the old voters (a new era), the new voters may be former
+    // readers that had never caught up.
     const bool behind = state.accepted < era_of(electorate.version) &&
                         state.intact_run_id != world.node(i).facts().run_id;
     if (!world.member(i) || (!world.server(i).forgot && !behind)) ++fit;
@@ -42,7 +44,8 @@ bool too_few_are_fit(const World& world, const Electorate& electorate) {
   return fit < electorate.majority();
 }
 
-// The group must not overwrite such a member (I5), and cannot elect it.
+// Whether a member without a vote has data. The cluster must not overwrite that member (I5), and
+// cannot elect it.
 bool one_without_a_vote_has_data(const World& world, const Electorate& electorate) {
   for (std::size_t i = 0; i < world.size(); ++i) {
     const std::string& id = world.node(i).setup().id;
@@ -52,8 +55,8 @@ bool one_without_a_vote_has_data(const World& world, const Electorate& electorat
   return false;
 }
 
-// A voter has restarted with data of unknown end: it has no offset, and either no checkpoint, or
-// one that later writes may have gone without.
+// Whether a voter has restarted with data whose position is unknown. Such data has no replication
+// offset, and its checkpoint is missing or may be stale because Redis has refused checkpoints.
 bool files_are_in_doubt(const World& world, const Electorate& electorate) {
   return std::ranges::any_of(electorate.voters, [&](const std::string& voter) {
     const std::size_t i = world.index_of(voter);
@@ -64,7 +67,7 @@ bool files_are_in_doubt(const World& world, const Electorate& electorate) {
   });
 }
 
-// The group itself asks for an operator, and whom it waits for has lost its disk.
+// Whether the cluster's status asks for a forced election while some node has lost its saved state.
 bool waits_for_a_lost_disk(const World& world) {
   bool disk_lost = false;
   for (std::size_t i = 0; i < world.size(); ++i)

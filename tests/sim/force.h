@@ -1,4 +1,4 @@
-// The operator who elects by force: when one may be needed, and what that one does.
+// Simulates an operator who forces an election, and decides when a run is allowed to need one.
 #pragma once
 
 #include <cstddef>
@@ -8,14 +8,15 @@
 
 namespace azimuth::sim {
 
-// Whether the run is in one of the cases that README.md leaves to an operator. All nodes run.
+// Whether the run is in one of the cases that README.md leaves to an operator. Call only while all
+// nodes are running.
 bool may_need_force(const World& world);
 
-// The member that the status of a node without a primary advises to elect.
+// Returns the member whose forced election is advised in a leaderless node's status, if any.
 std::optional<std::size_t> advised_member(const World& world);
 
-// Elects the advised member, or else the fullest one that the group accepts. False: afterwards the
-// nodes that run are still not whole.
+// Forces the election of the advised member. Without advice, tries the members in order of most
+// data. Returns false if the running nodes still do not recover.
 bool force_an_election(World& world);
 
 }  // namespace azimuth::sim

@@ -1,4 +1,5 @@
-// The faults under which everything still runs: sick zones and slow disks.
+// Gray faults, which degrade machines without stopping them: bad networks, too little CPU and slow
+// disks.
 #include <algorithm>
 #include <array>
 
@@ -83,7 +84,8 @@ void Faults::any_slow_disks(Time how_long) {
   }
 }
 
-// These faults last long, so that verdicts are reached and other faults meet them.
+// Gray faults last 2 to 20 s, so that the cluster has time to detect them and other faults overlap
+// with them.
 void Faults::any_gray() {
   Random& random = world_.random;
   const Time how_long = random.between(seconds_of(2), seconds_of(20));

@@ -49,7 +49,8 @@ void quiet_with_splits(Plan& plan, Random& random) {
 
 // --- judges --------------------------------------------------------------------------------------
 
-// Lets the members learn their usual round trips first.
+// Waits until the members have learned their usual round-trip times, then returns the leader and
+// the other nodes.
 std::optional<Stage::Cast> settled_cast(Stage& stage) {
   stage.pass(seconds_of(12) + stage.world.random.between(0, seconds_of(3)));
   auto cast = stage.cast();
@@ -160,7 +161,8 @@ void all_are_starved(Stage& stage) {
 
 void one_was_always_distant(Stage& stage) { expect_no_move(stage, seconds_of(60), {}); }
 
-// `prefer` waits until the zone has been well for a minute, so it never returns in between.
+// The preferred zone is slow every other minute. `prefer` waits for a full healthy minute, so the
+// primary must not move back in between.
 void sick_every_other_minute(Stage& stage) {
   if (!settled_cast(stage) || !expect_primary_outside(stage, {1, 2}, kMovesWithin)) return;
   stage.world.checker.expect_no_loss({});
@@ -173,11 +175,13 @@ void sick_every_other_minute(Stage& stage) {
   expect_primary_outside(stage, {1, 2}, seconds_of(120));
 }
 
-// After a relapse, `prefer` waits for two minutes.
+// If the preferred zone turns slow again after the primary has moved back, `prefer` waits for two
+// healthy minutes instead of one.
 void preferred_zone_relapses(Stage& stage) {
   if (!settled_cast(stage) || !expect_primary_outside(stage, {1, 2}, kMovesWithin)) return;
   stage.world.checker.expect_no_loss({});
-  for (const Time well_for : {seconds_of(58), seconds_of(116)}) {  // clocks drift
+  // The times are just under one and two minutes, to allow for clock drift.
+  for (const Time well_for : {seconds_of(58), seconds_of(116)}) {
     stage.pass(seconds_of(5));
     const Time end = stage.now() + kMovesWithin + well_for;
     stage.faults.sicken({0}, Sickness::kDelay, kMovesWithin);
@@ -187,7 +191,7 @@ void preferred_zone_relapses(Stage& stage) {
   }
 }
 
-// The replicas are megabytes behind when the operator asks.
+// The replicas are megabytes behind when the operator asks for a switchover.
 void switchover_over_a_thin_line(Stage& stage) {
   const auto cast = settled_cast(stage);
   if (!cast) return;
@@ -238,7 +242,8 @@ void switchover_with_slow_disks(Stage& stage) {
   expect_no_blocking_sync(stage);
 }
 
-// The leader saves when users change, and when a replica falls behind or returns.
+// The leader saves to disk when users change, and when a replica falls behind or returns. It must
+// keep its lease although those saves are slow.
 void slow_saves_cost_no_lease(Stage& stage) {
   World& world = stage.world;
   const auto cast = settled_cast(stage);
@@ -261,7 +266,7 @@ void slow_saves_cost_no_lease(Stage& stage) {
   expect_no_blocking_sync(stage);
 }
 
-// The leader meets the hang when it saves that a replica has fallen behind.
+// The leader's disk hangs. A replica then crashes, so that the leader has something to save.
 void primary_disk_hangs(Stage& stage) {
   const auto cast = settled_cast(stage);
   if (!cast) return;
@@ -273,7 +278,7 @@ void primary_disk_hangs(Stage& stage) {
   expect_no_blocking_sync(stage);
 }
 
-// Elections follow each other, and nodes end while they wait for an fsync.
+// During repeated elections, nodes crash while they wait for an fsync.
 void crashes_during_slow_saves(Stage& stage) {
   World& world = stage.world;
   Random& random = world.random;

@@ -20,7 +20,8 @@ std::size_t any_successor(Stage& stage, std::size_t leader) {
   return (leader + 1 + stage.world.random.below(kSidecarMachine - 1)) % kSidecarMachine;
 }
 
-// It is asked until it agrees, so one may follow another at once.
+// Asks `from` for a switchover until it agrees, so that one switchover can directly follow another.
+// Returns false after 2 s of refusals.
 bool begin_switchover(Stage& stage, std::size_t from, std::size_t to) {
   World& world = stage.world;
   const auto agrees = [&] { return world.node(from).switch_over(world.name_of(to)).empty(); };
@@ -43,14 +44,16 @@ void three_and_a_sidecar_with_single_workers(Plan& plan, Random& random) {
   plan.has_single_workers = true;
 }
 
-// Some follow each other at once. Some are slow or abandoned, because the successor lags.
+// Runs a series of switchovers. Some come back to back, and some are slow or abandoned because the
+// successor lags.
 void switchovers_go_unnoticed(Stage& stage) {
   World& world = stage.world;
-  // A subscriber is disconnected if a socket takes only a part of a handshake or of QUIT. No idle
-  // socket does so.
+  // Azimuth disconnects a subscriber after a partial write of a handshake or of QUIT. A real idle
+  // socket accepts such small writes whole, so the simulated sockets must too.
   world.tcp.whole_bytes = 512;
   if (!stage.cast()) return;
-  // Some of what these do cannot be moved, such as a transaction with a command that was denied.
+  // These two sessions may be disconnected, because some of their state cannot move to a new
+  // primary. An example is a transaction with a denied command.
   for (int i = 0; i < 2; ++i)
     start_at(stage, world.random.below(world.size()), {.hears_all = true}, {Habit::kAll});
   for (const Habit habit :
@@ -72,8 +75,9 @@ void switchovers_go_unnoticed(Stage& stage) {
   if (world.history.told() != 0) world.fail(0, "I16", "a session was told of a loss");
 }
 
-// The subscribers' node stands still, or does not reach the successor, for about as long as the
-// switchover takes. They may be disconnected, and must not stay with a gap.
+// The subscribers' node is paused, or cut off from the successor, for about as long as the
+// switchover takes. A subscriber may be disconnected, but must miss no message if it stays
+// connected.
 void subscribers_are_late(Stage& stage) {
   World& world = stage.world;
   if (!stage.cast()) return;
@@ -123,7 +127,8 @@ void habits_outlive_a_failover(Stage& stage) {
   stage.pass(seconds_of(1));
 }
 
-// Those who write first after it find the silence, and may be disconnected. Later ones only wait.
+// The primary's azimuth freezes. The first clients to write afterwards make their node detect the
+// freeze, and may be disconnected. Later writers must only be delayed.
 void writers_come_after_a_freeze(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;

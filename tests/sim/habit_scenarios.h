@@ -1,4 +1,5 @@
-// I16: what the clients of a node that stays up see when the primary moves; rows of scenarios().
+// Scenarios that check what the clients of a surviving node see when the primary moves (I16).
+// scenarios() lists them.
 #pragma once
 
 #include "tests/sim/scenarios.h"
@@ -6,7 +7,8 @@
 namespace azimuth::sim {
 
 void three_and_a_sidecar(Plan& plan, Random& random);
-// Each worker has its own link, and finds a silence by itself.
+// Gives each node one worker, because each worker has its own link to the primary and would have to
+// detect a frozen primary separately.
 void three_and_a_sidecar_with_single_workers(Plan& plan, Random& random);
 
 void switchovers_go_unnoticed(Stage& stage);

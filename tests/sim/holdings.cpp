@@ -10,7 +10,8 @@ void TrueHoldings::on_executed(WriteId id, Position end) {
 }
 
 void TrueHoldings::on_safe(WriteId id) {
-  if (writes_.size() <= id) writes_.resize(id + 1);  // the source of a takeover has run it
+  // The write is still unknown here if it ran at the source Redis of a takeover.
+  if (writes_.size() <= id) writes_.resize(id + 1);
   std::size_t copies = 0;
   for (std::size_t machine = 0; machine < world_.size(); ++machine) {
     const RedisServer& server = world_.server(machine);

@@ -1,7 +1,7 @@
-// What the memory and the disk of each member hold.
+// Tells which writes each member holds in memory or on disk.
 //
-// Invariant: it goes by the true data, never by what a node reports.
-// Owned by the checker.
+// Invariant: the answers come from the actual data, never from a node's reports. Owned by the
+// checker.
 #pragma once
 
 #include <cstddef>
@@ -21,35 +21,38 @@ class TrueHoldings {
  public:
   explicit TrueHoldings(const World& world) : world_(world) {}
 
-  // A ready leader has this replication id.
+  // Records the replication id of a leader that has become ready.
   void on_lineage(const std::string& replid) { lineages_.insert(replid); }
   void on_executed(WriteId id, Position end);
-  // The write is acknowledged with `quorum`, or shown by a `strong` read.
+  // Call when the write is acknowledged with `quorum`, or shown by a `strong` read.
   void on_safe(WriteId id);
 
   bool is_lineage(const std::string& replid) const { return lineages_.contains(replid); }
-  // Its Redis runs, under a replication id that a leader had, or right after one.
+  // Whether the machine's Redis is running, and its current or previous replication id was a
+  // leader's.
   bool is_placed(std::size_t machine) const;
-  // Its Redis has the write, or would start with it.
+  // Whether the machine's Redis has the write, or would load it at its next start.
   bool keeps(std::size_t machine, WriteId id) const;
-  // ... and an offset or a checkpoint in that data shows it.
+  // Whether keeps() is true, and a replication offset or a checkpoint in the data proves it.
   bool shows(std::size_t machine, WriteId id) const;
-  // It keeps the write, and no design could tell: its file ends between the write and the
-  // checkpoint that the acknowledgement waited for, or is as blank as a new one.
+  // Whether the machine keeps the write, but no protocol could know that. Either its file ends
+  // between the write and the checkpoint that the acknowledgement waited for, or the file looks new
+  // and empty.
   bool hides(std::size_t machine, WriteId id) const;
 
  private:
   struct Write {
     Position end;
-    bool had_checkpoint = false;  // on a replica too, when it became safe
+    // Whether at least two servers had a checkpoint covering the write when on_safe() was called.
+    bool had_checkpoint = false;
   };
 
-  // What its Redis holds, or would start with. Null: nothing.
+  // Returns the data that the machine's Redis holds or would load, or null if there is none.
   const DataSet* data_of(std::size_t machine) const;
 
   const World& world_;
   std::set<std::string> lineages_;
-  std::vector<Write> writes_;  // by id
+  std::vector<Write> writes_;  // indexed by WriteId
 };
 
 }  // namespace azimuth::sim

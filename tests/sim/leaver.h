@@ -27,9 +27,10 @@ class Leaver {
   void on_redis_gone();
   // Notes that this machine may have lost the key that encrypts the operator's masterauth.
   void excuse_login(std::size_t machine) { keyless_.insert(machine); }
-  // The decision is on a disk: the cluster has ended.
+  // Whether some node has saved the decision to leave, which dissolves the cluster.
   bool has_left() const { return !primary_.empty(); }
-  // Nobody leads, and a node has pledged to wait for the decision of this machine, which is down.
+  // Whether the cluster is stuck without a leader because `machine` is down, and a node has pledged
+  // to wait for that machine's decision on leaving.
   bool awaits(std::size_t machine) const;
 
   // Checks the outcome, once the faults have ended. Returns true if the cluster is dissolved.

@@ -17,7 +17,8 @@ std::size_t a_survivor(Stage& stage) {
   return kOldVoters + stage.world.random.below(stage.world.size() - kOldVoters);
 }
 
-// Empty: it is done. Else why not.
+// Tells the node `asked` that `names` are lost. Returns an empty string on success, or else the
+// reason.
 std::string say_lost(Stage& stage, std::size_t asked, Wish::Kind kind, const std::string& names) {
   const std::uint64_t wish = stage.world.members.ask(asked, kind, names);
   if (!stage.wait_for(seconds_of(15), [&] { return stage.world.members.answer(wish) != nullptr; }))
@@ -25,7 +26,7 @@ std::string say_lost(Stage& stage, std::size_t asked, Wish::Kind kind, const std
   return *stage.world.members.answer(wish);
 }
 
-// Voters that answer cannot be given up.
+// Waits for a healthy cluster, and checks that it refuses to give up voters that still answer.
 bool begins_whole(Stage& stage) {
   if (!stage.cast()) return false;
   stage.pass(seconds_of(2));
@@ -46,7 +47,8 @@ bool new_voters_lead(Stage& stage) {
   return holds(stage, stage.wait_for(seconds_of(20), leads), kOldVoters, "no survivor leads");
 }
 
-// As an operator does it. Then one of the new voters restarts.
+// Declares the region "old" lost as an operator would, first without and then with confirmation.
+// Then restarts one of the new voters.
 bool give_up_old_region(Stage& stage) {
   stage.pass(stage.world.random.between(seconds_of(2), seconds_of(5)));
   const std::size_t asked = a_survivor(stage);
@@ -94,7 +96,8 @@ void three_vote_and_the_others_read_afar(Plan& plan, Random& random) {
   }
 }
 
-// In the end its machines return after all.
+// The primary's region crashes and is declared lost. Its machines later return, and must follow the
+// new leader.
 void primary_region_dies(Stage& stage) {
   if (!begins_whole(stage)) return;
   for (std::size_t i = 0; i < kOldVoters; ++i)
@@ -102,7 +105,8 @@ void primary_region_dies(Stage& stage) {
   if (give_up_old_region(stage)) old_region_gives_way(stage);
 }
 
-// It is only cut off. It goes on acknowledging writes, and holds elections of its own.
+// The region that is declared lost is only cut off. It goes on acknowledging writes, and holds its
+// own elections.
 void region_is_given_up_alive(Stage& stage) {
   if (!begins_whole(stage)) return;
   const auto leader = stage.world.leader();

@@ -1,4 +1,4 @@
-// Troubles around a primary region that an operator gives up; rows of scenarios().
+// Scenarios in which an operator declares the primary's region lost. scenarios() lists them.
 #pragma once
 
 #include "tests/sim/scenarios.h"

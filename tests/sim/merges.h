@@ -1,9 +1,11 @@
-// The jobs of a merge (proxy/merge), which the real Merges starts on its thread. Each saved write
-// is repeated at the primary as a new write, its copy; the rules for values are not simulated. A
-// job takes time, and may fail at each step.
+// Simulates the jobs of a merge (proxy/merge), which the product starts on its merge thread. A
+// former primary's unreplicated writes (its tail) are saved, and each is repeated at the primary as
+// a new write (its copy). The rules for merging values are not simulated. A job takes time, and may
+// fail at each step.
 //
-// Invariants, checked by audit(): no write is there twice (I6), and one that was acknowledged is
-// there or filed, unless it was lost with a Redis process or a disk (I10). Owned by one simulation.
+// audit() checks that no write is applied twice (I6). It also checks that each acknowledged write
+// is at the primary or kept in a file, unless it was lost with a Redis process or a disk (I10).
+// Owned by one simulation.
 #pragma once
 
 #include <filesystem>
@@ -24,19 +26,19 @@ class Merges {
  public:
   explicit Merges(World& world) : world_(world) {}
 
-  // --- as save_tail(), keep_snapshot(), apply_tail() and pending_tails() at that machine
+  // --- stand-ins for save_tail(), keep_snapshot(), apply_tail() and pending_tails()
   void save(std::size_t machine, const merge::FormerPrimary& loser);
   void keep_snapshot(std::size_t machine, const merge::FormerPrimary& loser);
   void apply(std::size_t machine, const std::string& file, const merge::Primary& primary,
              bool last_attempt, merge::Progress& progress);
   std::vector<std::filesystem::path> pending(std::size_t machine) const;
 
-  // The share of steps that fail for no reason.
+  // The probability that a step of a job fails at random.
   double failing = 0;
 
   void on_executed(std::size_t machine, WriteId id);
   void on_acked(WriteId id) { acked_.push_back(id); }
-  // When the group is whole and quiet.
+  // Checks I6 and I10. Call once the cluster has recovered and is idle.
   void audit(std::size_t leader);
 
  private:
@@ -46,7 +48,7 @@ class Merges {
   };
   struct Origin {
     std::size_t machine = 0;
-    std::uint64_t generation = 0;  // of its Redis
+    std::uint64_t generation = 0;  // identifies the Redis process that ran the write
   };
 
   // These three throw merge::Failure.
@@ -59,10 +61,11 @@ class Merges {
   void write_copies(std::size_t leader, const Tail& tail);
 
   World& world_;
-  std::vector<Tail> tails_;  // a tail file holds an index
+  std::vector<Tail> tails_;  // A simulated tail file holds only an index into this vector.
   std::map<WriteId, Origin> origins_;
-  std::map<WriteId, WriteId> original_of_;  // by copy
-  // By merge and write. They stand for the markers in the primary's stream.
+  std::map<WriteId, WriteId> original_of_;  // maps each copy to the write that it repeats
+  // The copies made so far, keyed by merge id and original write. They stand in for the markers
+  // that a real merge puts into the primary's replication stream.
   std::map<std::pair<std::string, WriteId>, std::vector<WriteId>> copies_;
   std::vector<WriteId> acked_;
   std::set<WriteId> filed_;

@@ -52,7 +52,8 @@ void Operators::any() {
   if (kind == 1) return remove(machine, user);
   if (kind < 4) return set(machine, {config::Kind::kSetting, "maxmemory"});
   set(machine, user);
-  if (kind < 6) set(world_.random.below(world_.size()), user);  // another operator, at once
+  // Sometimes a second operator changes the same user at the same time.
+  if (kind < 6) set(world_.random.below(world_.size()), user);
 }
 
 ChangeId Operators::change_directly(const config::Name& name, bool deletes, bool saves) {
@@ -115,8 +116,8 @@ void Operators::pass_on(std::size_t from, std::size_t to, std::uint64_t boot,
                          });
 }
 
-// Like a write, the command is held until some primary takes it: perhaps not the one that was
-// asked.
+// Like a write, the command is held until some primary accepts it. That primary may differ from the
+// leader that prepared the change.
 void Operators::send(std::uint64_t number, const Attempt& attempt) {
   if (!open_.contains(number)) return;
   Node& node = world_.node(attempt.machine);

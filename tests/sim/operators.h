@@ -23,31 +23,31 @@ class Operators {
  public:
   explicit Operators(World& world) : world_(world) {}
 
-  // Through the node of that machine.
+  // Changes a user or a setting through the azimuth on `machine`.
   void set(std::size_t machine, const config::Name& name) { begin({machine, name}); }
   void remove(std::size_t machine, const config::Name& user) { begin({machine, user, true}); }
   // ACL SAVE or CONFIG REWRITE, whichever saves the users.
   void save(std::size_t machine);
-  // `azimuth align`, once.
+  // Runs `azimuth align`, and does not retry if that fails.
   void align(std::size_t machine);
-  // One change of a few users and settings, or a save, at some node.
+  // Sends a random command to a random node: it changes a user or a setting, or saves the users.
   void any();
   // Every command has been answered OK.
   bool idle() const { return open_.empty(); }
 
-  // At each Redis that runs, without azimuth.
+  // Makes a change directly at each running Redis, bypassing azimuth. Returns the change's id.
   ChangeId change_directly(const config::Name& name, bool deletes, bool saves);
-  // A command has run whose operator was not told OK, or a change was made directly. Members may
-  // differ then, as long as azimuth says so.
+  // Whether a command has run without its operator being told OK, or a change has bypassed azimuth.
+  // The members are then allowed to differ, provided that azimuth reports the difference.
   bool left_traces() const { return unanswered_ > 0; }
 
  private:
-  // One attempt. A repeated command is another one.
+  // One attempt at a command. Each retry counts as a new attempt.
   struct Attempt {
     std::size_t machine = 0;
     config::Name name;
     bool deletes = false;
-    std::uint64_t boot = 0;  // of the node that the operator is connected to
+    std::uint64_t boot = 0;  // identifies the azimuth process that the operator is connected to
     Time give_up = 0;
     config::Verdict prepared = {};
   };
@@ -58,7 +58,8 @@ class Operators {
   void send(std::uint64_t number, const Attempt& attempt);
   void run(std::uint64_t number, const Attempt& attempt, std::size_t primary);
   void commit(std::uint64_t number, const Attempt& attempt, ChangeId id);
-  // Over a link, which loses it if the network is cut or that process of the node is gone.
+  // Simulates a message between nodes by running `happen` at `to` after a network delay. The
+  // message is lost if the network is cut, or if the process `boot` has ended.
   void pass_on(std::size_t from, std::size_t to, std::uint64_t boot, std::function<void()> happen);
 
   World& world_;

@@ -62,8 +62,8 @@ void users_change_at_takeover(Stage& stage) {
   });
 }
 
-// The last pod does not hear that the others commit. It goes back to the source, and is scaled
-// away.
+// The last pod misses the message that commits the takeover. It goes back to the source Redis, and
+// is then removed by a scale-down.
 void pod_leaves_during_takeover(Stage& stage) {
   World& world = stage.world;
   world.procedures.play(stage, [&] {
@@ -76,8 +76,9 @@ void pod_leaves_during_takeover(Stage& stage) {
   });
 }
 
-// The primary moves to the first member that has a copy, while three others have none. Clients
-// rest until then, because the switchover would wait for their quorum, and so for more copies.
+// The primary moves to the first member that has copied the restored data, while three others have
+// not. Clients pause until then. Otherwise the switchover would wait for their `quorum` writes, and
+// so for more copies.
 void primary_moves_during_restore(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
     stage.set_writing(false);
@@ -101,7 +102,7 @@ void backup_is_read_at_once(Stage& stage) {
 
 void leave_follows_key_change(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
-    stage.pass(seconds_of(16));  // the former key is retired
+    stage.pass(seconds_of(16));  // Wait until the former key is retired.
     stage.faults.crash_node(stage.world.random.below(3), ms(10));
     stage.pass(seconds_of(1));
     stage.cast();
@@ -109,7 +110,8 @@ void leave_follows_key_change(Stage& stage) {
   });
 }
 
-// The others have pledged, and do not hear of the primary's decision.
+// The other nodes have agreed to `azimuth leave`, but the primary is cut off before they hear its
+// decision. They must not elect another primary.
 void primary_leaves_alone(Stage& stage) {
   World& world = stage.world;
   world.procedures.play(stage, [&] {

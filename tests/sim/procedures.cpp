@@ -105,7 +105,7 @@ void Procedures::play(Stage& stage, const std::function<void()>& course) {
 void Procedures::draw_course(Stage& stage) {
   Random& random = world_.random;
   if (world_.plan.procedures[0] == Procedure::kKeyChange && random.chance(0.5))
-    stage.pass(seconds_of(16));  // the former key is retired
+    stage.pass(seconds_of(16));  // Wait until the former key is retired.
   const std::uint64_t events = 1 + random.below(3), second = random.below(events);
   for (std::uint64_t event = 0; event < events && stage.going(); ++event) {
     const std::uint64_t step = steps_ + static_cast<std::uint64_t>(random.mostly_little(1, 60));
@@ -237,7 +237,8 @@ void Procedures::scale_up_again(Stage& stage) {
                         !world_.node(*leader).view().electorate.has(world_.name_of(pod))
                   : may_need_force(world_);
   };
-  // Pledged members may elect nobody. The operator then scales up again, as the log advises.
+  // Members that have agreed to `azimuth leave` may be unable to elect a leader without this pod.
+  // The operator then scales up again, as the log advises.
   if (!stage.wait_for(kProcedureEndsWithin, is_removed) && stage.going() && !leaver_.awaits(pod))
     world_.fail(0, "liveness", "a pod beyond `replicas` keeps its vote: " + world_.why_not_whole());
   away_.reset();

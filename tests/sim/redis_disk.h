@@ -14,11 +14,11 @@ namespace azimuth::sim {
 
 struct AppendOnlyFile {
   DataSet data;
-  // What the last rewrite put at its beginning.
-  std::uint32_t base_keys = 0;  // a checkpoint counts as one
+  // These two fields describe the base that the last rewrite put at the start of the file.
+  std::uint32_t base_keys = 0;  // A checkpoint counts as one key.
   std::uint64_t base_bytes = 0;
 
-  // Otherwise INFO cannot tell it from the file that Redis makes where it finds none.
+  // Whether INFO can tell this file from the empty AOF that Redis creates when it finds none.
   bool has_content() const { return base_keys > 0 || data.bytes > base_bytes; }
 };
 
@@ -26,10 +26,10 @@ class RedisDisk {
  public:
   std::optional<Snapshot> snapshot;  // dump.rdb
 
-  // Empty until Redis has written it for the first time.
+  // Returns the AOF, or nullopt if Redis has never written one.
   const std::optional<AppendOnlyFile>& file() const { return written_; }
 
-  // `memory` is what Redis holds at that moment.
+  // Brings the AOF up to date, without an fsync. Here and below, `memory` is Redis's current data.
   void write(const DataSet& memory);
   void flush(const DataSet& memory);
   void begin_rewrite() { rewrites_ = true; }
@@ -40,7 +40,7 @@ class RedisDisk {
 
   bool appends() const { return appends_; }
   bool rewrites() const { return rewrites_; }
-  // The file's lines of INFO.
+  // Returns the lines of INFO that describe the AOF.
   std::string info(const DataSet& memory) const;
 
  private:

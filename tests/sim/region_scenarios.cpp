@@ -18,7 +18,8 @@ void place_in_regions(Plan& plan, Random& random, const char* first, std::size_t
   }
 }
 
-// Whether the primary is there, and of the members exactly that region's vote.
+// Whether the cluster is healthy, its primary is in `region`, and exactly the members in `region`
+// vote.
 bool is_primary_region(const World& world, const std::string& region) {
   const auto leader = world.leader();
   if (!leader || world.node(*leader).setup().region != region) return false;
@@ -41,7 +42,8 @@ void ask_to_move(World& world, const std::string& region) {
   world.members.ask(world.random.below(world.size()), Wish::Kind::kMove, region);
 }
 
-// An operator who is refused because a far member is suspected for a moment asks again.
+// Moves the primary region. The request is retried, because it is refused while a distant member is
+// briefly suspected of being down.
 void move_region(Stage& stage, const std::string& region) {
   const auto is_recorded = [&] {
     const auto leader = stage.world.leader();
@@ -58,8 +60,8 @@ const std::string& any_region(World& world) {
   return world.node(world.random.below(world.size())).setup().region;
 }
 
-// The primary's region dies or is cut off, unless the operator only believes so. Some seconds later
-// the operator gives it up, at any node outside.
+// The primary's region crashes, is cut off, or sometimes stays healthy. Some seconds later, the
+// operator declares it lost at a member in another region.
 void lose_region(Stage& stage) {
   World& world = stage.world;
   const auto leader = world.leader();
@@ -111,7 +113,7 @@ void three_and_three_far_readers(Plan& plan, Random& random) {
   }
 }
 
-// Neither the line nor a cut of it concerns the voters.
+// The slow link to the distant non-voters must cause no election, even when it is cut.
 void far_readers(Stage& stage) {
   if (!stage.cast()) return;
   const std::uint64_t elections = stage.world.checker.elections();
@@ -126,7 +128,8 @@ void far_readers(Stage& stage) {
     stage.world.fail(0, "calm", "an election, because of far readers");
 }
 
-// No acknowledged write is lost, and the settings do not bring the votes back.
+// Moving the primary region must lose no acknowledged write. A restart with the old settings must
+// not move the votes back.
 void region_moves(Stage& stage) {
   if (!stage.cast()) return;
   stage.world.checker.expect_no_loss({});
@@ -148,12 +151,13 @@ void region_moves_under_faults(Stage& stage) {
     if (stage.world.random.chance(0.1)) ask_to_move(stage.world, "eu");
   }
   stage.faults.heal();
-  stage.world.members.let_all_in();  // which ends the wishes that are open
-  // The run judges a group that is not whole: the faults may have left it to an operator.
+  stage.world.members.let_all_in();  // This also ends the operators' pending requests.
+  // Skip the move if the cluster has not recovered, since it may need an operator. The run's final
+  // checks cover that case.
   if (stage.cast()) move_region(stage, "us");
 }
 
-// The lowest ids are in us. The last machine does not vote.
+// The two nodes with the lowest ids are in the region "us". The last machine does not vote.
 void voters_in_two_regions(Plan& plan, Random& random) {
   place_in_regions(plan, random, "us", 2, "eu");
   plan.weather.far_round_trip = random.between(ms(80), ms(250));
@@ -162,7 +166,8 @@ void voters_in_two_regions(Plan& plan, Random& random) {
   plan.machines[5].node.votes = false;
 }
 
-// The writes go to a node that is down, so that all replicas are equal.
+// A failover must prefer the old primary's region. Writes are sent to a node that is down, so that
+// all replicas have the same data.
 void primary_stays_in_its_region(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();

@@ -1,17 +1,18 @@
-// Troubles of a group in two regions, "eu" and "us"; rows of scenarios().
+// Scenarios for a cluster in two regions, "eu" and "us". scenarios() lists them.
 #pragma once
 
 #include "tests/sim/scenarios.h"
 
 namespace azimuth::sim {
 
-// For plans with far regions: one is cut off for `how_long`, is made the primary region, or is
-// lost.
+// Picks at random whether a region is cut off for `how_long`, made the primary region, or declared
+// lost. The plan must have several regions.
 void any_region_trouble(Stage& stage, Time how_long);
-// Without faults, the votes and the primary get to the region that an operator has named last.
+// Checks that the votes and the primary reach the region that an operator named last. Call after
+// the faults have ended.
 void expect_move_to_end(Stage& stage);
 
-// Machines 0 to 2 vote, in eu; 3 to 5 do not, in us.
+// Machines 0 to 2 are voters in "eu". Machines 3 to 5 are members without a vote in "us".
 void three_and_three_far_readers(Plan& plan, Random& random);
 void far_readers(Stage& stage);
 void region_moves(Stage& stage);

@@ -6,7 +6,7 @@
 #include "tests/sim/os/program.h"
 
 namespace azimuth::sim {
-// Takes the place of event_log(), as in os/system_calls.cpp: each process has its own.
+// Replaces event_log() at link time, so that each simulated process has its own log.
 // NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming): the linker's name
 extern "C" EventLog* __wrap__ZN7azimuth9event_logEv() { return Program::current->log.get(); }
 

@@ -1,7 +1,8 @@
-// What the runs of all four modes have: time, chance, a network, Redis servers, clients, and the
-// judges of what those clients see. World adds azimuth's own cluster, FrontWorld the other modes.
+// The parts that all four modes share: virtual time, randomness, a network, Redis servers, clients,
+// and the checkers of the clients' replies. World adds azimuth's own cluster, and FrontWorld the
+// other modes.
 //
-// Invariant: nothing here draws from anywhere but `random`, so that a seed replays.
+// Invariant: all randomness comes from `random`, so that a seed always gives the same run.
 #pragma once
 
 #include <cstdint>
@@ -54,15 +55,17 @@ class Simulation {
   WaitJudge waits{*this};
   ItemStore items{*this};
   StreamBytes stream_bytes;
-  Time copies_take = 0;  // at least; full ones, on their way
-  // The listeners have the default session scope. Else each connection is a session of its own.
+  Time copies_take = 0;  // the minimum time that a full resync takes to transfer
+  // Whether the listeners have the default session scope, in which a read shows every write that
+  // its node has acknowledged. If false, each connection is a separate session.
   const bool shares_floors;
   // Set by a scenario: no failover will lose what was written before this time.
   Time kept_until = 0;
-  // The share of SELECTs that get -LOADING. If there is one, all do while a server loads.
+  // The fraction of SELECTs that get -LOADING at random. If it is above 0, every SELECT also gets
+  // -LOADING while its server loads.
   double refused_selects = 0;
-  Obstacles obstacles;                    // null: there are none
-  std::set<std::string> obstacle_errors;  // that servers have given so far
+  Obstacles obstacles;                    // decides which commands Redis refuses; may be null
+  std::set<std::string> obstacle_errors;  // the errors that obstacles have caused so far
   RefusedCheckpoints refused_checkpoints = RefusedCheckpoints::kNone;
   bool deleting = false;  // each write deletes its key, so that the data set becomes empty
 
@@ -85,9 +88,9 @@ class Simulation {
   }
 
   bool verbose() const { return verbose_; }
-  // Adds to the fingerprint, and to what a verbose run prints.
+  // Adds an event to the run's fingerprint, and prints it in a verbose run.
   void trace(std::size_t machine, std::string_view what);
-  // Only prints.
+  // Prints an event in a verbose run, without changing the fingerprint.
   void say(std::size_t machine, std::string_view what) const;
   // The first failure ends the run.
   virtual void fail(std::size_t machine, std::string_view kind, std::string_view what);
@@ -102,33 +105,34 @@ class Simulation {
   virtual std::uint64_t writable_epoch(std::size_t machine) const = 0;
   // The server that is open for clients' writes; over shards, one of them.
   virtual std::optional<std::size_t> open_primary() const = 0;
-  // The servers' users may differ, and azimuth changes them.
+  // Whether azimuth replicates users in this run. If false, all servers have the same fixed users.
   virtual bool shares_users() const { return false; }
-  // Azimuth on this machine has restarted without the key that has signed this sync token.
+  // Whether azimuth on this machine has restarted without the key that signed the given sync token.
   virtual bool lacks_key_of(std::size_t /*machine*/, std::string_view) const { return false; }
-  // Several primaries may take writes at once, each for its side of a split.
+  // Whether each side of a network partition is allowed to have its own primary.
   virtual bool has_sides() const { return false; }
-  // Several sides have a primary at this moment.
+  // Whether several sides of a partition have a primary at this moment.
   virtual bool has_rival_primaries() const { return false; }
-  // How old a write must be for a `causal` read at this machine, sent at `asked`, to show it
-  // wherever it was made. Nothing: that is not promised.
+  // Returns the maximum staleness of a `causal` read sent to this machine at `asked`: the read must
+  // show every older write, from any node. Returns nullopt if no bound is promised.
   virtual std::optional<Time> follows_within(std::size_t /*machine*/, Time /*asked*/) const {
     return std::nullopt;
   }
-  // `before`: what the write found.
+  // Called when a Redis has run a write. `before` holds the keys' values before that write.
   virtual void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                            const Values& before) = 0;
   virtual void on_acked(std::size_t /*machine*/, WriteId, bool /*quorum*/) {}
   // A `strong` read has shown this write.
   virtual void on_shown(std::size_t /*machine*/, WriteId) {}
 
-  // --- what Redis servers ask and tell
-  // A replica connects to its primary. Null: refused.
+  // --- callbacks from the Redis servers
+  // Connects a replica to its primary. Returns null if the connection is refused.
   virtual std::shared_ptr<Wire> dial_primary(std::size_t machine, Address primary) = 0;
   virtual void on_redis_gone(std::size_t machine) = 0;
   virtual void on_full_sync(std::size_t /*machine*/, const Snapshot& /*incoming*/) {}
   virtual void on_fence_lifted(std::size_t /*machine*/) {}
-  // A command over a connection has turned `before` into the users that this Redis has now.
+  // Called when a command from a connection has changed this Redis's users. `before` is the
+  // previous table.
   virtual void on_users_changed(std::size_t /*machine*/, const UserTable& /*before*/) {}
   // A line of azimuth's log.
   virtual void on_log(std::size_t machine, std::string_view line) {
@@ -136,7 +140,8 @@ class Simulation {
   }
 
  protected:
-  std::vector<std::unique_ptr<RedisServer>> servers_;  // by machine, whether it runs one or not
+  // Indexed by machine. Machines that run no Redis have an entry too.
+  std::vector<std::unique_ptr<RedisServer>> servers_;
 
  private:
   bool verbose_;

@@ -20,7 +20,8 @@ void part_into(Stage& stage, const std::vector<Side>& sides) {
   }
 }
 
-// Waits until one of `side` leads all of it in a split's epoch, and returns that one.
+// Waits until all nodes of `side` follow one of them in a split epoch (an epoch without a
+// majority). Returns that leader.
 std::size_t expect_split(Stage& stage, const Side& side) {
   std::size_t leader = side.front();
   const auto goes_on = [&] {
@@ -66,7 +67,8 @@ void two_against_two(Stage& stage) {
   stage.pass(seconds_of(2));
 }
 
-// The first to be cut off lacks `quorum` writes, and forms a majority with one that has them.
+// All three nodes are isolated in turn. The first one misses some `quorum` writes, and later forms
+// a majority with a node that has them.
 void three_sides(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -111,8 +113,9 @@ void side_fails_over(Stage& stage) {
   stage.pass(seconds_of(2));
 }
 
-// The old primary's replica hears of the winner, and is cut off again before it has a full copy. It
-// leads with writes that the old primary merges meanwhile.
+// As a partition heals, the old primary's replica learns of the winning leader, but is cut off
+// again before its full resync. The replica then leads its own side, with the same writes that the
+// old primary is merging.
 void cut_again_while_healing(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;

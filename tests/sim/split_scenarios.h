@@ -1,4 +1,5 @@
-// Scenarios with `partition = "merge"`: sides without a majority go on, and are merged.
+// Scenarios with `partition = "merge"`. The minority sides of a partition keep accepting writes,
+// which are merged afterwards.
 #pragma once
 
 #include "tests/sim/scenarios.h"
@@ -6,7 +7,8 @@
 namespace azimuth::sim {
 
 void with_splits(Plan& plan, Random& random);
-// The machines and the weather of an ordinary seed, in chaos with many long splits.
+// Plans the machines and network conditions of an ordinary seed, with all faults at once and many
+// long partitions.
 void chaos_with_splits(Plan& plan, Random& random);
 
 void two_against_two(Stage& stage);

@@ -31,7 +31,8 @@ void StreamBytes::encode(const StreamMessage& message, std::string& out) {
     out.append(item.command, item.command.size() - (item.end - item.begin));
   } else if (message.item) {
     const std::size_t end = out.size() + (message.item->end - message.item->begin);
-    // A tap may receive only the end of an item.
+    // The item may be cut short, because a tap (azimuth reading the stream) can start in the middle
+    // of one.
     out.append("#").append(index_text(items_.size())).resize(end, '.');
     items_.push_back(*message.item);
   }

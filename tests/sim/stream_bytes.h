@@ -1,6 +1,7 @@
-// Encodes a replication stream as the bytes that tunnels and taps carry. An item has its real
-// length, and a full copy its real framing, but their content is only an index into a table. Only
-// pings, checkpoints and the like have their real bytes. Pure.
+// Encodes a replication stream as bytes for azimuth's tunnels and taps (connections on which
+// azimuth itself reads the stream). A write has its real length and a snapshot its real framing,
+// but their content is only an index into a table. Only pings, checkpoints and the like have their
+// real bytes. Pure.
 #pragma once
 
 #include <memory>

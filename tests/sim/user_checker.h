@@ -1,4 +1,4 @@
-// I12, watched from outside and by true time. The checker knows nothing of records and stamps: it
+// Checks I12 in true time, without relying on azimuth's records or their versions. The checker
 // reads the age of a user or a setting from the value that a Redis holds (fake_users.h).
 //
 //   - A Redis that takes writes has every change that was answered, or a later one.
@@ -22,28 +22,32 @@ class UserChecker {
  public:
   explicit UserChecker(World& world) : world_(world) {}
 
-  // A change is about to run at some Redis.
+  // Call just before a change runs at some Redis. Returns the change's id.
   ChangeId new_change(const config::Name& name, bool deletes);
   void on_answered(const config::Name& name, ChangeId id);
-  // It was made directly at each Redis, and azimuth has had the means to know.
+  // Call once a change was made directly at each Redis and azimuth has had the chance to notice it.
   void on_made_directly(const config::Name& name, ChangeId id) { direct_[name] = id; }
 
   // Call whenever the node may have begun to lead or to read, or its Redis has changed.
   void check(std::size_t machine);
-  // A command of the node's own has turned `before` into what its Redis has now.
+  // Call when the node itself has changed its Redis's users or settings. `before` is the previous
+  // table.
   void on_applied(std::size_t machine, const UserTable& before);
 
-  // Where a majority has lost its disks, nothing is promised.
+  // Stops checking for the rest of the run, for example because a majority has lost its disks.
   void give_up() { given_up_ = true; }
   bool given_up() const { return given_up_; }
 
  private:
-  // Of a user that is absent: the latest change that deleted it anywhere.
+  // Returns the change that gave `name` its value. For an absent user, returns the latest change
+  // that deleted it at any Redis, or 0.
   ChangeId age_of(const UserTable& table, const config::Name& name) const;
 
   World& world_;
   ChangeId last_ = 0;
-  UserTable answered_, direct_, deleted_;  // the latest such change of each name
+  // For each name, the latest change that was answered, that was made directly, and that deleted
+  // it.
+  UserTable answered_, direct_, deleted_;
   bool given_up_ = false;
 };
 

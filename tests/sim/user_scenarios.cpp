@@ -33,7 +33,7 @@ void change_users(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.redis.has_acl_file = has_acl_file;
 }
 
-// Of one Redis, one node, one machine, or all of a kind.
+// Restarts Redis, azimuth or the whole machine, either on one random machine or on all of them.
 void restart_some(Stage& stage) {
   Random& random = stage.world.random;
   const std::uint64_t kind = random.below(3);
@@ -58,8 +58,9 @@ void take_away_directly(Stage& stage) {
   expect_alike(stage);
   const bool saves = world.random.chance(0.5), deletes = world.random.chance(0.3);
   const ChangeId id = world.operators.change_directly(user, deletes, saves);
-  // Azimuth needs time to notice, unless Redis restarts with a user that it has never had. A file
-  // without the user may be the very file that Redis started with.
+  // Azimuth normally needs time to notice a direct change. But it must notice at once if Redis
+  // restarts with a version of the user that is new. That excludes deletions, because a file
+  // without the user could be Redis's original file.
   if (saves && !deletes && world.random.chance(0.7)) {
     world.user_checker.on_made_directly(user, id);
     stage.faults.kill_redis(world.random.below(world.size()), ms(50));
@@ -129,7 +130,7 @@ void expect_alike(Stage& stage) {
   world.fail(0, "liveness", "members are not alike: " + why_not_alike(world));
 }
 
-// The restarts come right after the answers, or in the middle of the changes.
+// Restarts come right after changes of users have been answered, or while they are still under way.
 void users_and_restarts(Stage& stage) {
   for (int round = 0; round < 4 && stage.cast(); ++round) {
     for (int change = 0; change < 4; ++change) stage.world.operators.any();
@@ -158,8 +159,8 @@ void one_lacks_a_user(Stage& stage) {
   stage.pass(seconds_of(6));
 }
 
-// The replicas' disks are full, and only their Redis processes get a change. The leader dies, their
-// nodes restart, and then one of those processes.
+// The replicas' disks are full, so a change of a user reaches their Redis but is not saved. Then
+// the leader dies and the replicas' azimuths restart. Finally one replica's Redis restarts too.
 void user_is_on_one_disk(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;

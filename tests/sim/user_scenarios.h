@@ -7,7 +7,8 @@ namespace azimuth::sim {
 
 // The last machine is a sidecar.
 void with_users(Plan& plan, Random& random);
-// The world of any seed, with witnesses, late members, bad weather and lost disks.
+// Plans changes of users under an ordinary seed's conditions, which may include witnesses, late
+// members, a bad network and lost disks.
 void any_world_with_users(Plan& plan, Random& random);
 
 void users_and_restarts(Stage& stage);
@@ -16,8 +17,9 @@ void user_is_on_one_disk(Stage& stage);
 void user_is_changed_directly(Stage& stage);
 void chaos_with_users(Stage& stage);
 
-// Fails the run unless, soon, every operator is answered, all members are alike, every replica may
-// answer reads, and `azimuth status` has nothing to say of users and settings.
+// Waits until every operator has an answer, all members have the same users and settings, every
+// replica may answer reads, and `azimuth status` has no warning about users or settings. Fails the
+// run on a timeout.
 void expect_alike(Stage& stage);
 
 }  // namespace azimuth::sim

@@ -34,7 +34,7 @@ class FrontRun {
 
  private:
   Time now() const { return world_.scheduler.now(); }
-  // Mostly a moment, and sometimes longer than hold_timeout_ms.
+  // Returns a random duration that is usually short, but sometimes longer than hold_timeout_ms.
   Time a_while() {
     return random_.mostly_little(ms(5), random_.chance(0.1) ? seconds_of(12) : seconds_of(1));
   }
@@ -78,7 +78,7 @@ class FrontRun {
       world_.fail(0, "liveness", "all is well, and a session is not served");
   }
 
-  // --- all the time
+  // --- disturbances that go on throughout the run
 
   void disturb(Time every) {
     if (now() >= end_) return;
@@ -108,7 +108,7 @@ class FrontRun {
     world_.scheduler.after(how_long, [cut] { cut(false); });
   }
 
-  // --- one after another
+  // --- larger faults, which come one at a time
 
   ReplicaSet& any_shard() { return world_.shards[random_.below(world_.shards.size())]; }
 
@@ -154,7 +154,8 @@ class FrontRun {
     world_.pass(how_long);
   }
 
-  // Half of that time passes.
+  // Delays the shard's replication for up to `how_long`. Returns after half of that time, while the
+  // replicas still lag.
   void lag(std::size_t shard, Time how_long) {
     world_.trace(world_.shards[shard].primary(), "has replicas that lag");
     for (const std::size_t machine : world_.shards[shard].machines())
@@ -183,7 +184,8 @@ class FrontRun {
     world_.shards[shard].rejoin(old);
   }
 
-  // It goes on taking writes for a while, which are lost.
+  // Promotes `replica` while the old primary goes on accepting writes for a while. Those writes are
+  // lost.
   void depose_primary(std::size_t replica) {
     const std::size_t old = world_.shards[0].primary();
     world_.fail_over(0, replica);
@@ -194,8 +196,8 @@ class FrontRun {
   void move_slot(std::size_t to) {
     const std::size_t key = random_.below(kKeys);
     if (world_.sharding->shard_of(key) == to) return;
-    // ASKING does not say which move it is about. So if a shard imports a slot for the second
-    // time, it runs any client's late command from the first move, whether it has the key or not.
+    // A shard never imports the same slot twice here. ASKING does not identify the migration, so
+    // the shard would run a delayed command from the first migration even if it lacked the key.
     if (!imported_.emplace(key % kKeySlots, to).second) return;
     const auto pause = [this] { world_.pass(random_.mostly_little(us(100), ms(400))); };
     world_.sharding->begin_move(key, to);
@@ -211,7 +213,8 @@ class FrontRun {
   const bool stateful_;
   Random& random_ = world_.random;
   Time end_ = 0;
-  std::set<std::pair<std::size_t, std::size_t>> imported_;  // slot and shard
+  // The (slot, target shard) pairs of all migrations so far.
+  std::set<std::pair<std::size_t, std::size_t>> imported_;
 };
 
 }  // namespace

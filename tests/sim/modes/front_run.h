@@ -8,7 +8,7 @@
 namespace azimuth::sim {
 
 RunResult run_in_front(const RunOptions& options);
-// Runs Scenario::play_in_front instead of that course, with one azimuth and no sessions.
+// Runs Scenario::play_in_front instead of random faults, with one azimuth and no sessions.
 RunResult run_scenario_in_front(const RunOptions& options);
 
 }  // namespace azimuth::sim

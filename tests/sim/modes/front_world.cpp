@@ -90,7 +90,8 @@ void FrontWorld::on_executed(std::size_t machine, WriteId id, std::uint64_t, con
   history.on_executed(machine, id, sharding ? 1 : promoted_in_[machine], before);
 }
 
-// Azimuth waits for the replicas that are connected, and there must be one.
+// A `quorum` write must have two copies, because azimuth waits for the connected replicas and
+// requires at least one.
 void FrontWorld::on_acked(std::size_t machine, WriteId id, bool quorum) {
   const auto has_held = [&](std::size_t each) { return server(each).has_held(id); };
   if (!quorum || std::ranges::count_if(shard_with(machine).machines(), has_held) >= 2) return;

@@ -19,11 +19,11 @@ namespace azimuth::sim {
 
 class FrontWorld final : public Simulation {
  public:
-  // The servers start at once, and nothing else.
+  // Starts only the Redis servers. Call start_proxy() to start an azimuth.
   FrontWorld(Mode its_mode, std::uint64_t seed, bool verbose);
 
   const Mode mode;
-  std::deque<ReplicaSet> shards;  // one, without a Redis Cluster
+  std::deque<ReplicaSet> shards;  // has a single element unless the mode is kShards
   std::optional<Sharding> sharding;
   Traffic traffic;
   std::deque<Session> sessions;
@@ -32,9 +32,10 @@ class FrontWorld final : public Simulation {
   void start_proxy(std::size_t machine);
   void kill_proxy(std::size_t machine) { proxies_[machine].process.reset(); }
   void pause_proxy(std::size_t machine, Time until) { proxies_[machine].standstill.stop(until); }
-  // Tells the azimuths of the process of a single Redis.
+  // In the mode kSingle, tells each running azimuth the current run_id of Redis.
   void watch_redis();
-  // Promotes a replica, and tells the judges. What only the old primary has is lost.
+  // Promotes the replica `to`, and tells the checkers. The old primary's unreplicated writes are
+  // lost.
   void fail_over(std::size_t shard, std::size_t to);
   bool whole() const;
 
@@ -60,7 +61,7 @@ class FrontWorld final : public Simulation {
   std::deque<Proxy> proxies_;
   WriteId writes_ = 0;
   std::uint64_t epoch_ = 1;                 // counts the failovers
-  std::vector<std::uint64_t> promoted_in_;  // by machine
+  std::vector<std::uint64_t> promoted_in_;  // for each machine, the epoch of its last promotion
 };
 
 }  // namespace azimuth::sim

@@ -1,4 +1,4 @@
-// What azimuth stands in front of.
+// The kind of Redis deployment that azimuth serves.
 #pragma once
 
 #include <array>
@@ -11,9 +11,9 @@ namespace azimuth::sim {
 
 enum class Mode : std::uint8_t {
   kSingle,     // one Redis
-  kFollowing,  // a primary with replicas, whose failover is somebody else's
+  kFollowing,  // a primary with replicas, failed over by Sentinel or a managed service
   kShards,     // a Redis Cluster
-  kCluster,    // azimuth's own
+  kCluster,    // azimuth's own cluster
 };
 
 inline constexpr std::array<std::string_view, 4> kModeNames = {"single", "following", "shards",

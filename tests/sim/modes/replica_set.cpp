@@ -5,7 +5,8 @@
 namespace azimuth::sim {
 namespace {
 
-// A simulated replica knows its primary by a port alone: this one plus the machine.
+// A simulated replica identifies its primary only by port, which is this base plus the primary's
+// machine number.
 constexpr std::size_t kFirstPrimaryPort = 7000;
 
 }  // namespace
@@ -26,7 +27,7 @@ struct ReplicaSet::Link {
   std::size_t replica = 0, primary = 0;
   std::shared_ptr<End> at_replica, at_primary;
   Time due_up = 0, due_down = 0;
-  bool dead = false;  // one of its servers is
+  bool dead = false;  // true once the server at either end has died
 };
 
 ReplicaSet::ReplicaSet(Simulation& simulation, std::vector<std::size_t> machines)
@@ -63,7 +64,8 @@ void ReplicaSet::promote(std::size_t machine) {
 void ReplicaSet::rejoin(std::size_t machine) {
   RedisServer& server = simulation_.server(machine);
   if (machine == primary_) return server.start();
-  server.lose_disk();  // or it would refuse REPLICAOF while it loads
+  // Start without files, because Redis would refuse REPLICAOF while loading them.
+  server.lose_disk();
   server.start();
   server.redis()->execute(
       {"REPLICAOF", ip_of_machine(primary_), std::to_string(kFirstPrimaryPort + primary_)});
@@ -83,7 +85,8 @@ std::shared_ptr<Wire> ReplicaSet::dial_primary(std::size_t machine, std::uint16_
   return link->at_replica;
 }
 
-// Without a message it is the connection's end.
+// Delivers `message` to the primary if `up`, and otherwise to the replica. nullopt closes the
+// connection.
 void ReplicaSet::carry(const std::shared_ptr<Link>& link, bool up,
                        std::optional<StreamMessage> message) {
   if (link->dead) return;

@@ -1,5 +1,5 @@
-// A primary and its replicas, which replicate directly, and what Sentinel, a managed service or
-// Redis Cluster does to them.
+// A primary and its replicas, which replicate without azimuth. The methods simulate the failovers
+// of Sentinel, a managed service or Redis Cluster.
 #pragma once
 
 #include <map>
@@ -12,25 +12,26 @@ namespace azimuth::sim {
 
 class ReplicaSet {
  public:
-  // The first is the primary. Each server starts at its first rejoin().
+  // The first of `machines` is the primary. Each server starts at its first rejoin().
   ReplicaSet(Simulation& simulation, std::vector<std::size_t> machines);
 
   const std::vector<std::size_t>& machines() const { return machines_; }
   bool has(std::size_t machine) const;
   std::size_t primary() const { return primary_; }
-  // There must be one.
+  // Returns a random replica. The set must have at least one.
   std::size_t any_replica();
-  // All run, and the replicas are connected and have all that the primary has.
+  // Whether all servers are running, and each replica is connected and has caught up.
   bool whole() const;
 
-  // The other replicas follow it. The old primary does so only after rejoin().
+  // Makes `machine` the primary. The other replicas follow it at once, and the old primary only
+  // after rejoin().
   void promote(std::size_t machine);
   // Starts that server if it is down, and makes it a replica unless it is the primary.
   void rejoin(std::size_t machine);
-  // What is on its way to that replica waits until then.
+  // Holds back the replication stream to the replica `machine` until the given time.
   void delay_stream(std::size_t machine, Time until) { delayed_until_[machine] = until; }
 
-  // For the Simulation's hooks of these names.
+  // These implement the Simulation callbacks of the same names.
   std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port);
   void on_redis_gone(std::size_t machine);
 

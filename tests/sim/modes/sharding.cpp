@@ -50,7 +50,7 @@ std::string Sharding::redirect_to(const std::string& verb, std::size_t key, std:
   return verb + " " + std::to_string(kSlotsOfKeys[key % kKeySlots]) + " " + server_address(machine);
 }
 
-// getNodeByQuery() of Redis 7.0.
+// Follows the logic of getNodeByQuery() in Redis 7.0.
 std::string Sharding::redirect(std::size_t machine, const Access& access) const {
   if (access.keys.empty()) return {};
   const View& view = views_.at(machine);

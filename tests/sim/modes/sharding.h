@@ -1,5 +1,5 @@
-// Redis Cluster's part of its servers: who has which slot, as each of them has heard; redirects;
-// and a slot that moves key by key. Only the slots of the simulator's keys ever move.
+// Simulates Redis Cluster for the servers: each server's view of slot ownership, redirects, and the
+// migration of a slot key by key. Only the slots of the simulator's keys ever move.
 #pragma once
 
 #include <array>
@@ -16,27 +16,27 @@ class Simulation;
 
 class Sharding {
  public:
-  // What a command or a transaction wants.
+  // The keys and flags that decide whether a command or a transaction is redirected.
   struct Access {
     std::vector<std::size_t> keys;
     bool asking = false;
-    bool at_replica = false;  // it only reads, behind READONLY
+    bool at_replica = false;  // true for a read on a connection that has sent READONLY
   };
 
   // The machines of each shard, its primary first. The shards get equal ranges of slots.
   Sharding(Simulation& simulation, std::vector<std::vector<std::size_t>> shards);
 
-  // --- what the server on `machine` answers
-  // The error's text; empty: the server runs it.
+  // --- replies of the server on `machine`
+  // Returns the text of an error such as MOVED, or an empty string if the server runs the command.
   std::string redirect(std::size_t machine, const Access& access) const;
   // The text of a MOVED or an ASK for the slot of `key`.
   static std::string redirect_to(const std::string& verb, std::size_t key, std::size_t machine);
-  std::string nodes(std::size_t machine) const;  // the text
-  std::string slots(std::size_t machine) const;  // RESP
+  std::string nodes(std::size_t machine) const;  // Returns the text of CLUSTER NODES.
+  std::string slots(std::size_t machine) const;  // Returns the CLUSTER SLOTS reply as RESP.
 
-  // --- changes. Those who take part know at once, the other servers within a moment.
+  // --- changes, which the servers involved see at once and the others within 300 ms
   std::size_t shard_of(std::size_t key) const { return truth_.owners[key % kKeySlots]; }
-  // Of the slot that has `key`.
+  // Begins to migrate the slot that contains `key`.
   void begin_move(std::size_t key, std::size_t to_shard);
   void move_key(std::size_t key);
   void end_move();
@@ -46,18 +46,18 @@ class Sharding {
  private:
   struct View {
     std::uint64_t version = 0;
-    std::array<std::size_t, kKeySlots> owners{};  // shards
-    std::vector<std::size_t> primaries;           // machines, by shard
-    std::vector<std::uint64_t> epochs;            // by shard
-    std::optional<std::size_t> failed;            // a machine
+    std::array<std::size_t, kKeySlots> owners{};  // the shard that owns each slot
+    std::vector<std::size_t> primaries;           // the primary's machine for each shard
+    std::vector<std::uint64_t> epochs;            // the config epoch of each shard
+    std::optional<std::size_t> failed;            // the machine that is flagged as failed
   };
   struct Range {
     unsigned first = 0, last = 0;
     std::size_t shard = 0;
   };
   struct Move {
-    std::size_t slot = 0;          // a key's, below kKeySlots
-    std::size_t from = 0, to = 0;  // shards
+    std::size_t slot = 0;          // an index below kKeySlots, not a real hash slot
+    std::size_t from = 0, to = 0;  // the source and target shards
   };
 
   std::size_t first_owner(unsigned slot) const;
@@ -69,7 +69,7 @@ class Sharding {
   Simulation& simulation_;
   const std::vector<std::vector<std::size_t>> shards_;
   View truth_;
-  std::map<std::size_t, View> views_;  // by machine
+  std::map<std::size_t, View> views_;  // each machine's view, which may lag behind `truth_`
   std::optional<Move> move_;
 };
 

@@ -54,10 +54,10 @@ class Disk {
 
   std::map<std::string, std::shared_ptr<Inode>> inodes;
   Room room = Room::kEnough;
-  Time sync_takes = 0;          // each fsync
+  Time sync_takes = 0;          // the duration of each fsync
   Time hangs_until = 0;         // no fsync ends before this time
   unsigned blocking_syncs = 0;  // how many slow fsyncs a control thread has made itself
-  // Called when a program has given this name to another file, or has removed the name.
+  // Called after a program has renamed a file to `name`, or has deleted `name`.
   std::function<void(const std::string& name)> on_name = [](const std::string&) {};
   // Called after each change to the disk. The hook may kill the program.
   std::function<void()> on_step = [] {};

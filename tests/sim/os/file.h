@@ -1,4 +1,5 @@
-// What a descriptor of a simulated program stands for. Calls return -errno, as the kernel's do.
+// The object behind a file descriptor of a simulated program. Calls return -errno on failure, like
+// the kernel's.
 #pragma once
 
 #include <poll.h>
@@ -14,23 +15,24 @@ class File {
  public:
   virtual ~File() = default;
 
-  // As poll() reports them.
+  // Returns the ready events as poll() flags, such as POLLIN.
   virtual int events() const { return 0; }
-  // The bytes that have come, which stay until they are consumed.
+  // Returns the bytes that are ready to read. They remain until consume() is called.
   virtual std::string_view input() const { return {}; }
   virtual void consume(std::size_t) {}
   // What reading returns while there is no input: -EAGAIN, 0 at the end, or an error.
   virtual ssize_t why_no_input() { return -EAGAIN; }
-  // Returns how many bytes it has taken.
+  // Returns the number of bytes accepted, or -errno.
   virtual ssize_t write(std::string_view) { return -EINVAL; }
   virtual void close() { on_change = nullptr; }
 
-  // events() may have changed. It is never called from inside a call to this file.
+  // Called when events() may have changed, but never from inside a call to this file.
   std::function<void()> on_change;
 
  protected:
   void changed() const {
-    // A copy, because the owner may close the file.
+    // Call a copy of the callback, because the callback may close the file and so reset
+    // `on_change`.
     if (const std::function<void()> tell = on_change) tell();
   }
 };

@@ -73,7 +73,7 @@ void await_disk(Program& program) {
 
 }  // namespace
 
-// The build asks for 64-bit offsets, which gives some calls other names.
+// The build uses 64-bit file offsets, so some calls have other names, such as open64.
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
 extern "C" {
 

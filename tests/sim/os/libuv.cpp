@@ -1,5 +1,6 @@
-// The functions of libuv that azimuth calls. Being part of the program,
-// they take the library's place when it is linked. Any other one must not be given these handles.
+// Simulated versions of the libuv functions that azimuth calls. The linker prefers these
+// definitions to the library's. Never pass their handles to a libuv function that is not defined
+// here.
 #include "tests/sim/os/loop.h"
 #include "tests/sim/os/thread.h"
 
@@ -43,8 +44,8 @@ int uv_loop_close(uv_loop_t* loop) {
   return 0;
 }
 
-// It returns after one turn in any mode. The scheduler makes the next ones. A thread that would
-// block here waits for the next of those.
+// Returns after one loop iteration in every mode, because the scheduler runs the later iterations.
+// With UV_RUN_ONCE, the calling thread waits until the scheduler has run the next one.
 int uv_run(uv_loop_t* loop, uv_run_mode mode) {
   mode == UV_RUN_ONCE ? Loop::of(loop).await_turn(*Thread::current) : Loop::of(loop).turn();
   return 0;

@@ -44,7 +44,7 @@ class Backlog final : public File {
     if (on_close) std::exchange(on_close, nullptr)();
   }
 
-  // Set for a socket that the program has opened itself.
+  // The local address. It is set only if the program has opened the socket itself.
   Address address;
   std::function<void()> on_close;
 
@@ -68,7 +68,7 @@ class DatagramFile final : public File, public std::enable_shared_from_this<Data
   static constexpr std::size_t kWaitingMax = 256;
 };
 
-// A timerfd that is due once.
+// A one-shot timerfd.
 class TimerFile final : public File, public std::enable_shared_from_this<TimerFile> {
  public:
   void set(Scheduler& scheduler, Time when) {

@@ -35,7 +35,7 @@ void Loop::close(uv_handle_t* handle) {
 
 // --- a turn --------------------------------------------------------------------------------------
 
-// It begins where libuv's ends its sleep.
+// Runs one iteration, starting at the point where libuv wakes from its poll.
 void Loop::turn() {
   const Program::Running running(program_);
   update_time();
@@ -85,7 +85,8 @@ int Loop::ready_events(const uv_poll_t* poll) const {
   return ready & static_cast<int>(poll->io_watcher.pevents);
 }
 
-// Like epoll, it looks first and then reports in any order, so an event may be stale.
+// Like epoll, this collects all ready events first and then reports them in any order. So an event
+// may be stale when its callback runs.
 void Loop::run_polls() {
   std::vector<std::pair<uv_poll_t*, int>> ready;
   for_each<uv_poll_t>(UV_POLL, [&](uv_poll_t* poll) {

@@ -1,5 +1,6 @@
-// A libuv loop in virtual time. The scheduler turns it whenever the real one would wake up, a few
-// microseconds later or, if its thread is busy, a millisecond.
+// A libuv loop in virtual time. The scheduler runs one iteration (a turn) whenever a real loop
+// would wake up. The turn comes a few microseconds late, or sometimes up to a millisecond, as on a
+// busy thread.
 //
 // Invariant: a turn has libuv's phases in libuv's order, and takes no time.
 #pragma once
@@ -34,7 +35,7 @@ class Loop : public std::enable_shared_from_this<Loop> {
   void await_turn(Thread& thread);
   void update_time();
 
-  // More timers than that in a second count as spinning.
+  // If this many timers fire within a second, the loop is reported as spinning.
   unsigned timers_per_second_max = UINT_MAX;
   // The loop takes no turn before this time, while the process's other threads run.
   Time busy_until = 0;
@@ -44,17 +45,17 @@ class Loop : public std::enable_shared_from_this<Loop> {
   void run_timers();
   template <class Handle, class Call>
   void for_each(uv_handle_type type, const Call& call);
-  // In libuv's bits; negative for an error.
+  // Returns the ready events as libuv flags, such as UV_READABLE, or a negative error.
   int ready_events(const uv_poll_t* poll) const;
   uv_timer_t* next_timer() const;
   void sleep();
 
   Program& program_;
   uv_loop_t* const loop_;
-  std::vector<uv_handle_t*> active_, closing_;  // in the order in which they became so
+  std::vector<uv_handle_t*> active_, closing_;  // in the order of the start() and close() calls
   std::size_t handles_ = 0;
   bool waking_ = false;
-  Time alarm_ = 0;  // the earliest that is set, unless it has passed
+  Time alarm_ = 0;  // the earliest scheduled wakeup; meaningless once that time has passed
   unsigned turns_without_sleep_ = 0;
   std::uint64_t second_ = 0;
   unsigned timers_in_second_ = 0;

@@ -15,7 +15,7 @@ int Program::open(std::shared_ptr<File> file) {
 }
 
 void Program::close(int fd) {
-  AZIMUTH_CHECK(file(fd) != nullptr);  // or the product has closed it twice
+  AZIMUTH_CHECK(file(fd) != nullptr);  // fails if the product closes a descriptor twice
   std::exchange(files_[static_cast<std::size_t>(fd - kFirstDescriptor)], nullptr)->close();
 }
 

@@ -23,7 +23,7 @@ class Thread;
 
 class Program {
  public:
-  // Makes a program the one that system calls are for, until the end of the scope.
+  // Directs all simulated system calls to `program` until the end of the scope.
   class Running {
    public:
     explicit Running(Program& program) : before_(std::exchange(current, &program)) {}
@@ -56,8 +56,8 @@ class Program {
   // Sends a datagram from the socket `fd`.
   void send(int fd, Address to, std::string_view bytes);
 
-  // Ends all its connections. Its code may still run in order to free its memory, but reaches
-  // nobody.
+  // Ends all of the program's connections. Its code may still run to free memory, but can no longer
+  // send anything.
   void kill(bool machine_too);
   bool killed() const { return killed_; }
 
@@ -68,14 +68,14 @@ class Program {
   std::vector<std::shared_ptr<Loop>> loops;
   std::map<std::thread::id, std::shared_ptr<Thread>> threads;
   std::weak_ptr<Thread> newest_thread;
-  std::map<const void*, Thread*> waiting;  // by condition variable
-  Disk* disk = nullptr;                    // null: each call for a file fails
+  std::map<const void*, Thread*> waiting;  // the thread waiting on each condition variable
+  Disk* disk = nullptr;                    // If null, every file operation fails.
   std::unique_ptr<EventLog> log;
   std::function<void(Address to, std::string_view bytes)> on_datagram;
-  // A loop turns again and again, and never sleeps.
+  // Called when an event loop spins without ever sleeping.
   std::function<void()> on_spin;
-  // The control thread has made a call that blocks. No time can pass within a turn, so the thread
-  // loses that time before its next turn.
+  // Called when the control thread makes a blocking call. No time can pass within a loop iteration,
+  // so the next iteration is delayed by `how_long` instead.
   std::function<void(Time how_long)> block_control;
 
  private:

@@ -28,7 +28,8 @@ void Socket::knock() {
   other->peer_ = weak_from_this();
   peer_ = other;
   for (Socket* end : {this, other.get()}) {
-    // Windows grow with the length of the line, or a far one would carry next to nothing.
+    // The window grows with the latency. Otherwise a distant connection would have almost no
+    // throughput.
     const auto scale = static_cast<std::size_t>(1 + latency() / us(500));
     end->window_ = (std::size_t{4096} << tcp_.random.below(7)) * scale;
     end->choppiness_ = tcp_.random.chance(0.5) ? 0.02 : 0.4;
@@ -180,7 +181,8 @@ void Socket::receive() {
   changed();
 }
 
-// Each end hears of a cut in its own time: by a reset, or by a FIN from a box in between.
+// Accepts arriving bytes up to the limit set by cut_after(). Each end learns of the cut after its
+// own delay, by a reset or by a FIN as from a middlebox.
 void Socket::receive_data(std::size_t bytes) {
   const std::size_t passed = std::min(bytes, bytes_until_cut_.value_or(bytes));
   arrived_ += passed;

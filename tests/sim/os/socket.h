@@ -29,7 +29,7 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
  public:
   Socket(Tcp& tcp, Address local) : tcp_(tcp), local_(local) {}
 
-  // It becomes writable, or fails with ECONNREFUSED.
+  // Begins to connect. The socket later becomes writable, or fails with ECONNREFUSED.
   void connect(Address remote);
   // Returns the pending errno, once, or 0.
   int take_error();
@@ -37,7 +37,8 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   Address remote() const { return remote_; }
   bool connected() const { return state_ == State::kConnected; }
   bool was_accepted() const { return window_ != 0; }
-  // SO_RCVLOWAT: less input is no event, unless it fills half of the window.
+  // Implements SO_RCVLOWAT. The socket is readable only once it holds `bytes` bytes or half a
+  // window, whichever is less.
   void set_wake_bytes(std::size_t bytes) { wake_bytes_ = std::min(bytes, window_ / 2); }
 
   int events() const override;
@@ -47,19 +48,21 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   ssize_t write(std::string_view bytes) override;
   void close() override;
 
-  // How many of the bytes written here have arrived at the other end; 0 once that is gone.
+  // Returns how many of the bytes written here have reached the peer, or 0 if the peer no longer
+  // exists.
   std::uint64_t delivered() const;
 
-  // Its machine is gone: what was on its way is lost, and the other end hears of it much later.
+  // Simulates a crash of this socket's machine. Data in flight is lost, and the peer gets a reset 2
+  // s later.
   void vanish();
-  // The connection breaks when so many more bytes have arrived here.
+  // Breaks the connection after `bytes` more bytes have arrived at this end.
   void cut_after(std::size_t bytes) {
     if (!spared_) bytes_until_cut_ = bytes;
   }
   // cut_after() has no effect on either end any more.
   void spare();
 
-  // The other end has written so many bytes, at this very moment.
+  // Called with the byte count at the moment when the peer writes, before the bytes arrive.
   std::function<void(std::size_t)> on_peer_write;
 
  private:
@@ -74,12 +77,13 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   void knock();
   std::size_t room() const;
   Time latency();
-  // From the other end to this one, behind all that is on its way.
+  // Queues a segment from the peer to this end, behind all segments that are in flight.
   void expect(Segment segment, Time extra = 0);
   void await_front();
   void receive();
   void receive_data(std::size_t bytes);
-  // Nothing more arrives, but for `last`.
+  // Drops all segments in flight to this end. Only a final segment of the kind `last` still
+  // arrives.
   void break_off(Segment::Kind last, Time after);
 
   Tcp& tcp_;
@@ -93,9 +97,11 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   std::size_t window_ = 0;
   std::size_t wake_bytes_ = 1;
   double choppiness_ = 0;  // the chance that a write is short, or that it arrives in two pieces
-  std::string buffer_;     // consumed, then arrived, then on its way
+  // Holds the consumed bytes up to `read_`, the readable bytes up to `arrived_`, and then the bytes
+  // in flight.
+  std::string buffer_;
   std::size_t read_ = 0, arrived_ = 0;
-  std::uint64_t received_ = 0;  // in all
+  std::uint64_t received_ = 0;  // the total number of bytes that have arrived
   std::deque<Segment> on_the_way_;
   bool awaiting_ = false;
   std::optional<std::size_t> bytes_until_cut_;

@@ -50,7 +50,8 @@ int give_address(Address address, sockaddr* to, socklen_t* size) {
   return 0;
 }
 
-// Only the round trip is told, and only between regions: a link's timeouts follow it.
+// Implements TCP_INFO, but only for connections between regions. It reports the round-trip time,
+// from which azimuth derives a link's timeouts.
 int describe_tcp(int fd, void* to) {
   const auto socket = caller().file<Socket>(fd);
   const Network& network = caller().tcp.network;
@@ -77,12 +78,13 @@ int __wrap_socket(int, int type, int) {
 
 int __wrap_connect(int fd, const sockaddr_in* to, socklen_t) {
   if (to->sin_family != AF_INET) return as_libc(-EAFNOSUPPORT);
-  if (caller().file<DatagramFile>(fd) != nullptr) return 0;  // only to ask for the MTU
+  // Azimuth connects a UDP socket only to ask for the MTU.
+  if (caller().file<DatagramFile>(fd) != nullptr) return 0;
   caller().file<Socket>(fd)->connect(address_in(to));
   return as_libc(-EINPROGRESS);
 }
 
-// A TCP socket keeps the free port that it has.
+// Binds only UDP sockets. A TCP socket keeps the free port that it got at its creation.
 int __wrap_bind(int fd, const sockaddr_in* address, socklen_t) {
   if (auto* const socket = caller().file<DatagramFile>(fd)) {
     socket->address = address_in(address);
@@ -151,7 +153,7 @@ ssize_t __wrap_recv(int fd, void* to, size_t most, int flags) {
   return read_file(fd, to, most, (flags & MSG_PEEK) == 0);
 }
 
-// What the two above are called with _FORTIFY_SOURCE.
+// With _FORTIFY_SOURCE, read() and recv() are called under these names.
 ssize_t __wrap___read_chk(int fd, void* to, size_t most, size_t) {
   return __wrap_read(fd, to, most);
 }
@@ -211,7 +213,7 @@ ssize_t __wrap_splice(int from, loff_t*, int to, loff_t*, size_t most, unsigned)
 
 // --- time and chance -----------------------------------------------------------------------------
 
-// All clocks are one, and computing takes no time.
+// Every clock id gives the same time, and no time passes while code runs.
 int __wrap_clock_gettime(clockid_t, timespec* now) {
   const std::int64_t micros = caller().clock.micros_at(caller().tcp.scheduler.now());
   *now = {micros / 1'000'000, micros % 1'000'000 * 1000};

@@ -19,7 +19,7 @@ class Tcp {
   Tcp(Scheduler& its_scheduler, Random& its_random, Network& its_network)
       : scheduler(its_scheduler), random(its_random), network(its_network) {}
 
-  // With port 0 it gets a free one.
+  // Creates a socket. If `local.port` is 0, a free port is chosen.
   std::shared_ptr<Socket> make_socket(Address local) {
     if (local.port == 0) local.port = static_cast<std::uint16_t>(32768 + made_++ % 28000);
     std::erase_if(sockets_, [](const auto& each) { return each.expired(); });
@@ -35,7 +35,8 @@ class Tcp {
     return found != listeners_.end() ? &found->second : nullptr;
   }
 
-  // Breaks one connection, at one of its next bytes in one direction.
+  // Picks a random connection, and breaks it after a random number of further bytes in one
+  // direction.
   void cut_any() {
     if (sockets_.empty()) return;
     const std::size_t bytes = random.below(std::size_t{1} << random.mostly_little(2, 18));
@@ -55,8 +56,8 @@ class Tcp {
   Random& random;
   Network& network;
   std::map<Address, std::weak_ptr<DatagramFile>> datagram_sockets;
-  std::uint64_t cuts = 0;  // that have happened
-  // A write of more bytes may be taken in part although there is room.
+  std::uint64_t cuts = 0;  // how many connections have been cut so far
+  // A write larger than this many bytes may be accepted only in part, even if the window has room.
   std::size_t whole_bytes = 0;
 
  private:

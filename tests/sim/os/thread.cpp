@@ -88,8 +88,9 @@ void __wrap__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_
   thread->resume_after(program.tcp.random.mostly_little(us(20), ms(5)));
 }
 
-// No simulated time passes during a join, so the thread must already have been told to stop.
-// std::async calls this through a pointer to a member, in which an odd address means "virtual".
+// No simulated time passes during a join, so the thread must already have been told to stop. The
+// alignment is needed because std::async calls this through a pointer to member, where an odd
+// address would denote a virtual function.
 [[gnu::aligned(2)]] void __wrap__ZNSt6thread4joinEv(std::thread* handle) {
   const auto thread = Program::current->threads.extract(handle->get_id());
   thread.mapped()->joined = true;
@@ -113,7 +114,7 @@ bool __wrap__ZNSt28__atomic_futex_unsigned_base26_M_futex_wait_until_steadyEPjjb
   thread->resume();
   const Time deadline = (whole + rest) / std::chrono::microseconds(1);
   if (!thread->ended()) program.block_control(deadline - program.tcp.scheduler.now());
-  return false;  // the caller looks at the result once more
+  return false;  // This reports a timeout, after which the caller checks for the result again.
 }
 
 void __wrap__ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE(

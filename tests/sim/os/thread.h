@@ -36,8 +36,10 @@ class Thread : public std::enable_shared_from_this<Thread> {
   void resume_after(Time delay);
   bool ended() const { return ended_; }
 
-  bool awaited = false;  // the control thread has waited for its result, as it does for a save
-  bool joined = false;   // no more time passes until it has ended
+  // Whether the control thread has waited for this thread's result, as it does for a save.
+  bool awaited = false;
+  // Whether join() was called. No simulated time passes from then until the thread ends.
+  bool joined = false;
 
  private:
   Program& program_;

@@ -1,5 +1,6 @@
-// An application's connection to azimuth, and the next one when that ends. It pipelines, sends in
-// pieces, and leaves without a word. A subclass says what it asks, and judges the replies.
+// A simulated client of azimuth, which reconnects whenever its connection ends. It pipelines, sends
+// requests in pieces, and sometimes disconnects abruptly. A subclass chooses the requests and
+// checks the replies.
 #pragma once
 
 #include <algorithm>
@@ -13,29 +14,31 @@
 
 namespace azimuth::sim {
 
-// What all sessions of a run go by. It may change at any time.
+// The parameters that all sessions of a run share. They may change at any time.
 struct Traffic {
-  std::size_t proxies = 1;  // the machines from 0 on that run azimuth
+  std::size_t proxies = 1;  // Machines 0 to `proxies` - 1 run azimuth.
   Time think_max = ms(300);
   bool writing = true;
-  bool hushed = false;   // nobody begins anything
-  double moving = 0.03;  // the share of its turns in which a session goes on at another node
-  // How many more times one reads late, and how many times one floods azimuth and does not read.
+  bool hushed = false;   // While true, sessions start no new batch of requests.
+  double moving = 0.03;  // The probability that a session's next action is to move to another node.
+  // How many more times in this run a session may read its replies late (`slow_reads`), or flood
+  // azimuth with requests and never read (`floods`).
   unsigned slow_reads = 0, floods = 0;
-  // A session that waits longer goes elsewhere; or, if `must_answer`, the run has failed.
+  // A session that waits longer than this for a reply reconnects. With `must_answer`, the run also
+  // fails.
   Time patience = seconds_of(8);
   bool must_answer = false;
 };
 
 class Application {
  public:
-  // It begins in a moment. `traffic` must outlive it.
+  // The client connects after a short random delay. `traffic` must outlive it.
   Application(Simulation& simulation, Traffic& traffic, Promises promises);
   virtual ~Application() { leave(); }
   Application(const Application&) = delete;
   Application& operator=(const Application&) = delete;
 
-  // When it last got a reply with data that was no error.
+  // Returns when the client last got a successful reply with data.
   Time served_at() const { return served_at_; }
 
  protected:
@@ -46,27 +49,27 @@ class Application {
     LossJudge losses;
     std::deque<Request> unanswered;
     std::string input, output;
-    std::uint64_t sent = 0, received = 0;  // bytes
-    std::size_t held_back = 0;             // of the end of `output`
+    std::uint64_t sent = 0, received = 0;  // byte counts since the connection opened
+    std::size_t held_back = 0;             // how many bytes at the end of `output` are delayed
     Time deaf_until = 0;
   };
 
-  // A new connection's requests, from `first` on.
+  // Returns the opening requests of a new connection, beginning with `first`.
   virtual std::vector<Request> greet(Request first) = 0;
-  // Sends something. All earlier requests are answered.
+  // Sends the next requests. Called only when all earlier requests have been answered.
   virtual void act() = 0;
   virtual Time think_max() const { return traffic_.think_max; }
-  // `alone`: no earlier request is unanswered.
+  // Called before a request is sent. `alone` is true if all earlier requests have been answered.
   virtual void on_request(const Request& request, bool alone) = 0;
-  // False: the frame is a reply.
+  // Handles `frame` if it is a push. Returns false if it is an ordinary reply.
   virtual bool take_push(const resp::Value& /*frame*/) { return false; }
-  // False: the reply cannot be that request's.
+  // Returns whether `reply` is a possible reply to `request`.
   virtual bool fits(const Request& request, const resp::Value& reply) = 0;
-  // False: the connection is to end.
+  // Returns whether the client keeps its connection after this reply.
   virtual bool goes_on(const Request& request, const resp::Value& reply) = 0;
 
   std::string name() const { return "session " + std::to_string(promises_.session); }
-  // `happen` is dropped if the connection has ended by then.
+  // Runs `happen` after `delay`, unless the connection has ended by then.
   void later(Time delay, std::function<void()> happen);
   void reconnect(Time delay_max = ms(60));
   void send(std::vector<Request> batch);

@@ -12,8 +12,8 @@
 
 namespace azimuth::sim {
 
-// A string, a list, a stream and a channel for each slot of keyspace.h, whose number is `item %
-// kKeySlots`.
+// Each slot of keyspace.h has four items: a string, a list, a stream and a channel. An item's slot
+// is `item % kKeySlots`.
 constexpr std::size_t kFirstList = kKeySlots, kFirstStream = 2 * kKeySlots,
                       kFirstChannel = 3 * kKeySlots, kItems = 4 * kKeySlots;
 constexpr std::array<std::string_view, kItems> kItemNames = {
@@ -28,9 +28,10 @@ inline std::optional<std::size_t> item_named(std::string_view name) {
 
 struct AclUser {
   std::string_view name;
-  std::string_view password;  // empty: any will do
-  std::string_view endings;   // the last characters of its keys and channels
-  bool admin;                 // it may run ROLE, INFO, ACL and SLOWLOG
+  std::string_view password;  // If empty, any password is accepted.
+  // The user may access the keys and channels whose names end in one of these characters.
+  std::string_view endings;
+  bool admin;  // whether the user may run ROLE, INFO, ACL and SLOWLOG
 
   bool may_use(std::string_view key) const { return endings.find(key.back()) != endings.npos; }
   bool accepts(std::string_view given) const { return password.empty() || given == password; }
@@ -39,15 +40,15 @@ struct AclUser {
 constexpr std::array<AclUser, 3> kAclUsers = {
     {{"default", "", "01234567", true}, {"ann", "a", "012", true}, {"bob", "b", "123", false}}};
 
-// kAclUsers.size() if there is none.
+// Returns the user's index in kAclUsers, or kAclUsers.size() for an unknown name.
 inline std::size_t user_named(std::string_view name) {
   return static_cast<std::size_t>(std::ranges::find(kAclUsers, name, &AclUser::name) -
                                   kAclUsers.begin());
 }
 
-// As whom and where a connection's commands run.
+// The user and the database with which a connection's commands run.
 struct Context {
-  std::size_t user = 0;  // in kAclUsers
+  std::size_t user = 0;  // an index into kAclUsers
   std::size_t database = 0;
   friend bool operator==(const Context&, const Context&) = default;
 };
@@ -60,11 +61,11 @@ constexpr LuaScript kGetScript = {"return(redis.call('GET',KEYS[1]))",
                                   "bfef805d9dcd9d3857da9372933ef22c17736f58"};
 constexpr LuaScript kSetScript = {"redis.call('SET',KEYS[1],ARGV[1])return(1)",
                                   "7efcb4d7007f9c192f00047a03e178577d4770b5"};
-// It writes, and then returns the error that it was given.
+// This script writes, and then returns its second argument as an error.
 constexpr LuaScript kErrorScript = {"redis.call('SET',KEYS[1],ARGV[1])return{err=ARGV[2]}",
                                     "c75464515c4663e79f323fc29c1864dd6474c3e3"};
 
-// By its body or its SHA-1. Null: there is none.
+// Finds a script by its body or its SHA-1. Returns null for an unknown script.
 inline const LuaScript* script_named(std::string_view text) {
   for (const LuaScript* each : {&kGetScript, &kSetScript, &kErrorScript}) {
     if (text == each->body || text == each->sha) return each;
@@ -72,8 +73,8 @@ inline const LuaScript* script_named(std::string_view text) {
   return nullptr;
 }
 
-// A blocking command has no value that could name it. So a BLPOP has a second key, which never
-// exists and begins with its number, and an XREAD has its number added to a large COUNT.
+// A blocking command has no value that could carry its id. So a BLPOP has a second, nonexistent key
+// that begins with the id, and an XREAD adds the id to a large COUNT. For example, with id 17:
 //
 //   BLPOP l{b}0 17l{b}0 0.25        XREAD COUNT 1000017 BLOCK 250 STREAMS x{b}0 $
 constexpr WriteId kLargeCount = 1'000'000;
@@ -83,16 +84,17 @@ inline WriteId number_in(const std::vector<std::string>& blocking) {
   return blocking[0] == "XREAD" ? number - kLargeCount : number;
 }
 
-// Whole milliseconds, as Redis 7.0 reads it. 0: for ever.
+// Returns a blocking command's timeout, cut to whole milliseconds as in Redis 7.0. 0 means no
+// timeout.
 inline Time timeout_in(const std::vector<std::string>& blocking) {
   if (blocking[0] == "XREAD") return ms(std::stol(blocking.at(4)));
   return ms(static_cast<Time>(std::stold(blocking.at(3)) * 1000));
 }
 
-// SCAN finds so many keys, whose names are numbers. They never change.
+// The number of keys that a complete SCAN finds. Their names are numbers, and they never change.
 constexpr std::size_t kScannedKeys = 16;
 
-// The write that a value names; 0 unless the value is whole.
+// Returns the id of the write that produced `value`, or 0 if the value is not intact.
 inline WriteId write_in(std::string_view value) {
   WriteId id = 0;
   std::from_chars(value.begin(), value.end(), id);

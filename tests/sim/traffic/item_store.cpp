@@ -51,7 +51,7 @@ std::size_t ItemStore::publish(std::size_t machine, std::size_t channel, WriteId
   RedisServer& server = simulation_.server(machine);
   if (server.sharding == nullptr) {
     server.redis()->publish(id);
-  } else {  // by the cluster's bus
+  } else {  // Redis Cluster broadcasts the message over its cluster bus.
     for (RedisSession* each : sessions) each->deliver(channel, id);
   }
   return static_cast<std::size_t>(std::ranges::count_if(sessions, [&](const RedisSession* each) {

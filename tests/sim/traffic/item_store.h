@@ -1,7 +1,7 @@
 // The strings, lists, streams and channels of catalog.h, in each database.
 //
-// All servers of a run share one store, as if replication took no time and lost nothing. So these
-// items show what becomes of a request, and the keys of keyspace.h what becomes of data. Only
+// All servers of a run share one store, as if replication were instant and lossless. So these items
+// test the handling of requests, while the keys of keyspace.h test replication. Only pub/sub
 // messages travel with the replication stream.
 #pragma once
 
@@ -23,31 +23,35 @@ class ItemStore {
   struct Version {
     WriteId write = 0;
     Time since = 0;
-    bool one_sided = false;  // a message that was published while another side had a primary too
+    // True for a message that was published while several sides of a partition had a primary.
+    bool one_sided = false;
   };
 
   explicit ItemStore(Simulation& simulation) : simulation_(simulation) {}
 
-  // All values that a string has had, beginning with none.
+  // Returns all values that a string has had, oldest first. The first entry stands for the missing
+  // key.
   const std::vector<Version>& versions(Key key) { return history(key); }
   WriteId get(Key key) { return history(key).back().write; }
   void set(Key key, WriteId id);
   // Returns the list's length.
   std::size_t push(Key key, WriteId id);
-  // Returns the first element, or 0. `by` names the BLPOP.
+  // Removes and returns the first element, or returns 0 if the list is empty. `by` is the id of the
+  // BLPOP.
   WriteId pop(Key key, WriteId by);
   WriteId popped_by(WriteId id) { return popped_[id]; }
   // The id of a stream's first entry is 1-0, and so on. Returns the new entry's number.
   std::size_t add(Key key, WriteId id);
   const std::vector<Version>& entries(Key key) { return streams_[key]; }
-  // At that machine's Redis, which runs. Returns how many of its own connections have got it.
+  // Publishes at the Redis on `machine`, which must be running. Returns the number of subscribers
+  // at that Redis.
   std::size_t publish(std::size_t machine, std::size_t channel, WriteId id);
-  // All that were published, in their order.
+  // Returns all messages that were published on the channel, oldest first.
   const std::vector<Version>& messages(std::size_t channel) { return messages_[channel]; }
-  // Nothing: that write is no message.
+  // Returns the channel of the message `id`, or nullopt if that write was not a PUBLISH.
   std::optional<std::size_t> channel_of(WriteId id) const;
 
-  // --- for a server's own connections
+  // --- these affect only the connections of the server on `machine`
   void deliver(std::size_t machine, WriteId message);
   void unblock(std::size_t machine);
 

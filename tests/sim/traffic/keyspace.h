@@ -1,5 +1,6 @@
-// The eight keys, and the value that each write gives its key. A value names its write, and follows
-// from it, so whoever reads one knows whether it is whole and where it came from. Pure.
+// The eight keys, and the value that each write gives its key. A value begins with its write's id
+// and is computed from that id. So a reader can tell whether the value is intact, and which write
+// set it. Pure.
 #pragma once
 
 #include <array>
@@ -16,7 +17,8 @@ namespace azimuth::sim {
 constexpr std::size_t kKeySlots = 4;
 constexpr std::array<std::string_view, kKeys> kKeyNames = {"{b}0", "{c}1", "{d}2", "{a}3",
                                                            "{b}4", "{c}5", "{d}6", "{a}7"};
-// Their values lie around the size up to which requests are kept, and that from which they stream.
+// The values of kMediumKey vary around the size up to which azimuth keeps a copy of a request. The
+// values of kLargeKey vary around the size from which azimuth streams a request.
 constexpr std::size_t kMediumKey = 6, kLargeKey = 7;
 
 inline std::optional<std::size_t> key_named(std::string_view name) {
@@ -26,7 +28,8 @@ inline std::optional<std::size_t> key_named(std::string_view name) {
   return std::nullopt;
 }
 
-// It looks like replies, so a parser that loses its place finds something to believe.
+// The padding looks like RESP replies, so that a parser that loses its position mistakes it for
+// real ones.
 inline std::string_view padding_of(WriteId id) {
   static const std::string text = [] {
     std::string made;
@@ -45,7 +48,7 @@ inline std::string value_of(WriteId id) {
   return (std::to_string(id) + ':').append(padding_of(id));
 }
 
-// Nothing unless `value` is exactly what a write of `key` has set.
+// Returns the write that set `key` to exactly `value`, or nullopt if no write has that value.
 inline std::optional<WriteId> write_of(std::size_t key, std::string_view value) {
   WriteId id = 0;
   value.remove_prefix(std::from_chars(value.begin(), value.end(), id).ptr - value.begin());

@@ -34,7 +34,8 @@ void Ledger::check_atomic(WriteId id) {
   const Entry& write = entry(id);
   if (write.run == 0 || write.execution.in_transaction || write.execution.behind_refused_multi)
     return;
-  // The commands that arrive after the refusal may take any connection.
+  // Transactions before `first_atomic_` are excused, because the commands that follow a refused
+  // MULTI may reach Redis on any connection.
   if (write.said_queued || write.transaction >= first_atomic_)
     fail(write.execution.machine, id, "runs outside of its transaction");
 }

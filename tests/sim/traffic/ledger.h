@@ -1,9 +1,9 @@
-// I6 and I9, watched from outside: what Redis has run, held against what clients were told.
+// Checks I6 and I9 by comparing the writes that Redis has run with the replies that clients got.
 //
-// Invariants that it checks: no write runs twice. One that was acknowledged has run. One that was
-// said not to have run never does. One that was sent inside MULTI runs in a transaction or not at
-// all. A transaction runs with all of its writes, and no other write is queued among them. Each
-// write runs as its client's user, in its client's database.
+// No write may run twice. An acknowledged write must have run, and a refused write must never run.
+// A write sent inside MULTI runs in a transaction or not at all. A transaction runs with all of its
+// writes, and no other write is queued among them. Each write runs as its client's user, in its
+// client's database.
 #pragma once
 
 #include <cstdint>
@@ -18,35 +18,37 @@ namespace azimuth::sim {
 
 class Simulation;
 
-// How a write has come to run.
+// Where and how a write was executed.
 struct Execution {
   std::size_t machine = 0;
   Context context;
   bool in_transaction = false;
-  bool behind_refused_multi = false;  // on the same connection, and in front of its EXEC
+  // Whether the write ran between a refused MULTI and its EXEC, on the same connection.
+  bool behind_refused_multi = false;
 };
 
 class Ledger {
  public:
   explicit Ledger(Simulation& simulation) : simulation_(simulation) {}
 
-  // --- at a client; `machine` is its azimuth's
-  // Before its MULTI is sent.
+  // --- called by clients; `machine` is where the client's azimuth runs
+  // Registers a transaction. Call before its MULTI is sent.
   void on_transaction(const std::vector<Step>& steps);
-  // The reply to these is +QUEUED. Before or after they have run.
+  // Records that the client got +QUEUED for `steps`, which may or may not have run yet.
   void on_said_queued(const std::vector<Step>& steps);
-  // Before or after the write has run.
+  // Sets the user and database with which the write must run. The write may already have run.
   void expect(WriteId id, Context context);
-  // False: it has not run.
+  // Records an acknowledgement. If the write has not run, fails the run and returns false.
   bool on_acked(std::size_t machine, WriteId id);
   void on_refused(std::size_t machine, WriteId id);
   bool has_run(WriteId id) { return entry(id).run != 0; }
-  // These are of writes that have run.
+  // The next two functions are valid only for writes that have run.
   bool ran_before(WriteId first, WriteId second) { return entry(first).run < entry(second).run; }
   std::size_t machine_of(WriteId id) { return entry(id).execution.machine; }
 
-  // --- at a Redis
-  // It may belong to any transaction made so far, until that one's client gets +QUEUED.
+  // --- called by Redis servers
+  // A refused MULTI could belong to any transaction registered so far. So the writes of those
+  // transactions may run singly, unless their client gets +QUEUED.
   void on_multi_refused() { first_atomic_ = transactions_.size(); }
   // `queue`: the writes that a connection has been sent since MULTI.
   void on_queued(std::size_t machine, const std::vector<WriteId>& queue);
@@ -57,10 +59,10 @@ class Ledger {
 
  private:
   struct Entry {
-    std::uint64_t run = 0;  // counts all runs; 0: it has not run
+    std::uint64_t run = 0;  // the write's position in execution order, or 0 if it has not run
     Execution execution;
     std::optional<Context> expected;
-    std::size_t transaction = 0;  // in `transactions_`; 0: none
+    std::size_t transaction = 0;  // an index into `transactions_`, or 0 for none
     bool refused = false;
     bool said_queued = false;
   };
@@ -73,7 +75,8 @@ class Ledger {
   Simulation& simulation_;
   std::vector<Entry> entries_;
   std::vector<std::vector<WriteId>> transactions_{1};
-  std::size_t first_atomic_ = 1;  // of those
+  // The index of the first transaction that was registered after the last refused MULTI.
+  std::size_t first_atomic_ = 1;
   std::uint64_t runs_ = 0, acked_ = 0;
 };
 

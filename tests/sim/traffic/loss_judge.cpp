@@ -7,8 +7,9 @@
 namespace azimuth::sim {
 namespace {
 
-// Over shards, Redis may have answered these, and then the writes behind them, before the loss. Of
-// an MSET another part may be lost, and of a script the question whether its error was its own.
+// Whether, in a Redis Cluster, the request can get -UNCERTAIN although Redis has answered it and
+// the writes behind it. An MSET may lose its part for another shard. For a script, azimuth may lose
+// the follow-up query that tells whether the script made up its error.
 bool may_be_answered(const Request& request) {
   return request.kind == Request::Kind::kMset ||
          (request.words.size() > 1 && script_named(request.words[1]) == &kErrorScript);
@@ -25,7 +26,8 @@ void LossJudge::on_reply(const Request& request, const resp::Value& reply, std::
   std::erase_if(losses_, [&](const Loss& each) { return each.arrived < request.end; });
   if (request.kind == Request::Kind::kQueued) return;
   const bool uncertain = reply.is_error() && reply.text.starts_with("UNCERTAIN ");
-  // The other kind says that the write has run, though with too few copies or only in part.
+  // "The command ran" reports no lost reply. It means that the write has too few copies, or ran
+  // only in part.
   const bool lost = uncertain && !reply.text.starts_with("UNCERTAIN azimuth: the command ran") &&
                     !(by_key_ && may_be_answered(request));
   for (const Step& step : request.steps) {

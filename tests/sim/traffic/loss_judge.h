@@ -1,9 +1,9 @@
-// I6's second sentence, for one connection: if a write may have run, no write that the client had
-// already sent behind it runs later.
+// Checks a part of I6 for one connection: if a write's outcome is uncertain, the writes that the
+// client had already pipelined behind it must not run later.
 //
-// A write was already sent if it had arrived at azimuth's machine when azimuth wrote -UNCERTAIN. It
-// has run later if it has run and gets no -UNCERTAIN itself. Over shards, writes of different
-// keys have no order, so none is behind another. PUBLISH keeps its place among all of them.
+// A write counts as already pipelined if it had reached azimuth's machine when azimuth wrote
+// -UNCERTAIN. It breaks the rule if it runs and gets no -UNCERTAIN itself. In a Redis Cluster, the
+// rule applies only if both writes have the same key or one is a PUBLISH.
 #pragma once
 
 #include <deque>
@@ -15,13 +15,14 @@ namespace azimuth::sim {
 
 class LossJudge {
  public:
-  // `machine`: of the azimuth that the connection leads to.
+  // `machine` runs the azimuth that the client is connected to.
   LossJudge(Simulation& simulation, std::size_t machine, const Promises& promises)
       : simulation_(simulation), machine_(machine), by_key_(promises.order_by_key) {}
 
-  // Azimuth writes so many bytes to the client, of whose own bytes `arrived` have reached it.
+  // Call when azimuth writes `bytes` bytes to the client. `arrived` is how many of the client's
+  // bytes have reached azimuth's machine so far.
   void on_written(std::size_t bytes, std::uint64_t arrived);
-  // `end`: how many bytes azimuth had written with this reply.
+  // `end` is the byte offset at which this reply ends in azimuth's output.
   void on_reply(const Request& request, const resp::Value& reply, std::uint64_t end);
 
  private:
@@ -30,7 +31,8 @@ class LossJudge {
   };
   struct Loss {
     Step step;
-    std::uint64_t arrived = 0;  // when its error was written
+    // How many of the client's bytes had arrived when azimuth wrote this write's -UNCERTAIN.
+    std::uint64_t arrived = 0;
   };
 
   void check(const Step& step);
@@ -40,7 +42,8 @@ class LossJudge {
   const bool by_key_;
   std::uint64_t written_bytes_ = 0;
   std::deque<Written> written_;
-  std::vector<Loss> losses_;  // behind which the next request was already sent
+  // The uncertain writes behind which the current request was already pipelined.
+  std::vector<Loss> losses_;
 };
 
 }  // namespace azimuth::sim

@@ -1,6 +1,6 @@
-// I8, watched from outside: while a client asks for far more than azimuth may buffer and reads none
-// of it, the heap must not grow by more than azimuth's limit. The simulated servers and sockets
-// hold next to nothing, so what grows is azimuth's. Under a sanitizer the heap is not seen.
+// Checks I8. While a client requests far more than azimuth may buffer and reads none of it, the
+// heap must not grow by more than azimuth's limit. The simulated servers and sockets use almost no
+// memory, so any growth is azimuth's. Under a sanitizer, the heap cannot be measured.
 #pragma once
 
 #include "conf/limits.h"
@@ -10,8 +10,8 @@ namespace azimuth::sim {
 
 constexpr std::size_t kBufferedBytesMax = 24 * kMiB;  // limits.buffered_bytes_max
 
-// Without zstd's contexts. The links of all nodes share this heap, and each new one that compresses
-// takes some megabytes, whatever the clients do.
+// Returns the heap bytes in use, excluding zstd's contexts. All simulated nodes share this heap,
+// and each new compressing link takes some megabytes regardless of the clients.
 std::size_t heap_bytes();
 
 inline void watch_memory(Simulation& simulation, std::size_t machine, Time until,

@@ -13,7 +13,7 @@ namespace azimuth::sim {
 class Simulation;
 
 enum class Obstacle : std::uint8_t {
-  kBusy,  // with a script; only EXEC and commands with keys meet it
+  kBusy,  // A script keeps Redis busy. Only EXEC and commands with keys are refused.
   kOutOfMemory,
   kExecRevoked,
   kKeysRevoked,
@@ -23,11 +23,11 @@ enum class Obstacle : std::uint8_t {
   kExecRenamed,  // the only refusal of EXEC that leaves the transaction open
 };
 
-// Whether this command meets that obstacle now.
+// A callback that returns whether the given obstacle makes Redis refuse `command` now.
 using Obstacles = std::function<bool(Obstacle, const std::vector<std::string>& command)>;
 
-// In half of the runs, obstacles come and go as long as `wanted` is true.
-// `revokes`: rights are among them.
+// In half of the runs, switches random obstacles on and off until `wanted` returns false. If
+// `revokes` is set, the obstacles include revoked ACL permissions.
 void draw_obstacles(Simulation& simulation, bool revokes, std::function<bool()> wanted);
 
 // Whether a server has given this error because of an obstacle.

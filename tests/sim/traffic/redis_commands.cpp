@@ -20,7 +20,8 @@ constexpr const char* kRevokedSinceQueued =
     "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC "
     "call. This command is no longer allowed for the following reason: no permission to touch the "
     "specified keys";
-// A large value takes little of the replication backlog, whose size the scenarios rely on.
+// A value counts as at most this many bytes in the replication stream, because the scenarios rely
+// on how many writes fit into the backlog.
 constexpr std::size_t kStreamedBytesMax = 200;
 
 std::string bytes_of(const config::Reply& reply) {
@@ -93,7 +94,8 @@ ItemStore::Key RedisSession::item(const std::string& key) {
   return {context_.database, found.value_or(0)};
 }
 
-// Those who use the keys of keyspace.h neither log in nor select.
+// Clients that use the keys of keyspace.h never send AUTH or SELECT, so any other user or database
+// has leaked from another client.
 void RedisSession::expect_default_context(const std::string& key) {
   if (context_ != Context())
     simulation_.fail(machine_, "I9", key + " is used with another client's user or database");
@@ -211,8 +213,9 @@ std::string RedisSession::try_now(const Words& words) {
   return resp::command({words[1], value_of(element)});
 }
 
-// Each process has its own order, as it has its own seed for hashing. A cursor has room to tell
-// 9 processes apart after a restart, a limit that the manual states, so there are as many orders.
+// The order of the keys depends on the Redis process, as it does with a real hash seed. There are
+// only 9 orders, because azimuth's cursor can tell only 9 processes apart after a restart. The
+// manual states that limit.
 std::string RedisSession::scan(const Words& words) {
   if (words.size() != 4 || words[2] != "COUNT") return unknown(words);
   Random hash(fnv1a(redis().run_id()) % 16'383 % 9);
@@ -365,12 +368,14 @@ std::string RedisSession::describe(const Words& words) {
     return text(simulation_.server(machine_).users.command_stats());
   if (words[0] == "INFO") return text(redis().execute(words)->text);
   if (words == Words{"COMMAND", "INFO", "?"}) return resp::array_head(1) + nil();
-  // A takeover compares the source's commands with its own. An empty list is no difference.
+  // A takeover compares the source's commands with the local Redis's. Empty lists show no
+  // difference.
   return simulation_.shares_users() ? resp::array_head(0) : unknown(words);
 }
 
 std::string RedisSession::control(const Words& words) {
-  // Otherwise all servers have the same users, and azimuth only compares them.
+  // If azimuth does not replicate users, all servers have the same ones, and azimuth only compares
+  // them.
   if (!simulation_.shares_users()) {
     if (words[0] != "ACL" || words.at(1) != "GETUSER") return unknown(words);
     return resp::array_head(2) + resp::bulk("commands") + resp::bulk("+@all");
@@ -388,7 +393,8 @@ std::string RedisSession::control(const Words& words) {
   return (reply->kind == RedisReply::Kind::kError ? "-" : "+") + reply->text + "\r\n";
 }
 
-// A `quorum` write falls back on WAIT at a source, or if its primary has just been demoted.
+// Azimuth uses WAIT for a `quorum` write at the source Redis of a takeover, or if the primary has
+// just been demoted.
 std::string RedisSession::wait(const Words& words) {
   if (!redis().master()) return resp::error(kWaitAtReplica);
   blocked_ = {words, simulation_.scheduler.now() + ms(std::stol(words.at(2))), redis().offset()};
@@ -415,7 +421,8 @@ std::string RedisSession::cluster(const Words& words) {
   return unknown(words);
 }
 
-// No client sends it. Azimuth only queues it, to learn whether a user may AZIMUTH SLOWLOG RESET.
+// SLOWLOG RESET must never run. No client sends it, and azimuth only queues it inside MULTI to
+// learn whether a user may run AZIMUTH SLOWLOG RESET.
 std::string RedisSession::reset_slowlog(const Words& words) {
   if (words.at(1) != "RESET") return unknown(words);
   simulation_.fail(machine_, "I9", "a question about a right has emptied Redis's slow log");

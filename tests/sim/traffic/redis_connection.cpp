@@ -8,7 +8,8 @@ namespace azimuth::sim {
 namespace {
 
 constexpr std::size_t kUnsentRepliesBytesMax = 200'000;
-constexpr Time kBlockedPollEvery = ms(50);  // for its timeout, or a slot that has moved
+// How often a blocked command checks whether it has timed out or its slot has moved.
+constexpr Time kBlockedPollEvery = ms(50);
 
 }  // namespace
 
@@ -115,7 +116,8 @@ bool RedisConnection::run_next() {
   words.reserve(request.elements.size());
   for (const resp::Value& word : request.elements) words.emplace_back(word.text);
   for (char& each : words[0]) each = static_cast<char>(std::toupper(each));
-  // Azimuth's own connections to its Redis never break: that would cost a primary its role.
+  // Exempt azimuth's own connections to its Redis from random cuts, which would cost a primary its
+  // role.
   if (words[0] == "CONFIG" || words[0] == "REPLCONF") socket_->spare();
   const std::string option = words[0] == "REPLCONF" ? words.at(1) : "";
   is_control_ = is_control_ || words[0] == "CONFIG";

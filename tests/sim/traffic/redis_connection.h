@@ -1,9 +1,9 @@
-// A connection that a simulated redis-server has accepted: bytes in, commands run, bytes out. After
-// PSYNC it carries the replication stream.
+// A connection that a simulated redis-server has accepted. It parses commands, runs them and sends
+// the replies. After PSYNC it carries the replication stream.
 //
 // Invariants: a command runs when its last byte has been read, even if its sender has gone by then.
-// Unlike Redis it runs no further one while many replies are unsent, so that it needs no memory
-// that azimuth could be blamed for (memory_watch.h).
+// Unlike in Redis, commands wait while many replies are unsent. Otherwise memory_watch.h would
+// blame azimuth for those replies' memory.
 #pragma once
 
 #include <deque>
@@ -21,11 +21,13 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   ~RedisConnection();
 
   bool closed() const { return closed_; }
-  // If this is a connection of azimuth's control thread, its socket outlives it by that long.
+  // Keeps the socket open for `how_long` after this object is destroyed. This applies only to
+  // connections of azimuth's control thread.
   void linger(Time how_long) { linger_ = is_control_ || is_tap_ ? how_long : 0; }
 
  private:
-  // Where a write of the other end has ended, and in which epoch it was allowed.
+  // Describes one socket write of the peer: the byte offset of its end, and
+  // Simulation::writable_epoch() at that moment.
   struct Mark {
     std::uint64_t end = 0, epoch = 0;
   };
@@ -43,12 +45,13 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   const std::size_t machine_;
   const std::uint64_t id_;
   RedisSession session_;
-  std::shared_ptr<Wire> replica_;                      // null before PSYNC
-  std::deque<std::pair<Time, StreamMessage>> stream_;  // unsent, each with when it is ready
+  std::shared_ptr<Wire> replica_;  // null before PSYNC
+  // The unsent replication messages, each with the time from which it may be sent.
+  std::deque<std::pair<Time, StreamMessage>> stream_;
   bool is_tap_ = false, is_control_ = false;
   Time linger_ = 0;
   std::string input_, output_;
-  std::size_t parsed_ = 0;  // of `input_`
+  std::size_t parsed_ = 0;  // how many bytes of `input_` have been parsed
   std::uint64_t sent_bytes_ = 0, run_bytes_ = 0;
   std::deque<Mark> marks_;
   bool due_ = false, polls_ = false, closed_ = false;

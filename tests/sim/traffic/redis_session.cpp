@@ -1,4 +1,5 @@
-// Whether a command runs, as in Redis's processCommand(), and what comes between commands.
+// Decides whether a command may run, like Redis's processCommand(). Also handles pushes and blocked
+// commands.
 #include "tests/sim/traffic/redis_session.h"
 
 #include <algorithm>
@@ -12,10 +13,10 @@ namespace azimuth::sim {
 namespace {
 
 constexpr unsigned kWrites = 1;
-constexpr unsigned kNeedsData = 2;  // it is refused while Redis loads
+constexpr unsigned kNeedsData = 2;  // The command is refused while Redis loads.
 constexpr unsigned kAdmin = 4;
-constexpr unsigned kChannel = 8;       // its key is one
-constexpr unsigned kSubscribers = 16;  // a RESP2 subscriber may send it
+constexpr unsigned kChannel = 8;       // The command's key argument is a channel.
+constexpr unsigned kSubscribers = 16;  // A RESP2 subscriber may send the command.
 constexpr unsigned kNotQueued = 32;
 
 constexpr const char* kLoadingError = "LOADING Redis is loading the dataset in memory";
@@ -33,8 +34,8 @@ struct RedisSession::Row {
   std::string_view name;
   std::string (RedisSession::*run)(const Words&);
   unsigned flags = 0;
-  std::size_t first_key = 0;  // 0: it has none
-  std::size_t key_step = 0;   // 0: it has one
+  std::size_t first_key = 0;  // the position of the first key, or 0 if there is no key
+  std::size_t key_step = 0;   // the distance between keys, or 0 if there is only one key
 };
 
 const RedisSession::Row& RedisSession::row_of(const Words& words) {
@@ -172,8 +173,8 @@ std::string RedisSession::denial(const Words& words) const {
          ((flags & kChannel) != 0 ? "channels" : "keys") + " used as arguments";
 }
 
-// An item moves to another shard with the first key of its slot. For a client that tracks the item,
-// that is a change.
+// Returns the Redis Cluster error for the commands, if any. An item of catalog.h migrates together
+// with the first key of its slot. A client that tracks the item then gets an invalidation.
 std::string RedisSession::redirect(const std::vector<Words>& commands) {
   const Sharding* const sharding = simulation_.server(machine_).sharding;
   if (sharding == nullptr) return {};

@@ -1,9 +1,8 @@
-// One client of a simulated redis-server: its commands, and the bytes of their replies. They are
-// those of Redis 7.0, which tests/sim/conversations_test.py checks. Any other command, key or value
-// ends the run.
+// Runs one client's commands at a simulated redis-server. The replies match Redis 7.0, which
+// tests/sim/conversations_test.py checks. An unknown command, key or value fails the run.
 //
-// It differs from 7.0 where other servers are harder on azimuth. As from 7.2 on, a failed login
-// behind a reply that has not left gets no answer. And SELECT may be refused with -LOADING.
+// Two deliberate differences make azimuth's job harder. As in Redis 7.2 and later, a failed login
+// gets no answer while an earlier reply is unsent. And SELECT may be refused with -LOADING.
 #pragma once
 
 #include <functional>
@@ -29,15 +28,16 @@ class RedisSession {
   RedisSession(const RedisSession&) = delete;
   RedisSession& operator=(const RedisSession&) = delete;
 
-  // Returns its reply, if it has one yet, and the pushes that it has caused for this client.
-  // `epoch`: Simulation::writable_epoch() when the command's last byte was sent.
-  // `behind_reply`: an earlier reply has not left.
+  // Runs a command, and returns its reply (unless it blocks) together with this client's pushes.
+  // `epoch` is Simulation::writable_epoch() when the command's last byte was sent. `behind_reply`
+  // is true if an earlier reply is still unsent.
   std::string execute(Words words, std::uint64_t epoch, bool behind_reply);
   // Returns what has become due between commands: pushes, and the reply to a blocked command.
   std::string poll();
-  // Asks for a poll(). One is also needed now and then while the client is blocked.
+  // Called when the owner should call poll(). The owner must also poll periodically while the
+  // client is blocked.
   std::function<void()> wake = [] {};
-  // No command may follow while one of these is true.
+  // Do not call execute() while blocked() or ended() is true.
   bool blocked() const { return blocked_.has_value(); }
   bool ended() const { return ended_; }
   void end();
@@ -47,11 +47,11 @@ class RedisSession {
   void invalidate(std::size_t item);
   bool listens_to(std::size_t channel) const { return channels_.contains(channel); }
   void deliver(std::size_t channel, WriteId message);
-  // A replica has acknowledged more.
+  // Call when a replica acknowledges an offset, which may complete a WAIT.
   void on_ack() {
     if (blocked_ && blocked_->words[0] == "WAIT") wake();
   }
-  // Its server has become a replica.
+  // Call when the server becomes a replica. A blocked client gets -UNBLOCKED and is disconnected.
   void unblock();
 
  private:
@@ -59,20 +59,21 @@ class RedisSession {
   struct Blocked {
     Words words;
     Time until = 0;
-    std::uint64_t offset = 0;  // of a WAIT
+    std::uint64_t offset = 0;  // the replication offset that a WAIT is waiting for
   };
 
   static const Row& row_of(const Words& words);
   static Words keys_in(const Words& words);
   FakeRedis& redis() const;
 
-  // The error that keeps a command, or a transaction of them, from running; empty: none.
+  // Each of these returns the error that keeps a command or a transaction from running, or an empty
+  // string.
   std::string denial(const Words& words) const;
   std::string redirect(const std::vector<Words>& commands);
   std::string refusal(const std::vector<Words>& commands) const;
   std::string write_refusal() const;
   std::string obstacle(const Words& words) const;
-  // Returns `error` if the command meets that obstacle.
+  // Returns `error` if the obstacle refuses this command now, and otherwise an empty string.
   std::string error_if(Obstacle obstacle, const Words& words, std::string_view error) const;
   std::string reject(const Words& words, const std::string& error);
   void note_queued(const Words& words);
@@ -114,7 +115,7 @@ class RedisSession {
   std::string get(const std::string& key);
   void set(const std::string& key, const std::string& value);
   void set_key(const std::string& key, WriteId id, std::uint64_t bytes);
-  // The reply to a blocking command; empty: it has to wait.
+  // Returns the reply to a blocking command, or an empty string if the command has to wait.
   std::string try_now(const Words& words);
   std::string entries(const std::string& key, std::size_t after);
   ItemStore::Key item(const std::string& key);
@@ -136,13 +137,14 @@ class RedisSession {
   Context context_;
   std::string name_, pushes_;
   std::optional<std::vector<Words>> transaction_;
-  std::vector<WriteId> queued_writes_;         // since MULTI, with the refused ones
-  std::map<ItemStore::Key, WriteId> watched_;  // with their values
+  std::vector<WriteId> queued_writes_;  // The writes received since MULTI, including refused ones.
+  // The watched keys, with their values at the time of WATCH.
+  std::map<ItemStore::Key, WriteId> watched_;
   std::optional<Blocked> blocked_;
-  std::set<std::size_t> channels_, tracked_;  // items
+  std::set<std::size_t> channels_, tracked_;  // indexes into kItemNames
   bool resp3_ = false, asking_ = false, readonly_ = false, tracking_ = false;
   bool opts_in_ = false, caching_ = false;
-  bool multi_refused_ = false;  // until the next EXEC or MULTI
+  bool multi_refused_ = false;  // true from a refused MULTI until the next EXEC or MULTI
   bool aborted_ = false, behind_reply_ = false, ended_ = false;
 };
 

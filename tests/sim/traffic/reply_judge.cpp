@@ -33,7 +33,8 @@ void ReplyJudge::on_request(const Request& request, bool alone) {
   for (const Step& step : request.steps) {
     if (step.write == 0 || request.kind == Request::Kind::kExec) continue;
     unanswered_.push_back(step.write);
-    // Behind another request, it may run before the client has heard that one tell of a loss.
+    // Skip a pipelined write, because it may run before the client has read an earlier reply that
+    // reports lost data.
     if (alone && promises_.bound_ms == 0 && !promises_.order_by_key)
       simulation_.history.on_send(promises_.session, step.write);
   }

@@ -1,5 +1,5 @@
-// I7, watched from outside: each reply of one connection must be one that its request can have.
-// What the replies say of data goes on to the History (I4) and the Ledger (I6).
+// Checks I7 for one connection: each reply must be possible for its request. The reads and writes
+// that the replies report are passed on to the History (I4) and the Ledger (I6).
 #pragma once
 
 #include <map>
@@ -13,21 +13,23 @@ namespace azimuth::sim {
 
 // What a connection has been promised.
 struct Promises {
-  std::size_t session = 0;     // in the History
-  std::uint32_t bound_ms = 0;  // of its reads' staleness; 0: they are `causal`
+  std::size_t session = 0;     // the session's index in the History
+  std::uint32_t bound_ms = 0;  // the staleness bound for reads, or 0 for `causal` reads
   bool quorum = false;
-  bool strong = false;        // its reads, on top of `causal`
-  bool order_by_key = false;  // its writes keep their order for each key, and not all together
-  // I16. It is not disconnected, and gets no error that a single Redis would not give.
+  bool strong = false;        // Reads are `strong` as well as `causal`.
+  bool order_by_key = false;  // Writes keep their order only per key.
+  // The client is never disconnected, and gets no error that a single Redis would not give (I16).
   bool stays = false;
-  bool hears_all = false;                   // while it stays subscribed, it misses no message
-  std::optional<std::size_t> machine = {};  // where all this holds; nothing: at any
+  bool hears_all = false;  // The client misses no message while it stays subscribed.
+  // The machine that the client must connect to, or nullopt for any machine.
+  std::optional<std::size_t> machine = {};
 };
 
-// Whether an error that any command may get says that the command did not run.
+// Whether `error` is one of the general refusals, such as LOADING, which mean that the command did
+// not run.
 bool says_not_run(std::string_view error);
 
-// The writes of one connection run in their order.
+// Checks that the writes of one connection run in the order in which they were sent.
 class WriteOrder {
  public:
   explicit WriteOrder(const Promises& promises) : by_key_(promises.order_by_key) {}
@@ -40,13 +42,13 @@ class WriteOrder {
 
 class ReplyJudge {
  public:
-  // `machine`: of the azimuth that the connection leads to.
+  // `machine` runs the azimuth that the client is connected to.
   ReplyJudge(Simulation& simulation, std::size_t machine, const Promises& promises)
       : simulation_(simulation), machine_(machine), promises_(promises) {}
 
-  // `alone`: no earlier request is unanswered.
+  // `alone` is true if all earlier requests have been answered.
   void on_request(const Request& request, bool alone);
-  // This and the functions below return false if the reply cannot be that request's.
+  // This and the functions below return false if `reply` is not a possible reply to `request`.
   bool on_reply(const Request& request, const resp::Value& reply);
 
  private:
@@ -61,7 +63,9 @@ class ReplyJudge {
   const Promises promises_;
   std::vector<WriteId> unanswered_;
   WriteOrder order_{promises_};
-  Time active_at_ = 0;  // when it last got a reply that is no error, or had a write under way
+  // When the client last got a reply that was successful, or that came while a write was
+  // unanswered.
+  Time active_at_ = 0;
 };
 
 }  // namespace azimuth::sim

@@ -1,4 +1,4 @@
-// What a client asks, and what it asks next. Pure.
+// A client's requests, and the workload that generates them at random. Pure.
 #pragma once
 
 #include <string>
@@ -10,8 +10,8 @@ namespace azimuth::sim {
 
 class Simulation;
 
-// One key that a request reads, or sets to the value of `write`. In a stateful session it is one of
-// catalog.h's items, and `write` names any request that has an effect.
+// One key that a request reads (if `write` is 0) or writes. In a stateful session, `key` is an item
+// of catalog.h, and every request with an effect has a `write` id.
 struct Step {
   std::size_t key = 0;
   WriteId write = 0;
@@ -19,30 +19,31 @@ struct Step {
 
 struct Request {
   enum class Kind : std::uint8_t {
-    kSetting,    // HELLO, or AZIMUTH with a value: anything but an error will do
-    kTakeToken,  // AZIMUTH TOKEN with one
-    kGiveToken,  // ... without
+    kSetting,    // HELLO, or an AZIMUTH command that sets an option
+    kTakeToken,  // AZIMUTH TOKEN with an argument, which presents a token
+    kGiveToken,  // AZIMUTH TOKEN without an argument, which asks for a token
     kEcho,
     kSingle,  // GET or SET; any other command of a stateful session
     kMget,
     kMset,
     kMulti,
-    kQueued,  // the same behind MULTI
-    kExec,    // with the steps of those
+    kQueued,  // like kSingle, but inside MULTI
+    kExec,    // EXEC, which carries the steps of all queued commands
   };
 
   Kind kind = Kind::kSetting;
   std::vector<Step> steps;
-  std::vector<std::string> words;  // unless the steps say it all
+  std::vector<std::string> words;  // empty if the command is built from `steps`
   Time asked = 0;
-  std::uint64_t end = 0;  // how many bytes its connection has carried with it
+  std::uint64_t end = 0;  // the byte offset at which this request ends on its connection
 
   std::string bytes() const;
-  // For people.
+  // Returns a readable form for logs and failure messages.
   std::string text() const;
 };
 
-// The requests of one client, which come back to the key that it wrote last.
+// Generates one client's random requests. About half of them use the key that the client wrote
+// last.
 class Workload {
  public:
   // `pipelined`: the share of batches that are pipelines.
@@ -51,7 +52,8 @@ class Workload {
 
   // One request or transaction, or a pipeline of up to 16.
   std::vector<Request> batch(bool may_write);
-  // So many reads of about 100 kB each, behind a write that gives them something to read.
+  // Returns `count` reads of about 100 kB each. If `may_write` is set, the first is replaced by a
+  // write of that key.
   std::vector<Request> large_reads(std::size_t count, bool may_write);
 
  private:

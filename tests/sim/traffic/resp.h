@@ -10,16 +10,18 @@
 namespace azimuth::sim::resp {
 
 struct Value {
-  char type = 0;                // its first byte; '_' for each kind of nil
-  std::string_view text;        // of a line or a string
-  std::vector<Value> elements;  // of an array or a push, or keys and values of a map
+  char type = 0;          // the RESP type byte, or '_' for every kind of nil
+  std::string_view text;  // the content of a one-line value or a bulk string
+  // The elements of an array or a push, or the alternating keys and values of a map.
+  std::vector<Value> elements;
 
   bool is_error() const { return type == '-'; }
   bool is_status(std::string_view status) const { return type == '+' && text == status; }
 };
 
 enum class Parsed : std::uint8_t { kWhole, kIncomplete, kGarbage };
-// Moves `bytes` behind a whole value, and else leaves them. `value` points into them.
+// Parses one value, and advances `bytes` past it only if it is complete. `value` points into the
+// input.
 Parsed parse(std::string_view& bytes, Value& value);
 
 std::string bulk(std::string_view text);

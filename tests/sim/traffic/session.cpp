@@ -6,11 +6,13 @@
 namespace azimuth::sim {
 namespace {
 
-// A token of what is lost would have each connection ended.
+// A sync token is reused only this often, because a token for lost writes would end every new
+// connection.
 constexpr unsigned kTokenUsesMax = 4;
 constexpr std::size_t kFloodReplies = 1500;
 
-// Redis has refused the MULTI at the front, so it runs the commands behind it one by one.
+// Call when Redis has refused the MULTI at the front of `unanswered`. The commands behind it then
+// run singly, so expect ordinary replies to them.
 void dissolve_transaction(std::deque<Request>& unanswered) {
   auto each = unanswered.begin() + 1;
   for (; each->kind == Request::Kind::kQueued; ++each) each->kind = Request::Kind::kSingle;
@@ -19,7 +21,7 @@ void dissolve_transaction(std::deque<Request>& unanswered) {
 
 }  // namespace
 
-// With its token, or as one that has seen nothing yet.
+// The session resumes with its sync token if it has one. Otherwise it starts over as a new session.
 std::vector<Request> Session::greet(Request first) {
   using Kind = Request::Kind;
   judge_.emplace(simulation_, machine_, promises_);
@@ -43,8 +45,8 @@ std::vector<Request> Session::greet(Request first) {
 
 void Session::act() {
   Random& random = simulation_.random;
-  // A `quorum` write or `strong` read is judged when its client reads the reply, so that client is
-  // prompt.
+  // A client with `quorum` writes or `strong` reads never reads late, because those guarantees are
+  // checked at the moment when it reads the reply.
   const bool may_dawdle = !promises_.quorum && !promises_.strong && random.chance(0.01);
   if (may_dawdle && traffic_.floods > 0) {
     --traffic_.floods;

@@ -1,5 +1,5 @@
-// An application that reads and writes the keys of keyspace.h. It reads late or never, and moves to
-// other nodes with a token.
+// A client that reads and writes the keys of keyspace.h. It sometimes reads its replies late or
+// never, and sometimes moves to another node with a sync token.
 #pragma once
 
 #include <optional>
@@ -29,7 +29,7 @@ class Session final : public Application {
 
   const bool writes_;
   Workload workload_{simulation_, promises_.quorum ? 0.6 : 0.3};
-  std::optional<ReplyJudge> judge_;  // of the present connection
+  std::optional<ReplyJudge> judge_;  // checks the replies of the current connection
   std::optional<std::string> token_;
   unsigned token_uses_ = 0;
 };

@@ -15,7 +15,7 @@ bool changes_context(const Request& request) {
   return logs_in(request) || request.words[0] == "SELECT";
 }
 
-// A login ends with its user and password.
+// The last two words of a login command are the user and the password.
 std::size_t user_in(const Request& login) { return user_named(*(login.words.end() - 2)); }
 
 bool has_right_password(const Request& login) {
@@ -26,7 +26,8 @@ const LuaScript* script_in(const Request& request) {
   return request.words[0].starts_with("EVAL") ? script_named(request.words[1]) : nullptr;
 }
 
-// A command that is denied ends its transaction.
+// Whether the error reveals a failure or a move of the primary. An EXECABORT "because of previous
+// errors" does not, since any denied command causes it.
 bool shows_trouble(std::string_view error) {
   if (error.find("azimuth:") != std::string_view::npos) return true;
   return says_not_run(error) && !error.ends_with("because of previous errors.");
@@ -91,7 +92,9 @@ bool StatefulJudge::on_reply(const Request& request, const resp::Value& reply) {
   return fitting;
 }
 
-// Over shards, an invalidation waits for the replies that are under way, but not for later ones.
+// Fails if a tracked key has shown two values without an invalidation. This is checked only at a
+// batch's first reply, because in a Redis Cluster an invalidation may wait for the replies in
+// flight.
 void StatefulJudge::check_cache(const Request& request) {
   for (const auto& [key, values] : cached_) {
     if (values.size() < 2) continue;
@@ -103,7 +106,7 @@ void StatefulJudge::check_cache(const Request& request) {
 bool StatefulJudge::fits(const Request& request, const resp::Value& reply) {
   if (reply.type == '>' && !request.words[0].ends_with("SUBSCRIBE")) return false;
   if (reply.is_error()) return take_error(request, reply.text);
-  // Over shards, rights are judged at EXEC.
+  // Permissions are not checked here, because in a Redis Cluster a denial comes only at EXEC.
   if (request.kind == Request::Kind::kQueued) {
     queued_.push_back(request);
     return reply.is_status("QUEUED");
@@ -125,7 +128,7 @@ bool StatefulJudge::take_error(const Request& request, std::string_view error) {
     fail("I16", request, "gets " + std::string(error));
   if (error.starts_with("UNCERTAIN azimuth:")) {
     for (const Step& step : request.steps) std::erase(unanswered_, step.write);
-    if (request.words[0] == "UNWATCH") state_.watch.reset();  // it may have run
+    if (request.words[0] == "UNWATCH") state_.watch.reset();  // The UNWATCH may have run.
     return true;
   }
   if (script_in(request) == &kErrorScript && error == request.words.back()) {
@@ -169,7 +172,8 @@ bool StatefulJudge::take_exec(const Request& request, const resp::Value& reply) 
   return true;
 }
 
-// `write` is the first of its transaction.
+// Fails if the watched key changed before the transaction ran. `write` is the transaction's first
+// write.
 void StatefulJudge::check_watch(WriteId write) {
   const std::vector<ItemStore::Version>& versions = simulation_.items.versions(state_.watch->key);
   const auto next =
@@ -195,8 +199,8 @@ bool StatefulJudge::take_data(const Request& request, const resp::Value& reply) 
          reply.elements[1].text == value_of(simulation_.items.popped_by(step.write));
 }
 
-// The value must have been the key's since the request was sent, and lie between the connection's
-// earlier and later writes.
+// Checks a read. The key must have had the value at some time since the request was sent. The value
+// must not predate the connection's earlier writes, or come from one of its later writes.
 bool StatefulJudge::take_value(const Request& request, const resp::Value& reply) {
   const WriteId value = write_in(reply.text);
   if (value == 0 ? !is_nil(reply) : std::ranges::count(unanswered_, value) != 0) return false;
@@ -315,7 +319,7 @@ void StatefulJudge::take_message(const resp::Value& frame) {
   }
 }
 
-// It must have got all messages that were published before that time.
+// Checks that the subscriber has received every message that was published before `until`.
 void StatefulJudge::check_heard(Time until) {
   if ((hears_errors_ && !promises_.hears_all) || !state_.channel) return;
   const std::vector<ItemStore::Version>& all = simulation_.items.messages(*state_.channel);

@@ -1,14 +1,17 @@
-// I7, I9 and I16 for one connection of a stateful session. From the replies alone it follows the
-// state that redis-server would have for that connection, and holds each frame against that state.
-// What the replies say of writes goes on to the Ledger (I6, I9).
+// Checks I7, I9 and I16 for one connection of a stateful session. The judge derives the
+// connection's state in Redis from the replies alone, and checks each frame against that state. It
+// reports the outcomes of writes to the Ledger (I6, I9). The rules are:
 //
-// Invariants that it checks: only the right password logs in. A command succeeds only if the user
-// may run it, and is denied only if not. A read shows a value of its own database. No transaction
-// runs after a watched key has changed. BLPOP gets the element that it has popped, or waits for its
-// whole timeout. Messages are those of the subscribed channel, in their order and once each. A
-// tracked key that has changed is invalidated. XREAD gets new entries, without a gap. A subscriber
-// misses no message, unless it has asked for errors. Where that is promised, even such a one misses
-// none, and no error shows that the primary has moved.
+// - Only the right password logs in.
+// - A command succeeds only if the user may run it, and is denied only if the user may not.
+// - A read shows a value from its own database.
+// - No transaction runs after a watched key has changed.
+// - BLPOP gets the element that it has popped, or waits for its whole timeout.
+// - Messages come from the subscribed channel, in order and once each.
+// - A tracked key that has changed is invalidated.
+// - XREAD gets new entries, without a gap.
+// - A subscriber misses no message, unless it set AZIMUTH ERRORS on and lacks Promises::hears_all.
+// - With Promises::stays, no error reveals that the primary has moved.
 #pragma once
 
 #include <deque>
@@ -27,9 +30,9 @@ class StatefulJudge {
  public:
   struct Watch {
     ItemStore::Key key;
-    WriteId value = 0;  // when WATCH was answered
+    WriteId value = 0;  // the key's value when WATCH was answered
   };
-  // After the last reply.
+  // The connection's state as of the last reply.
   struct State {
     Context context;
     bool resp3 = false, tracking = false;
@@ -37,15 +40,15 @@ class StatefulJudge {
     std::optional<std::size_t> channel;
   };
 
-  // `machine`: of the azimuth that the connection leads to.
+  // `machine` runs the azimuth that the client is connected to.
   StatefulJudge(Simulation& simulation, std::size_t machine, const Promises& promises)
       : simulation_(simulation), machine_(machine), promises_(promises) {}
 
   const State& state() const { return state_; }
   void on_request(const Request& request, bool alone);
-  // False: the frame is no message and no invalidation.
+  // Handles a pub/sub message or an invalidation. Returns false for any other frame.
   bool on_push(const resp::Value& frame);
-  // This and the functions below return false if the reply cannot be that request's.
+  // This and the functions below return false if `reply` is not a possible reply to `request`.
   bool on_reply(const Request& request, const resp::Value& reply);
 
  private:
@@ -77,19 +80,23 @@ class StatefulJudge {
   WriteOrder order_{promises_};
   State state_;
   WriteId last_message_ = 0;
-  std::size_t next_message_ = 0;  // of the channel; the first that it gets may be an earlier one
+  // The index of the next message expected on the channel. The first message after SUBSCRIBE may be
+  // an earlier one.
+  std::size_t next_message_ = 0;
   bool hears_errors_ = false;
-  bool has_loaded_ = false;       // kSetScript
+  bool has_loaded_ = false;  // whether this connection has loaded kSetScript
   std::vector<Request> queued_;
-  // The writes whose context is not known yet. 0 stands for a login or a SELECT.
+  // The writes whose user and database depend on an unanswered login or SELECT. An entry of 0
+  // stands for that login or SELECT.
   std::deque<WriteId> unsettled_;
   std::vector<WriteId> unanswered_;
   std::map<ItemStore::Key, WriteId> written_;
   std::map<ItemStore::Key, std::set<WriteId>>
-      cached_;  // all that it has read since an invalidation
-  // After a loss EXEC answers nil to whoever has sent WATCH, whatever the reply to that was.
+      cached_;  // the values read from each tracked key since its last invalidation
+  // Whether the client has sent WATCH, even if that failed. EXEC may then answer nil, as it does
+  // after azimuth has lost the connection to Redis.
   bool sent_watch_ = false;
-  bool first_of_batch_ = false;  // the next reply's request
+  bool first_of_batch_ = false;  // whether the next reply is the first of its batch
 };
 
 }  // namespace azimuth::sim

@@ -80,7 +80,9 @@ void StatefulSession::add_habit(Batch& batch) {
   switch (habit_) {
     case Habit::kAll:
       return add_any(batch);
-    case Habit::kWrites:  // so seldom that the others mostly wait, or have what is current
+    // Keys change rarely, so that blocked clients mostly wait and tracked values mostly stay
+    // current.
+    case Habit::kWrites:
       batch.push_back(write("PUBLISH", kFirstChannel + slot));
       if (random_.chance(0.03)) batch.push_back(write("SET", slot));
       if (random_.chance(0.01)) batch.push_back(write("RPUSH", kFirstList + slot));
@@ -103,8 +105,9 @@ void StatefulSession::add_habit(Batch& batch) {
   }
 }
 
-// It unsubscribes only after a message, so it is never served again if its subscription is lost.
-// Somebody publishes directly at Redis meanwhile.
+// Publishes a message directly at Redis, and adds the subscriber's next requests. The session
+// unsubscribes only after receiving a message, so a lost subscription shows up as a session that is
+// never served.
 void StatefulSession::listen(Batch& batch) {
   const StatefulJudge::State& state = judge_->state();
   publish_directly(*state.channel);
@@ -145,7 +148,8 @@ void StatefulSession::add_any(Batch& batch) {
   }
 }
 
-// What may follow these depends on their replies.
+// May add WATCH, SUBSCRIBE or SCAN. These end a batch, because the next requests depend on their
+// replies.
 void StatefulSession::add_last(Batch& batch) {
   if (random_.chance(0.1)) {
     batch.push_back(about("WATCH", any_slot()));
@@ -185,7 +189,8 @@ Request StatefulSession::login() {
   return plain_words(std::move(words));
 }
 
-// Databases from 64 on are not shared.
+// Returns a random command that is not about keys. Database 64 is included because azimuth shares
+// no connections for databases from 64 on.
 Request StatefulSession::setting() {
   const std::uint64_t which = random_.below(100);
   if (which < 35) {
@@ -259,15 +264,17 @@ std::int64_t StatefulSession::any_timeout_ms() {
   return habit_ == Habit::kAll ? random_.mostly_little(10, 900) : random_.between(10, 2000);
 }
 
-// Its number decides the size of its value. Large ones take most of a run's time. Of a request
-// above 4 KiB azimuth keeps no copy that could move with its client.
+// Returns a new write id, which also determines the value's size. Large values are made rare
+// because they slow the run. A session that must stay connected gets only small values, because
+// azimuth keeps no copy of a request above 4 KiB to resend to a new primary.
 WriteId StatefulSession::new_write() {
   const WriteId id = simulation_.new_write();
   if (promises_.stays && key_of(id) >= kMediumKey) return new_write();
   return key_of(id) != kLargeKey || random_.chance(0.05) ? id : new_write();
 }
 
-// Sessions with one habit meet in two slots, which all users may use.
+// Sessions with a single habit use only slots 1 and 2, which all users may access, so that they
+// touch the same keys.
 std::size_t StatefulSession::any_slot() {
   if (habit_ != Habit::kAll) return 1 + random_.below(2);
   if (random_.chance(0.5)) last_slot_ = random_.below(kKeySlots);
@@ -284,7 +291,8 @@ bool StatefulSession::take_push(const resp::Value& frame) {
   return true;
 }
 
-// It cannot go on without these, since it has sent what relies on them.
+// The session reconnects if MULTI or UNSUBSCRIBE fails, because it has already sent requests that
+// rely on their success.
 bool StatefulSession::goes_on(const Request& request, const resp::Value& reply) {
   if (reply.is_error())
     return request.kind != Request::Kind::kMulti && request.words[0] != "UNSUBSCRIBE";

@@ -14,7 +14,7 @@
 
 namespace azimuth::sim {
 
-// All of it, or one thing again and again.
+// What a session does. kAll mixes all activities, and each other value repeats a single one.
 enum class Habit : std::uint8_t {
   kAll,
   kWrites,
@@ -72,16 +72,17 @@ class StatefulSession final : public Application {
 
   const Habit habit_;
   Random& random_ = simulation_.random;
-  std::optional<StatefulJudge> judge_;  // of the present connection
-  Batch unsent_;                        // from the middle of a transaction on
-  // An iteration goes on over connections and nodes.
+  std::optional<StatefulJudge> judge_;  // checks the replies of the current connection
+  Batch unsent_;  // the remainder of a batch that was split inside a transaction
+  // The SCAN cursor. It is kept when the session reconnects, even to another node.
   std::string cursor_ = "0";
   std::bitset<kScannedKeys> scanned_;
   std::size_t last_slot_ = 0;
-  bool has_heard_ = false;  // a message, since it last acted
+  bool has_heard_ = false;  // whether a message has arrived since the last listen()
 };
 
-// Also draws whether the servers of this run refuse SELECT.
+// Adds the stateful sessions to `sessions`, and decides at random whether this run's servers refuse
+// some SELECTs.
 void start_stateful_sessions(Simulation& simulation, Traffic& traffic, bool sharded,
                              std::deque<StatefulSession>& sessions);
 

@@ -13,7 +13,8 @@ constexpr Time kTimeoutSlack = ms(25);
 }  // namespace
 
 void WaitJudge::on_command(std::size_t machine, WriteId id, Time timeout) {
-  if (simulation_.server(machine).sharding != nullptr) return;  // I16 is not promised there
+  // I16 is not promised for a Redis Cluster.
+  if (simulation_.server(machine).sharding != nullptr) return;
   const std::optional<Time> left = waits_[id].left;
   if (!left || (timeout != 0 && timeout - kTimeoutSlack <= std::max<Time>(*left, 0))) return;
   simulation_.fail(machine, "I16",

@@ -1,8 +1,9 @@
-// I16 for blocking commands, watched at Redis, which alone sees that one is sent again.
+// Checks I16 for blocking commands. The check runs at Redis, because clients cannot see that
+// azimuth resends a command.
 //
-// Invariants that it checks: a command that a demotion has ended comes back with no more than the
-// rest of its timeout. An XREAD of a client that is to notice nothing comes back for the same
-// entries, also if it began with `$`.
+// A command that was interrupted by the primary's demotion must be resent with at most its
+// remaining timeout. After expect_every_entry(), a resent XREAD must skip no entry, even if the
+// client asked for `$`.
 #pragma once
 
 #include <map>
@@ -14,7 +15,7 @@ namespace azimuth::sim {
 
 class Simulation;
 
-// Each command goes by its number (catalog.h).
+// Commands are identified by the id that number_in() of catalog.h returns.
 class WaitJudge {
  public:
   explicit WaitJudge(Simulation& simulation) : simulation_(simulation) {}
@@ -23,9 +24,9 @@ class WaitJudge {
   void expect_every_entry(WriteId id) { waits_[id].every_entry = true; }
 
   // --- at a Redis
-  // `timeout`: 0 is for ever.
+  // Call when a blocking command arrives. A `timeout` of 0 means no timeout.
   void on_command(std::size_t machine, WriteId id, Time timeout);
-  // An XREAD asks for what follows so many entries.
+  // Call when an XREAD asks for the entries that follow the stream's first `after` entries.
   void on_read(std::size_t machine, WriteId id, std::size_t after);
   void on_unblocked(WriteId id, Time left) { waits_[id].left = left; }
 
