@@ -40,25 +40,25 @@
 
 /* Sets of writes are bits. Only the assertion looks at them; the rules see positions. */
 byte promised[3] = 1, accepted[3] = 1;
-bool led[3], rested[3];                    /* in its accepted epoch */
+bool led[3], rested[3];                    /* In its accepted epoch, the member has led, or has stopped cleanly. */
 bool leads[3];
-byte data[3], at[3] = POSITION(1, 0);      /* Redis; without a position it has restarted from its AOF */
-bool intact[3] = true;                     /* or else it has restarted */
-byte file[3], file_at[3] = POSITION(1, 0); /* what outlasts a power cut */
-bool rewrites[3];                          /* the AOF lacks a full copy */
+byte data[3], at[3] = POSITION(1, 0);      /* Redis's writes and position, which is 0 after loading an AOF. */
+bool intact[3] = true;                     /* False after Redis has restarted. */
+byte file[3], file_at[3] = POSITION(1, 0); /* The writes and the position that survive a power cut. */
+bool rewrites[3];                          /* The AOF has not yet been rewritten after a full resync. */
 byte checkpoint[3] = POSITION(1, 0), file_checkpoint[3] = POSITION(1, 0);
 byte covered[3], file_covered[3];          /* the writes before that checkpoint */
 byte checkpoints_from[3];
 byte table = 1;                            /* the epoch in which the fork table begins */
 
-bool counted = true; /* member 2, by the first leader */
-byte behind;         /* its record in group.members */
-byte copied;         /* what member 2 has told that leader that it holds */
-byte renew, told;    /* the record in a Renew on its way, and as member 2 has it */
-bool was_in_sync;    /* member 2, within the last two rounds */
+bool counted = true; /* Whether the first leader counts the copies of member 2. */
+byte behind;         /* The first leader's record, in group.members, of where member 2 fell behind. */
+byte copied;         /* The writes that member 2 has confirmed to the first leader. */
+byte renew, told;    /* The value of `behind` in a Renew in flight, and the value that member 2 has received. */
+bool was_in_sync;    /* Whether member 2 was in sync within the last two rounds. */
 
 bool was_put_back;
-byte bare; /* acknowledged without a checkpoint */
+byte bare; /* The writes that were acknowledged without a checkpoint. */
 byte acknowledged, writes, faults, epoch = 1;
 
 #define HAS_AOF(n) IN(n, AOFS)
@@ -201,7 +201,7 @@ inline stop_counting() { d_step { FIRST_LEADS && counted; counted = false } }
 inline record() { d_step { FIRST_LEADS && !counted && behind == 0; behind = (WAITS(0) -> checkpoint[0] : at[0]) } }
 inline send_renew() { d_step { FIRST_LEADS && promised[2] == 1; renew = behind } }
 
-/* By a Grant, which may come after the voter's Redis has restarted. */
+/* A Grant makes the leader count member 2 again. It may arrive after that member's Redis has restarted. */
 inline count_again() {
   d_step { FIRST_LEADS && was_in_sync; behind = 0; counted = true; acknowledged = acknowledged | copied }
 }
@@ -265,7 +265,7 @@ inline rank_of(n) {
 #endif
 }
 
-/* fullest(), where any of equals may come first */
+/* Models fullest(). Any of several equally ranked members may win. */
 inline is_fullest(voters, best) {
   top_rank = 0;
   EACH(i) { rank_of(i); top_rank = MAX(top_rank, IN(i, voters) * rank) }
@@ -273,7 +273,7 @@ inline is_fullest(voters, best) {
   wins = (trusted -> best == leader : rank == top_rank)
 }
 
-/* held_by_files(): a person decides */
+/* Models held_by_files(): if the files cannot be compared, nobody wins and an operator decides. */
 inline doubt_files(voters, best) {
   files = 0; gap = false;
   EACH(i) {
@@ -287,7 +287,7 @@ inline doubt_files(voters, best) {
   wins = wins && (whole || trusted || files == 0 || !gap)
 }
 
-/* All that it has, unless its file ends between a write and the checkpoint that the acknowledgement waited for. */
+/* The writes that member n holds, except any whose awaited checkpoint is missing from the AOF that it loaded. */
 #define KEPT_BY(n) (at[n] != 0 -> data[n] : data[n] & (covered[n] | bare))
 #define IS_EXCUSED(n, voters) (n == 2 && !IN(2, voters) && behind != 0 && !whole)
 inline elect(voters, best) {

@@ -23,14 +23,14 @@ typedef Node {
 }
 Node node[3];
 
-/* A ballot, the leadership that comes of it, and their messages. The first one has taken place. */
+/* A ballot (one attempt at an election), the resulting leadership, and their messages. Ballot 0 is already won. */
 typedef Ballot {
   byte epoch, coordinator;
   byte released;            /* the coordinator's own epoch, whose lease it gives up */
-  byte promises;            /* the voters that have sent one, as bits */
+  byte promises;            /* The voters that have promised, as bits. */
   byte winner = NOBODY;
-  bool leads;               /* the winner does */
-  byte grant[2]             /* the latest Grant of each length: that length, less the ticks since its question */
+  bool leads;               /* Whether the winner is leading now. */
+  byte grant[2]             /* For each lease length, the ticks left of the latest Grant, counted from its Renew. */
 }
 Ballot ballot[BALLOTS + 1];
 byte ballots, restarts;
@@ -85,7 +85,7 @@ inline announce(n, b) {
   }
 }
 
-/* Also a restarted leader that goes on with its epoch. */
+/* The winner begins to lead. This also models a restarted leader that resumes its epoch. */
 inline on_elected(n, b) {
   d_step {
     B.winner == n && !B.leads && N.promised == B.epoch && N.promised_to == B.coordinator;
@@ -125,7 +125,7 @@ inline on_grant(n, b, granted) {
   }
 }
 
-/* It has forgotten when it last granted a lease, so it waits for a whole one. */
+/* A restarted voter has forgotten when it last granted a lease, so it waits for a full lease period. */
 inline restart(n, new_length) {
   d_step {
     restarts < RESTARTS;

@@ -29,12 +29,14 @@ def search(model: pathlib.Path, words: list[str], exhaustive: bool) -> tuple[boo
     """Whether the outcome is the expected one, and what to say about it."""
     switches = [f"-D{word}" for word in words]
     with tempfile.TemporaryDirectory(prefix="azimuth-model-") as folder:
-        pathlib.Path(folder, model.name).symlink_to(model)  # a trail is written beside the model
+        # Spin writes its error trail beside the model, so link the model into the temporary folder.
+        pathlib.Path(folder, model.name).symlink_to(model)
         output(folder, "spin", *switches, "-a", model.name)
-        # A defect is found in less time than optimising takes.
+        # A search for a deliberate defect ends so soon that optimising the verifier would not pay.
         output(folder, THROUGH_CCACHE, "gcc", "-O1" if exhaustive else "-O0", "-w", "-DSAFETY", "-DNOREDUCE",
                "-DNOFAIR", f"-DMEMLIM={MEMORY_MB}", "-c", "pan.c")
-        output(folder, "gcc", "-o", "pan", "pan.o")  # apart, since ccache keeps nothing of a command that links
+        # Linking is a separate step, because ccache does not cache a command that links.
+        output(folder, "gcc", "-o", "pan", "pan.o")
         said = output(folder, "./pan", "-E", "-n", f"-m{STEPS_MAX}", "-w22")
         violated = re.search(r"assertion violated.*", said)
         states = re.findall(r"(\S+) states, stored", said)

@@ -17,10 +17,10 @@
 #define IS_MAJORITY(set, of) (2 * COUNT((set) & (of)) > COUNT(of))
 #define EACH(v) for (v : 0 .. 2)
 #define VERSIONS (EPOCHS + CHANGES + 1)
-#define LATE 3 /* in place of a node: the delayed Renew */
+#define LATE 3 /* The array index that holds the delayed Renew instead of a node. */
 
 /* The electorate. `from_old_disk` is for the assertion alone. */
-byte voters[4], stamp[4], version[4]; /* stamp: its leader's epoch */
+byte voters[4], stamp[4], version[4]; /* `stamp` is the epoch of the electorate's leader. */
 bool from_old_disk[4];
 
 /* The versions that a majority has saved, each with a digest of its leader and voters; 0: not remembered. */
@@ -29,7 +29,7 @@ byte digests[4 * VERSIONS], last_committed[4];
 #define DIGEST_OF(n) (8 * n + voters[n])
 
 byte promised[3], accepted[4], saved_by[3]; /* saved_by: who has granted this leader's electorate, as bits */
-bool leads[3], forgetful, put_back;         /* the last two: of the founder */
+bool leads[3], forgetful, put_back;         /* `forgetful` and `put_back` describe the founder. */
 byte late_from, changes, epoch = 1;
 
 hidden byte i, v, ranges, clash;
@@ -206,6 +206,6 @@ proctype node(byte n; byte p; byte q) {
 
 init {
   atomic { d_step { first_day() }; run node(0, 1, 2); run node(1, 0, 2); run node(2, 0, 1) }
-  /* Once both others have heard that a majority has saved a later version. */
+  /* The founder's disk is put back only after both other nodes know that a majority has saved a later version. */
   d_step { FIRST == 1 && last_committed[1] > 1 && last_committed[2] > 1; put_back = true; first_day() }
 }
