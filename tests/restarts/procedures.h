@@ -28,14 +28,16 @@ class Procedure {
   virtual bool advance(World& world) = 0;
   // Whether clients write during the procedure.
   virtual bool has_writers() const { return true; }
-  // Called at the end of the run, once the cluster has recovered. `disturbed`: by a restart.
+  // Called at the end of the run, once the cluster has recovered. `disturbed` is true if the run
+  // injected a restart.
   virtual void check_result(World& /*world*/, bool /*disturbed*/) const {}
 };
 
 struct NamedProcedure {
   const char* name;
   std::unique_ptr<Procedure> (*make)();
-  std::string harmed;  // the member that loses its vote or its memory by the procedure, if any
+  // The member that loses its vote or its in-memory data through the procedure, or empty.
+  std::string harmed;
 };
 const std::vector<NamedProcedure>& procedures();
 

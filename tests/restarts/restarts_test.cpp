@@ -39,7 +39,8 @@ Search pairs() {
   return {{{kItsData, kNoRestart}, {kNoRestart, kOlderData}, {kItsData, kNothing}}, 2, true};
 }
 
-// Plays `scene` with `injections`, and then with each further one. Returns the number of runs.
+// Plays `scene` with `injections`, then recurses with each restart that could follow them, up to
+// `search.depth` restarts. Returns the number of runs.
 std::size_t explore(const Scene& scene, const Search& search, std::vector<Injection> injections) {
   const std::vector<Opening> openings = play(scene, injections);
   std::size_t runs = 1;
@@ -58,7 +59,9 @@ std::size_t explore(const Scene& scene, const Search& search, std::vector<Inject
 
 void explore_all(const Cluster& cluster, const Search& search) {
   Words slow_ones = cluster.voters;
-  slow_ones.front().clear();  // a slow primary would only make all messages slow
+  // Try "no slow voter" in place of the primary, since a slow primary would only delay all
+  // messages.
+  slow_ones.front().clear();
   for (const NamedProcedure& procedure : procedures()) {
     DYNAMIC_SECTION(procedure.name) {
       std::size_t runs = 0;
@@ -81,7 +84,8 @@ TEST_CASE("two members and a witness", "[checks]") {
   explore_all({{kPrimary, kReplica, kWitness}}, singles());
 }
 
-// Such a coordinator does not say which process has won, so the winner must rely on its data_dir.
+// In 0.4.0, the coordinator of an election names the winning node but not its process. So a winner
+// that has restarted must rely on its data_dir.
 TEST_CASE("a coordinator of release 0.4.0", "[checks][mixed]") {
   explore_all({{kPrimary, kReplica, "c3"}, true}, {{{kItsData, kNothing}}, 1, false});
 }

@@ -17,7 +17,8 @@ using test::Step;
 // The delay of the slow voter, each way. A coordinator repeats its Prepare within such a round
 // trip, and still waits for the answer.
 constexpr std::int64_t kSlowMs = 40;
-constexpr std::int64_t kWriteEveryMs = 30;  // shorter, so that the slow voter always lacks a write
+// This is shorter than kSlowMs, so that the slow voter always lacks a write.
+constexpr std::int64_t kWriteEveryMs = 30;
 constexpr std::int64_t kSkipMsMax = 20;
 constexpr std::int64_t kOperatorMs = 6000;
 constexpr std::int64_t kRecoveryMsMax = 30'000;
@@ -97,7 +98,7 @@ class Trial {
 
   // Writes until a write is acknowledged, which World then requires of every later leader.
   void write_with_quorum(const std::string& word) {
-    std::uint64_t written_in = 0;  // an epoch
+    std::uint64_t written_in = 0;  // the epoch in which the word was last written
     run_until("a write is acknowledged", [&] {
       if (written_in != world_.epoch() && world_.write(word)) written_in = world_.epoch();
       return world_.is_acknowledged(word);
@@ -141,8 +142,9 @@ class Trial {
     restart_node(at.node, how.node);
   }
 
-  // A node that does nothing between two steps of one millisecond gets only the first as an
-  // opening, because a restart at the second would have the same effect.
+  // Records which nodes could restart at this step. An idle node is recorded only once per
+  // millisecond, because restarting it at a later step of that millisecond would have the same
+  // effect.
   void note_openings(std::size_t number, const Step& step) {
     for (const auto& [id, node] : world_.nodes()) {
       const bool acts = id == step.node;
@@ -173,8 +175,8 @@ class Trial {
     world_.start(id);
   }
 
-  // A voter without its data_dir cannot vote. If that and the procedure together leave no majority
-  // unharmed, the cluster may wait for an operator.
+  // A voter without its data_dir cannot vote, and the procedure may harm a second voter. If the
+  // unharmed voters are no majority, the cluster is allowed to wait for an operator.
   void lose_data_dir(const std::string& id) {
     world_.node(id).disk.reset();
     const std::string& other = scene_.procedure->harmed;
@@ -204,11 +206,11 @@ class Trial {
   const Scene& scene_;
   World world_;
   std::unique_ptr<Procedure> procedure_;
-  std::span<const Injection> injections_;  // those that are still to come
+  std::span<const Injection> injections_;  // the restarts that are still to come
   std::map<std::string, Files> older_;
   std::int64_t next_write_ = 0;
   std::optional<std::int64_t> operator_at_;  // set only if the cluster may need an operator
-  std::set<std::string> lost_data_;          // the voters whose Redis has restarted with less
+  std::set<std::string> lost_data_;  // the voters whose Redis has restarted with older or no data
   std::size_t steps_ = 0;
   std::vector<Opening> openings_;
   std::map<std::string, std::int64_t> opened_at_;  // the time of each node's last opening

@@ -12,8 +12,9 @@
 namespace azimuth::restarts {
 
 struct Cluster {
-  Words voters;                      // sorted
-  bool has_old_coordinator = false;  // results of ballots are announced as by release 0.4.0
+  Words voters;  // sorted
+  // If true, election results are announced as in release 0.4.0, without Elected::boot.
+  bool has_old_coordinator = false;
 };
 
 struct Scene {
@@ -26,7 +27,7 @@ struct Scene {
 enum class Finds : std::uint8_t {
   kNoRestart,
   kItsData,
-  kOlderData,  // from before the procedure, and before the last acknowledged write
+  kOlderData,  // The files date from before the procedure, and lack the last acknowledged write.
   kNothing,
 };
 
