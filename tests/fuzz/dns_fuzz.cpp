@@ -1,5 +1,6 @@
-// Any bytes as a DNS query, and as another node's listing: no crash, and a response that libresolv
-// can read, that fits the asker's size and that is not taken for a query itself.
+// Parses arbitrary bytes as a DNS query, and as another node's listing of its services. Nothing may
+// crash. The response must be readable by libresolv, must fit the client's UDP size limit, and must
+// not itself parse as a query.
 #include <arpa/nameser.h>
 
 #include <cstdint>

@@ -1,6 +1,6 @@
-// REST responses. Whatever Redis sends, and however it is cut up, the body is the same, a complete
-// one is valid JSON, and an event is one line. The first byte chooses the cuts, the second the
-// call.
+// Fuzzes the translation of Redis's replies into REST responses. The body must not depend on how
+// the input is split into pieces, a complete JSON body must be valid, and each event must be one
+// line. The input's first byte chooses the splits, and the second the kind of call.
 #include <openssl/evp.h>
 
 #include <cstdint>
@@ -87,7 +87,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   constexpr CallKind kKinds[] = {CallKind::kCommand, CallKind::kPipeline, CallKind::kTransaction};
   const CallKind kind = kKinds[data[1] % 3];
   const auto format = static_cast<Format>(data[1] / 3 % 3);
-  if (kind == CallKind::kTransaction && format == Format::kResp2) {  // no call has both
+  // No real call is a transaction in RESP2 format, so this combination tests single values instead.
+  if (kind == CallKind::kTransaction && format == Format::kResp2) {
     as_value(text, data[0]);
     return 0;
   }

@@ -1,6 +1,7 @@
-// REST requests. The input is read as HTTP and as a JSON body; its first byte chooses the cuts.
-// Whatever is accepted must become exactly the announced number of RESP commands, and JSON must
-// mean what it means to nlohmann-json, however it is cut up and moved out of memory.
+// Fuzzes REST requests. The input is read both as HTTP and as a JSON body, and its first byte
+// chooses how it is split into pieces. An accepted request must yield exactly the announced number
+// of RESP commands. JSON must parse as in nlohmann-json, even if parts of the commands are moved
+// out of memory meanwhile.
 #include <cstdint>
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -42,7 +43,7 @@ bool is_command(const Json& value) {
 }
 
 void compare_with_reference(const std::string& text, bool many, const Commands* ours) {
-  // The reference stops at a NUL.
+  // The reference parser, nlohmann-json, stops at a NUL byte. Ours must reject such input.
   if (text.find('\0') != std::string::npos) {
     AGREE(ours == nullptr);
     return;
@@ -52,7 +53,7 @@ void compare_with_reference(const std::string& text, bool many, const Commands* 
   try {
     (many ? list : list[0]) = Json::parse(text);
   } catch (const Json::exception& error) {
-    // It also rejects numbers beyond a double, and half of a surrogate pair.
+    // Unlike our parser, the reference rejects numbers too large for a double, and lone surrogates.
     AGREE(error.id == 406 || std::string_view(error.what()).find("surrogate") != std::string::npos);
     return;
   }
@@ -105,7 +106,7 @@ void as_json(const std::string& text, unsigned choice) {
   AGREE(adapted || restored.view() == whole.in_memory());
 }
 
-// Nothing of a request may add a line to the response's head, or spoil its JSON.
+// Checks that no request can inject a header line into the response, or make its JSON invalid.
 void check_response(const HttpHead& request, const Failure& failure) {
   const std::string origins[] = {"http://a", "*"};
   Bytes head, body;
