@@ -385,7 +385,7 @@ class Consensus : private ConsensusState {
   Elected result_of_ballot() const;
   void announce(Instant now, const std::string& winner);
   bool still_holds(const Elected& elected) const;
-  void take_over(Instant now, const Elected& elected);
+  void become_leader(Instant now, const Elected& elected);
   void fail_ballot(Instant now, Why reason);
   bool gives_up_absent(Instant now, const Choice& choice);
   void on_elected(Instant now, std::string_view from, const Elected& elected);

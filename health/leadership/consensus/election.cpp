@@ -402,7 +402,7 @@ void Consensus::announce(Instant now, const std::string& winner) {
   adopt(elected.electorate);
   const Instant balloted = ballot_->begun;
   ballot_.reset();
-  take_over(now, elected);
+  become_leader(now, elected);
   lead->balloted = balloted;
   lead_progress(now);
   send_rounds(now);
@@ -419,7 +419,7 @@ bool Consensus::still_holds(const Elected& elected) const {
          pending_->run_id == redis.run_id;
 }
 
-void Consensus::take_over(Instant now, const Elected& elected) {
+void Consensus::become_leader(Instant now, const Elected& elected) {
   Why awaited = elected.forced ? why : Why{};
   if (elected.forced && state.electorate.epoch != elected.epoch) {
     state.electorate.version += kForcedStep;
@@ -457,7 +457,7 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   // If this node leaves the result unused, the ballot times out, and the next one compares anew.
   if (!still_holds(elected)) return;
   adopt(elected.electorate);
-  if (in_group()) take_over(now, elected);
+  if (in_group()) become_leader(now, elected);
 }
 
 void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotOver& over) {
