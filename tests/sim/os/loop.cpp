@@ -119,7 +119,8 @@ uv_timer_t* Loop::next_timer() const {
 
 void Loop::run_timers() {
   for (uv_timer_t* timer = nullptr; (timer = next_timer()) && timer->timeout <= loop_->time;) {
-    if (std::exchange(second_, loop_->time / 1000) != second_) timers_in_second_ = 0;
+    const auto second = loop_->time / 1000;
+    if (std::exchange(second_, second) != second) timers_in_second_ = 0;
     if (++timers_in_second_ == timers_per_second_max) return program_.on_spin();
     uv_timer_stop(timer);
     if (timer->repeat != 0) uv_timer_start(timer, timer->timer_cb, timer->repeat, timer->repeat);
