@@ -3,31 +3,21 @@
 #include <utility>
 
 #include "conf/pod_name.h"
-#include "conf/text.h"
 #include "health/leadership/policies.h"
 
 namespace azimuth::policy {
 namespace {
 
-std::string unknown_data(const std::string& node) {
-  return "the Redis of " + node +
-         " holds data of unknown origin, and to join would wipe them: stop that "
-         "redis-server, move its dump and append-only files away and start it empty; or, if "
-         "the cluster has no primary, make it the primary with AZIMUTH ELECT FORCE " +
-         node + std::string(kForceCosts);
+Why unknown_data(const std::string& node) {
+  return {WhyCode::kUnknownData, {node}, {}, Remedy::kEmptyOrForce, {node}};
 }
 
 Why why_no_primary(const Core& core, Instant now) {
-  if (!core.in_group())
-    return core.why.empty() ? Why{"waiting to hear from the other nodes"} : core.why;
+  if (!core.in_group()) return core.why.empty() ? Why{WhyCode::kAwaitsContact} : core.why;
   const Names missing = core.silent_voters();
-  if (!core.hears_majority()) {
-    return {"no majority of the voters " + listed(core.state.electorate.voters) +
-                ": no word from " + listed(missing),
-            "; if they are lost for good, start empty ones under their names, and then AZIMUTH "
-            "ELECT FORCE <node> with the data, or go on without them by `azimuth region lost " +
-                joined(missing, " ") + "`"};
-  }
+  const std::string voters = listed(core.state.electorate.voters);
+  if (!core.hears_majority())
+    return {WhyCode::kNoMajority, missing, {voters}, Remedy::kReplaceVoters};
   Names forgetful;
   for (const auto& [node, known] : core.peers) {
     const bool forgot = !known.facts.has_state || known.forgetful;
@@ -35,35 +25,27 @@ Why why_no_primary(const Core& core, Instant now) {
   }
   if (core.state.electorate.voters.size() - missing.size() - forgetful.size() <
       core.state.electorate.majority()) {
-    return {listed(forgetful) +
-                " lost the election history, and the others are no majority of the voters " +
-                listed(core.state.electorate.voters),
-            "; AZIMUTH ELECT FORCE <node> goes on" + std::string(kForceCosts)};
+    return {WhyCode::kHistoryLost, forgetful, {voters}, Remedy::kForce};
   }
-  if (core.state.forgetful)
-    return {"this node has lost its state, and votes again when a primary has admitted it"};
+  if (core.state.forgetful) return {WhyCode::kStateLost};
   if (!core.why.empty()) return core.why;
-  if (now < core.resting_until)
-    return {"just started: a lease that this node may have granted before runs out first"};
-  return {missing.empty() ? "an election is under way"
-                          : "an election is under way; no word from " + listed(missing)};
+  if (now < core.resting_until) return {WhyCode::kJustStarted};
+  return {
+      WhyCode::kElecting, missing, {missing.empty() ? "" : "; no word from " + listed(missing)}};
 }
 
 }  // namespace
 
-std::string taken_out(const Core& core, PodCount pods) {
+Why taken_out(const Core& core, PodCount pods) {
   if (pods.replicas != 0 &&
       pod_ordinal(core.settings.stateful_set, core.settings.node) >= pods.replicas) {
-    return core.settings.node + " is out of the cluster until the replicas of the StatefulSet " +
-           core.settings.stateful_set + " include it";
+    return {WhyCode::kScaledOut, {core.settings.node}, {core.settings.stateful_set}};
   }
-  // Do not reword "taken out": scripts look for these words in /status and /readyz.
-  return core.settings.node + " was taken out of the cluster by an operator; `azimuth member add " +
-         core.settings.node + "` at any other node adds it again";
+  return {WhyCode::kRemoved, {core.settings.node}, {}, Remedy::kAddMember};
 }
 
 std::string not_the_primary(const Core& core) {
-  return core.view.leader.empty() ? "there is no primary: " + core.view.why
+  return core.view.leader.empty() ? "there is no primary: " + core.view.why.text()
                                   : core.settings.node + " is not the primary any more: try again";
 }
 
@@ -76,7 +58,7 @@ std::string why_no_force(const Core& core, PodCount pods, const std::string& nod
     return node + " was removed from the cluster; azimuth member add " + node +
            " adds it again, once there is a primary";
   }
-  if (core.removed()) return taken_out(core, pods);
+  if (core.removed()) return taken_out(core, pods).text();
   if (!core.has_redis(node)) return node + " is no member that is known here";
   if (!core.in_group()) {
     for (const auto& [other, known] : core.peers) {
@@ -109,7 +91,7 @@ std::vector<Event> Advice::take_warnings(Instant now) {
                                 " the primary region; azimuth region reset ends that"});
   }
   if (!std::exchange(stayed_out_, core_.stays_out) && core_.stays_out)
-    events.push_back({"stays_out", unknown_data(own.node), LogLevel::kWarn});
+    events.push_back({"stays_out", unknown_data(own.node).text(), LogLevel::kWarn});
   Names older;
   if (core_.lead)
     older = core_.leading(now) && core_.lead->ready ? too_old_for(core_, own.node) : too_old;
@@ -119,38 +101,39 @@ std::vector<Event> Advice::take_warnings(Instant now) {
   return events;
 }
 
-std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) const {
+Reasons Advice::explain(Instant now, const GroupView& seen, PodCount pods) const {
   const std::string& self = core_.settings.node;
   const auto lags = [&](const std::string& voter) {
     const std::optional<Grant>& grant = core_.known_of(voter).grant;
     return !grant || (grant->has_redis && !grant->in_sync);
   };
-  std::string text;
+  Reasons reasons;
   if (seen.leader.empty()) {
-    text = worded(why_no_primary(core_, now));
+    reasons = with_safest_advice(why_no_primary(core_, now));
   } else if (core_.stays_out) {
-    text = unknown_data(self);
+    reasons = unknown_data(self);
   } else if (core_.lead && !core_.lead->forced_while.empty() &&
              std::ranges::any_of(core_.other_voters(), lags)) {
-    const std::string before = core_.lead->forced_while.text();
-    text = self + " was elected by force; before that: " + before.substr(0, before.find(';'));
+    reasons = Why{WhyCode::kElectedByForce, {self}, {core_.lead->forced_while.fact()}};
   } else {
-    text = why_too_old(too_old, self);
+    reasons = coded(WhyCode::kRedisTooOld, why_too_old(too_old, self), too_old);
   }
-  const auto add = [&](const std::string& more) { text += (text.empty() ? "" : "; ") + more; };
   Names strangers;  // nodes on the voter list that belong to another cluster of the same name
   for (const std::string& node : core_.foreign)
     if (core_.state.electorate.has(node)) strangers.push_back(node);
-  if (!strangers.empty()) add(core_.other_group(strangers));
-  if (now < core_.put_back.until) add(core_.put_back_in_words());
-  if (seen.removed) add(taken_out(core_, pods));
+  if (!strangers.empty())
+    reasons.add(coded(WhyCode::kOtherCluster, core_.other_group(strangers), strangers));
+  if (now < core_.put_back.until)
+    reasons.add(coded(WhyCode::kOldDataDir, core_.put_back_in_words(), {core_.put_back.node}));
+  if (seen.removed) reasons.add(taken_out(core_, pods));
   const std::string& trouble = core_.redis.trouble;
-  if (!trouble.empty() && text.find(trouble) == std::string::npos) add(self + ": " + trouble);
-  return text;
+  if (!trouble.empty() && !reasons.repeats(trouble))
+    reasons.add({WhyCode::kRedisUncontrolled, {self}, {trouble}});
+  return reasons;
 }
 
-std::string Advice::worded(const Why& why) const {
-  if (why.force_advice.empty()) return why.fact;
+Reasons Advice::with_safest_advice(const Why& why) const {
+  if (!why.advises_force()) return why;
   // Do not advise a forced election while a live node is merely waiting for its disk.
   Names loading, hanging;
   if (core_.slow_save >= kSaveHangs) hanging.push_back(core_.settings.node);
@@ -161,18 +144,19 @@ std::string Advice::worded(const Why& why) const {
     if (counts && known.facts.slow_save >= kSaveHangs) hanging.push_back(node);
   }
   std::ranges::sort(loading);
-  if (hears_other_key && !core_.silent_voters().empty()) {
-    return why.fact +
-           "; datagrams arrive with another cluster key: give all nodes the same cluster.key_file";
-  }
+  const auto instead_of_force = [&](Why obstacle) {
+    Reasons reasons = why.advising(Remedy::kNone);
+    reasons.add(std::move(obstacle));
+    return reasons;
+  };
+  if (hears_other_key && !core_.silent_voters().empty())
+    return instead_of_force({WhyCode::kOtherKey});
   if (!hanging.empty() && core_.hears_majority())
-    return why.fact + "; the disk of " + listed(hanging) + " hangs: fix that";
+    return instead_of_force({WhyCode::kDiskHangs, hanging});
+  if (!loading.empty()) return instead_of_force({WhyCode::kAwaitsLoading, loading});
   // The awaited nodes run, and only their Redis is down. So the operator can repair or discard the
   // data at those nodes.
-  if (loading.empty() && why.fact.starts_with("waiting for the Redis of"))
-    return why.fact + "; start that Redis as `azimuth doctor` advises at its node";
-  if (loading.empty()) return why.text();
-  return why.fact + "; wait until the Redis of " + listed(loading) + " has loaded its data";
+  return why.code == WhyCode::kAwaitsRedis ? why.advising(Remedy::kStartRedis) : why;
 }
 
 }  // namespace azimuth::policy

@@ -1,5 +1,7 @@
 #include "health/leadership/choice.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <tuple>
 
@@ -287,10 +289,14 @@ std::string with_most_writes(const Question& q, std::string best) {
 // --- what speaks against it ----------------------------------------------------------------------
 // Each check returns a message that says why `best` must not win, or an empty Why.
 
-Choice nobody(std::string fact) { return {{}, {std::move(fact)}}; }
+// Returns a Choice without a winner. `without` becomes Choice::without_absent.
+Choice nobody(Why why, std::string without = {}) {
+  return {{}, std::move(why), false, std::move(without)};
+}
 
-std::string force_advice(const std::string& node) {
-  return std::string(kForceCommand) + " " + node;
+// Returns a reason whose sentence quotes why the Redis of each of `nodes` cannot be controlled.
+Why uncontrolled(const Question& q, WhyCode code, const Names& nodes) {
+  return {code, nodes, {with_troubles(q, nodes)}};
 }
 
 // Returns the non-voters known to hold more than `best`, which may be "". The last one holds most.
@@ -320,9 +326,8 @@ std::string advised(const Question& q, const std::string& best) {
 // it would have ranked higher.
 Why cannot_lead(const Question& q, const std::string& best) {
   if (promise_of(q, best).trouble.empty()) return {};
-  return {"the Redis of " + with_troubles(q, {best}) +
-              " holds more than the others, and cannot be controlled: fix that",
-          "; " + force_advice("<node>") + " goes on without what it alone holds"};
+  return uncontrolled(q, WhyCode::kBestUncontrolled, {best})
+      .advising(Remedy::kForceWithoutUncontrolled);
 }
 
 // Whether a checkpoint covers every `quorum` write beyond `position`. Only the `uncertain` members
@@ -368,9 +373,7 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
                            !q.forks.empty() && q.forks.back().epoch < last_epoch(q);
   if (files.empty() || (never_ready && reaches_file(q, best, files.front()))) return {};
   const std::string likeliest = never_ready ? files.front() : advised(q, best);
-  return {"the Redis of " + listed(files) +
-              " have restarted with data of unknown age, which may be more than that of " + best,
-          ": " + force_advice(likeliest) + " goes on from there"};
+  return {WhyCode::kUnknownAge, files, {best}, Remedy::kForceHolder, {likeliest}};
 }
 
 // Objects if a non-voter may hold more than `best`, since following `best` would erase that (I5).
@@ -385,32 +388,27 @@ Why held_by_others(const Question& q, const std::string& best) {
     const bool is_a_file = other.restarted && (holds(other) != Position{} || is_unplaced(&its));
     if (other.unplaced && !is_a_file && !rested) unknown.push_back(node);
   }
-  const std::string lost = has_data(its) ? "no majority of the voters has kept what it held, and " +
-                                               best + " is the most current of them; "
-                                         : "the Redises of all voters are empty; ";
-  const std::string without = has_data(its) ? force_advice(best) + " goes on without that" : "";
+  const std::string lost = has_data(its) ? fmt::format(
+                                               "no majority of the voters has kept what it held, "
+                                               "and {} is the most current of them",
+                                               best)
+                                         : "the Redises of all voters are empty";
   if (!holders.empty()) {
-    return {
-        lost + listed(holders) +
-            (holders.size() == 1 ? ", which has no vote, holds" : ", which have no vote, hold") +
-            " more",
-        ": " + force_advice(advised(q, best)) + " goes on from there" +
-            (without.empty() ? "" : ", " + without)};
+    const char* const verb =
+        holders.size() == 1 ? "which has no vote, holds" : "which have no vote, hold";
+    const Why why{WhyCode::kNonVoterAhead, holders, {lost, verb}};
+    return has_data(its) ? why.advising(Remedy::kForceHolderOrVoter, {advised(q, best), best})
+                         : why.advising(Remedy::kForceHolder, {advised(q, best)});
   }
   if (!unknown.empty()) {
-    return {
-        lost + "the Redis of " + listed(unknown) +
-            ", without a vote, may hold more, since it does not answer yet, or has restarted with "
-            "data of unknown age",
-        ": " + (without.empty() ? "" : without + ", ") + force_advice(unknown.front()) +
-            " goes on from there"};
+    const Why why{WhyCode::kNonVoterUnknown, unknown, {lost}};
+    return has_data(its) ? why.advising(Remedy::kForceVoterOrHolder, {best, unknown.front()})
+                         : why.advising(Remedy::kForceHolder, {unknown.front()});
   }
   // Even after a clean shutdown, wait for non-voters if `best` has loaded a snapshot. The snapshot
   // may be old, if Redis did not save when it stopped.
   if (q.awaited.empty() || (rested && !(its.known && its.restarted))) return {};
-  return {lost + listed(q.awaited) +
-              ", without a vote, may hold more, and is waited for up to a minute",
-          ": " + force_advice(best) + " goes on without"};
+  return {WhyCode::kAwaitsNonVoter, q.awaited, {lost}, Remedy::kForceWithoutNonVoters, {best}};
 }
 
 // Objects if `best` has failed to apply a write and has restarted, because it is then unknown where
@@ -423,8 +421,7 @@ Why has_diverged(const Question& q, const std::string& best) {
   if (its.diverged_at == Position{} || !its.restarted || sound.empty()) return {};
   const std::string next =
       std::ranges::max(sound, {}, [&](const auto& one) { return rank(q, one, false); });
-  return {best + " is the most current, but has failed to apply a write",
-          ": " + force_advice(next) + " goes on without what it alone holds"};
+  return {WhyCode::kBestDiverged, {best}, {}, Remedy::kForceWithoutDiverged, {next}};
 }
 
 // Returns the first objection to `best`. Used when no voter is known to hold every `quorum` write.
@@ -435,18 +432,11 @@ Why doubt_about(const Question& q, const std::string& best, const Names& uncerta
   return why.empty() ? held_by_others(q, best) : why;
 }
 
-// Returns a Choice without a winner, whose `why` advises a forced election. `without` becomes
-// Choice::without_absent.
-Choice only_by_force(Why why, std::string without = {}) {
-  why.force_advice += kForceCosts;
-  return {{}, std::move(why), false, std::move(without)};
-}
-
 // A power cut takes more from some AOFs than from others, so a member without a vote often holds
 // most. If that is the only `doubt` about `best`, that member wins, and later hands over.
 Choice invite_or_ask_operator(const Question& q, const std::string& best, const Names& uncertain,
                               const Why& doubt) {
-  Choice choice = only_by_force(doubt);
+  Choice choice = nobody(doubt);
   const Names more = others_with_more(q, best);
   const Promise& its = promise_of(q, best);
   if (more.empty() || q.electorate.has(more.back()) || its.checkpoint == Position{}) return choice;
@@ -474,29 +464,25 @@ Choice await(const Question& q, std::string best, const Names& uncertain, const 
   const std::string without = is_certain ? best : std::string();
   for (const auto& [voter, promise] : q.promises)
     if (defective(Defect::kForceNamesLastLeader) && led_last(q, promise)) best = voter;
-  std::string named = advised(q, best);
-  if (named.empty() || std::ranges::count(disobedient, named) > 0) named = "<node>";
-  const std::string force = "; " + force_advice(named) + " goes on without";
-  if (missing.empty()) {
-    return only_by_force(
-        {"waiting for the Redis of " + listed(unseen) + ", which may hold writes that no other has",
-         force},
-        without);
-  }
+  Names named = {advised(q, best)};
+  if (named[0].empty() || std::ranges::count(disobedient, named[0]) > 0) named.clear();
+  if (missing.empty())
+    return nobody({WhyCode::kAwaitsRedis, unseen, {}, Remedy::kForceWithoutAbsent, named}, without);
   const Names broken =
       voters_where(q, [](const Promise* promise) { return obeys(promise) && !is_whole(promise); });
-  std::string why = "waiting for " + listed(missing) + ", which may hold writes that no other has";
-  if (!broken.empty()) why += "; the Redis of " + listed(broken) + " has restarted";
-  if (!unseen.empty()) why += "; the Redis of " + listed(unseen) + " does not answer";
+  std::string others;
+  if (!broken.empty()) others += fmt::format("; the Redis of {} has restarted", listed(broken));
+  if (!unseen.empty()) others += fmt::format("; the Redis of {} does not answer", listed(unseen));
   if (!disobedient.empty())
-    why += "; the Redis of " + with_troubles(q, disobedient) + " cannot be controlled";
-  return only_by_force({why, force}, without);
+    others += fmt::format("; the Redis of {} cannot be controlled", with_troubles(q, disobedient));
+  return nobody({WhyCode::kAwaitsData, missing, {others}, Remedy::kForceWithoutAbsent, named},
+                without);
 }
 
 Choice nobody_can_lead(const Question& q) {
   const Names disobedient = voters_where(q, disobeys);
-  if (disobedient.empty()) return nobody("no voter has a Redis that answers");
-  return nobody("no Redis can be controlled: " + with_troubles(q, disobedient));
+  if (disobedient.empty()) return nobody({WhyCode::kNoRedis});
+  return nobody(uncontrolled(q, WhyCode::kAllUncontrolled, disobedient));
 }
 
 // --- the two exceptions --------------------------------------------------------------------------
@@ -513,19 +499,13 @@ bool is_copy(const Question& q, const std::string& voter) {
 
 // Decides a new cluster's first election. No positions exist yet, so the only Redis with data wins.
 Choice choose_first(const Question& q, const Names& missing) {
-  if (!missing.empty()) return nobody("waiting for the vote of " + listed(missing));
+  if (!missing.empty()) return nobody({WhyCode::kAwaitsVotes, missing});
   Names full =
       voters_where(q, [](const Promise* promise) { return answers(promise) && !promise->empty; });
   std::erase_if(full, [&](const std::string& voter) { return is_copy(q, voter); });
-  if (full.size() > 1) {
-    return only_by_force(
-        {"the Redis of " + listed(full) +
-             " hold data of unknown origin; the cluster takes one and the others become its copies",
-         ": choose it by " + force_advice("<node>") + ", or empty all but one"});
-  }
+  if (full.size() > 1) return nobody({WhyCode::kSeveralDataSets, full, {}, Remedy::kChooseData});
   if (!full.empty() && disobeys(&promise_of(q, full.front()))) {
-    return nobody("the Redis of " + with_troubles(q, full) +
-                  " alone holds data, and cannot be controlled: fix that");
+    return nobody(uncontrolled(q, WhyCode::kDataUncontrolled, full));
   }
   const Names able = full.empty() ? voters_where(q, obeys) : full;
   if (able.empty()) return nobody_can_lead(q);
@@ -539,39 +519,22 @@ Choice choose_first(const Question& q, const Names& missing) {
   // To promote a replica whose primary lives elsewhere would make two primaries of one data set.
   const Provenance& from = promise_of(q, winner).provenance;
   if (!from.linked) return {winner, {}};
-  return nobody("the Redis of " + winner + " is a replica of " + from.primary +
-                ", which is no member: start azimuth beside that primary, too");
+  return nobody({WhyCode::kOutsidePrimary, {winner}, {from.primary}});
 }
 
 Choice choose_forced(const Question& q) {
   const Names missing = silent(q);
   if (!majority_promised(q) || (q.bootstrap && !missing.empty()))
-    return nobody("an election by force needs the votes of more voters: " + listed(missing));
+    return nobody({WhyCode::kForceLacksVotes, missing});
   const auto found = q.promises.find(q.forced);
   if (found == q.promises.end() || !answers(&found->second))
-    return nobody(std::string(q.forced) + " has no Redis that answers");
+    return nobody({WhyCode::kForceLacksRedis, {std::string(q.forced)}});
   if (!found->second.trouble.empty())
-    return nobody("the Redis of " + with_troubles(q, {std::string(q.forced)}) +
-                  " cannot be controlled");
+    return nobody(uncontrolled(q, WhyCode::kForceUncontrolled, {std::string(q.forced)}));
   return {std::string(q.forced), {}};
 }
 
 }  // namespace
-
-std::string listed(const std::vector<std::string>& names) {
-  std::string text;
-  for (std::size_t i = 0; i < names.size(); ++i) {
-    if (i > 0) text += i + 1 == names.size() ? " and " : ", ";
-    text += names[i];
-  }
-  return text;
-}
-
-Why Why::from_text(const std::string& text) {
-  const std::size_t command = text.find(kForceCommand);
-  const std::size_t cut = command == std::string::npos ? command : text.find_last_of(";:", command);
-  return cut == std::string::npos ? Why{text} : Why{text.substr(0, cut), text.substr(cut)};
-}
 
 std::size_t copies_for(const Electorate& electorate, std::size_t members) {
   const std::size_t found_by_all = electorate.voters.size() + 1 - electorate.majority();
@@ -607,10 +570,8 @@ Choice choose(const Question& q) {
   if (!doubt.empty()) return invite_or_ask_operator(q, best, uncertain, doubt);
   if (const std::uint64_t lag = behind(q, holds(its));
       lag > kElectionLagBytesMax && !away.empty()) {
-    return only_by_force({best + " is the most current and lacks " + std::to_string(lag) +
-                              " bytes of the last primary; waiting for " + listed(away),
-                          "; " + force_advice(advised(q, best)) + " loses them"},
-                         best);
+    const Why why{WhyCode::kBestLags, away, {best, std::to_string(lag)}};
+    return nobody(why.advising(Remedy::kForceDespiteLag, {advised(q, best)}), best);
   }
   return {its.apart != 0 ? with_most_writes(q, best) : best, {}, whole};
 }

@@ -17,6 +17,7 @@
 #include <string_view>
 #include <vector>
 
+#include "health/base/why.h"
 #include "health/leadership/group_state.h"
 #include "health/leadership/leadership_messages.h"
 
@@ -52,24 +53,6 @@ struct Question {
   std::vector<std::string> awaited = {};
 };
 
-inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
-// A warning to append when advising a forced election, which can lose `quorum` writes (I3).
-inline constexpr std::string_view kForceCosts =
-    "; force may lose acknowledged writes, even quorum ones";
-
-// Why there is no primary, as a message for operators.
-struct Why {
-  std::string fact = {};
-  // The rest of the message, which advises kForceCommand and begins with ";" or ":". Empty if a
-  // forced election would not help.
-  std::string force_advice = {};
-
-  bool empty() const { return fact.empty(); }
-  std::string text() const { return fact + force_advice; }
-  // The inverse of text(). Needed because a BallotOver message carries both fields as one string.
-  static Why from_text(const std::string& text);
-};
-
 struct Choice {
   std::string winner;  // empty: nobody yet
   Why why;             // why there is no winner; empty if there is one
@@ -86,8 +69,5 @@ struct Choice {
 std::size_t copies_for(const Electorate& electorate, std::size_t members);
 
 Choice choose(const Question& question);
-
-// Joins names for a message, as in "a1, b2 and c3".
-std::string listed(const std::vector<std::string>& names);
 
 }  // namespace azimuth

@@ -1,4 +1,6 @@
 // Decides when a new cluster holds its first election, and which nodes vote in it.
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -15,10 +17,9 @@ Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   const std::string& set = core.settings.stateful_set;
   const std::uint32_t founders =
       by_force && pods.founders == 0 ? core.settings.bootstrap_expect : pods.founders;
-  if (founders == 0 && pods.replicas != 0) return {"waiting to hear from the other nodes"};
+  if (founders == 0 && pods.replicas != 0) return {WhyCode::kAwaitsContact};
   if (founders == 0) {
-    return {"waiting for Kubernetes to say how many replicas " + set + " has",
-            "; if this cluster is new, AZIMUTH ELECT FORCE " + pod_name(set, 0) + " founds it"};
+    return {WhyCode::kAwaitsKubernetes, {}, {set}, Remedy::kForceNewCluster, {pod_name(set, 0)}};
   }
   Names missing;
   for (std::uint32_t i = 0; i < founders && missing.size() < kVotersMax; ++i) {
@@ -28,13 +29,21 @@ Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   // even for a dead peer, which may come back. The caller has already checked the live members.
   for (const auto& [node, known] : core.peers) {
     if (by_force || !known.facts.has_state) continue;
-    return {node + " is in a cluster and has gone", ": bring it back. AZIMUTH ELECT FORCE " +
-                                                        pod_name(set, 0) +
-                                                        " founds a new one without its data"};
+    return {WhyCode::kClusterExists, {node}, {}, Remedy::kRestartOrForce, {pod_name(set, 0)}};
   }
   if (missing.empty()) return {};
-  return {"waiting for " + listed(missing) + ": a new cluster needs all " +
-          std::to_string(founders) + " pods of " + set};
+  return {WhyCode::kAwaitsPods, missing, {std::to_string(founders), set}};
+}
+
+Why wait_for_founders(std::size_t present, std::size_t expected, const Names& witnesses) {
+  const std::size_t more = expected - present;
+  const std::string lacking = fmt::format("{} more member{}", more, more == 1 ? "" : "s");
+  Why why{WhyCode::kAwaitsFounders, {}, {lacking, std::to_string(expected)}};
+  if (!witnesses.empty()) {
+    why.details.push_back(fmt::format(", and counts members alone; {} {}", listed(witnesses),
+                                      witnesses.size() == 1 ? "is a witness" : "are witnesses"));
+  }
+  return why;
 }
 
 }  // namespace
@@ -52,9 +61,7 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
   for (const auto& [node, known] : core.peers) {
     const PeerFacts& facts = known.facts;
     if (!facts.alive || !facts.takes_part()) continue;
-    if (facts.has_state)
-      return {"this node is new to the cluster (" + node +
-              " is in it) and waits to hear from the primary"};
+    if (facts.has_state) return {WhyCode::kAwaitsAdmission, {node}};
     if (core.settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
@@ -63,35 +70,24 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
     const bool apart = !facts.wants_vote || !core.settings.stateful_set.empty();
     if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
     if (!ordinal && facts.member && facts.bootstrap_expect != core.settings.bootstrap_expect) {
-      return {"bootstrap_expect is " + std::to_string(core.settings.bootstrap_expect) +
-              " here and " + std::to_string(facts.bootstrap_expect) + " on " + node +
-              ": make them equal, the number of members"};
+      return {
+          WhyCode::kBootstrapDiffers,
+          {node},
+          {std::to_string(core.settings.bootstrap_expect), std::to_string(facts.bootstrap_expect)}};
     }
     consider(node, facts.member, facts.wants_vote, facts.redis_ready);
   }
-  if (core.settings.bootstrap_expect == 0) {
-    return {
-        "waiting to hear from a member of the cluster; to found a new one, set bootstrap_expect "
-        "to the number of members on each"};
-  }
+  if (core.settings.bootstrap_expect == 0) return {WhyCode::kAwaitsMember};
   if (!core.settings.stateful_set.empty()) {
     if (Why wait = wait_for_pods(core, pods, by_force); !wait.empty()) return wait;
   } else if (count < core.settings.bootstrap_expect) {
-    const std::size_t more = core.settings.bootstrap_expect - count;
-    std::string text = "waiting for " + std::to_string(more) + " more member" +
-                       (more == 1 ? "" : "s") + " (bootstrap_expect is " +
-                       std::to_string(core.settings.bootstrap_expect);
-    if (!witnesses.empty()) {
-      text += ", and counts members alone; " + listed(witnesses) +
-              (witnesses.size() == 1 ? " is a witness" : " are witnesses");
-    }
-    return {text + ")"};
+    return wait_for_founders(count, core.settings.bootstrap_expect, witnesses);
   }
-  if (!unready.empty()) return {"waiting for the Redis of " + listed(unready)};
+  if (!unready.empty()) return {WhyCode::kAwaitsFounderRedis, unready};
   std::ranges::sort(members);
-  if (members.empty()) return {"no member wants a vote"};
+  if (members.empty()) return {WhyCode::kNoVoters};
   if (members.front() != core.settings.node)
-    return {"waiting for " + members.front() + " to elect"};
+    return {WhyCode::kAwaitsCoordinator, {members.front()}};
   members.insert(members.end(), witnesses.begin(), witnesses.end());
   members.resize(std::min(members.size(), kVotersMax));
   std::ranges::sort(members);

@@ -79,7 +79,7 @@ void Leadership::settle(Instant now) {
   election_progress(now);
   for (const Event& each : advice_.take_warnings(now)) event(each.name, each.text, each.level);
   if (core_.removed() && !core_.view.removed)
-    event("taken_out", policy::taken_out(core_, pods_), LogLevel::kWarn);
+    event("taken_out", policy::taken_out(core_, pods_).text(), LogLevel::kWarn);
   if (!core_.removed() && core_.view.removed) event("taken_in", core_.settings.node);
   publish(now);
 }
@@ -501,7 +501,7 @@ void Leadership::on_loss_wish(Instant now, const Wish& wish) {
       return answer({WishStanding::kDone});
     if (now < loss_granted_at_ + core_.times.patience) return;
     return answer(refusal("the voters are now " + listed(core_.state.electorate.voters) +
-                          ", and have no primary yet: " + core_.view.why));
+                          ", and have no primary yet: " + core_.view.why.text()));
   }
   policy::NodeSet lost;
   Objection flaw = policy::find_lost(core_, pods_, wish.node, lost);

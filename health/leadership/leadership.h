@@ -107,8 +107,10 @@ class Leadership final : public Consensus {
     const TreeOrder given = tree_.order_of(node);
     return {given.version, given.source};
   }
-  std::string worded(const Why& reason) const override { return advice_.worded(reason); }
-  std::string explain(Instant now, const GroupView& seen) const override {
+  std::string worded(const Why& reason) const override {
+    return advice_.with_safest_advice(reason).text();
+  }
+  Reasons explain(Instant now, const GroupView& seen) const override {
     return advice_.explain(now, seen, pods_);
   }
   void tree_progress(Instant now);

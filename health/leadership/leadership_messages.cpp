@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "health/base/why.h"
 #include "health/base/wire.h"
 
 namespace azimuth {
@@ -140,6 +141,7 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.restarted);
     if (codec.more()) codec(m.leader_at, m.leader_heard_ms);
     if (codec.more()) codec(m.at_least);
+    if (codec.more(!m.why_codes.empty())) codec.text(m.why_codes, kReasonCodesBytesMax);
   } else if constexpr (MaybeConst<M, Prepare>) {
     codec(m.epoch, m.released, m.forced, m.bootstrap);
     codec(m.electorate), removed_fields(codec, m.electorate);
@@ -162,6 +164,7 @@ void message_fields(Codec& codec, M& m) {
     codec.byte(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.clipped(m.node, kNameBytesMax);
   } else if constexpr (MaybeConst<M, BallotOver>) {
     codec(m.epoch), codec.clipped(m.why, kReasonBytesMax);
+    if (codec.more(!m.why_codes.empty())) codec.text(m.why_codes, kReasonCodesBytesMax);
   } else if constexpr (MaybeConst<M, TellApplied>) {
     codec(m.epoch);
   } else if constexpr (MaybeConst<M, HasApplied>) {

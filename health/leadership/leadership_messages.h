@@ -117,6 +117,7 @@ struct ProbeReply {
   // The latest checkpoint in the sender's Redis. If Redis has neither a checkpoint nor keys, its
   // position is sent here instead of in `position`.
   Position at_least = {};
+  std::string why_codes = {};  // `why` as encode_reasons() writes it; older releases send none
 
   friend bool operator==(const ProbeReply&, const ProbeReply&) = default;
 };
@@ -210,6 +211,7 @@ struct Elected {
 struct BallotOver {
   std::uint64_t epoch = 0;
   std::string why;
+  std::string why_codes = {};  // `why` as encode_reasons() writes it; older releases send none
 
   friend bool operator==(const BallotOver&, const BallotOver&) = default;
 };

@@ -9,6 +9,7 @@
 
 #include "conf/instant.h"
 #include "health/base/event.h"
+#include "health/base/why.h"
 #include "health/leadership/group_state.h"
 #include "health/leadership/leadership_messages.h"
 #include "health/redis/local_redis.h"
@@ -98,8 +99,8 @@ struct GroupView {
   // The node that this follower should replicate from. Empty means the leader.
   std::string source;
   Electorate electorate;
-  // A message for operators: why there is no leader, or what else is wrong. Empty if all is well.
-  std::string why;
+  // For operators: why there is no leader, or what else is wrong. Empty if all is well.
+  Reasons why;
   bool awaits_work = false;  // during a hand-over: running client requests may still finish
   // The epoch since which every change of primary was a completed switchover, so that no write was
   // lost. It is 0 if there is no such epoch.

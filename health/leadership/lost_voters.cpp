@@ -61,7 +61,7 @@ std::string what_is_missing(const std::string& best, const ProbeReply& its, cons
 Objection find_lost(const Core& core, PodCount pods, std::string_view names, NodeSet& lost) {
   if (!core.in_group())
     return refusal(core.settings.node + " is in no cluster yet: ask another member");
-  if (core.removed()) return refusal(taken_out(core, pods));
+  if (core.removed()) return refusal(taken_out(core, pods).text());
   const Names& voters = core.state.electorate.voters;
   const std::string the_voters = "the voters are " + listed(voters);
   while (!names.empty()) {

@@ -306,7 +306,7 @@ class Restorer {
 inline constexpr std::string_view kNotInSplit =
     "this side of a split has no majority of the voters: try again when it has healed";
 
-std::string taken_out(const Core& core, PodCount pods);
+Why taken_out(const Core& core, PodCount pods);
 // The error text for a request that needs the primary, when this node is not the primary.
 std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if it can. The election may still have to wait for a
@@ -322,10 +322,10 @@ class Advice {
 
   // Returns the warnings that are new since the last call.
   std::vector<Event> take_warnings(Instant now);
-  std::string explain(Instant now, const GroupView& seen, PodCount pods) const;
-  // Returns `why` as a message. `why` may advise forcing an election. That advice is replaced if a
+  Reasons explain(Instant now, const GroupView& seen, PodCount pods) const;
+  // Returns `why` as operators see it. Its advice to force an election is replaced if a
   // safer step may help: fixing the cluster key or a disk, or waiting for a Redis to load its data.
-  std::string worded(const Why& why) const;
+  Reasons with_safest_advice(const Why& why) const;
 
   bool hears_other_key = false;
   Names too_old;  // members whose Redis is too old to load a full copy from this primary

@@ -18,7 +18,7 @@ std::string why_no_restore(const Core& core, Instant now) {
   if (core.restore) return "a restore is under way at " + node;
   if (core.in_split()) return std::string(kNotInSplit);
   if (core.lead) return node + " is the primary";
-  if (!core.follows(now)) return "there is no primary: " + core.view.why;
+  if (!core.follows(now)) return "there is no primary: " + core.view.why.text();
   if (!core.votes()) return node + " does not vote";
   if (!core.in_sync()) return node + " is not in sync with the primary";
   return core.redis.trouble.empty() ? "" : node + ": " + core.redis.trouble;
@@ -76,7 +76,8 @@ RestoreProgress Restorer::progress(Instant now) const {
   if (!core_.is_restoring()) return spreading(now);
   using Stage = RestoreProgress::Stage;
   if (core_.restore->replid.empty()) {
-    if (!core_.view.leader_ready) return {Stage::kFailed, "there is no primary: " + core_.view.why};
+    if (!core_.view.leader_ready)
+      return {Stage::kFailed, "there is no primary: " + core_.view.why.text()};
     const bool fenced =
         core_.redis.done == OrderKind::kFence && core_.redis.done_epoch == core_.order.epoch;
     return {fenced ? Stage::kFenced : Stage::kFencing};
@@ -90,7 +91,8 @@ RestoreProgress Restorer::progress(Instant now) const {
   if (now < ask_until_ + grace) return {Stage::kAsking};
   if (!refusal_.empty()) return {Stage::kFailed, refusal_};
   if (agreed_) return {Stage::kFailed, "the primary did not step down in time"};
-  if (!core_.view.leader_ready) return {Stage::kFailed, "there is no primary: " + core_.view.why};
+  if (!core_.view.leader_ready)
+    return {Stage::kFailed, "there is no primary: " + core_.view.why.text()};
   return {Stage::kFailed, core_.view.leader + " does not answer; it may run an older azimuth"};
 }
 

@@ -231,9 +231,9 @@ void Operations::Pending::time_out(const GroupView& view) {
     return why.empty() ? limit : limit + ": " + why;
   };
   if (names_primary(kind)) {
-    result = {Ending::kUnknown, "it was not done" + within(view.why)};
+    result = {Ending::kUnknown, "it was not done" + within(view.why.text())};
   } else if (kind == OperationKind::kTakeover) {
-    result = {Ending::kUnfinished, "it has begun, and goes on by itself: " + view.why};
+    result = {Ending::kUnfinished, "it has begun, and goes on by itself: " + view.why.text()};
   } else if (kind == OperationKind::kLeave) {
     result = {unanswered > 1 ? Ending::kUnknown : Ending::kUnfinished, obstacle};
   } else if (wish.kind == Wish::Kind::kAwaitMove) {

@@ -141,7 +141,7 @@ class Control {
   void refresh_board();
   std::vector<const WorkerMetrics*> metrics() const;
   void append_links(ClusterReport& report) const;
-  std::string why_not_ready() const;
+  Reasons why_not_ready() const;
   std::string trouble_with_login() const;
   std::string trouble_with_mode() const;
   std::string why_not_forwarding() const;
@@ -185,7 +185,8 @@ class Control {
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
   // The results of the latest admin POSTs, by serial number. A result is nullopt until it is known.
   std::map<std::uint64_t, std::optional<OperationResult>> wishes_;
-  std::string aligned_;  // ClusterReport::aligned
+  std::string aligned_;   // ClusterReport::aligned
+  bool starting_ = true;  // NodeReport::starting; once false, it stays false
   StatusBoard board_;
   FrontDoor front_door_;
 };

@@ -9,6 +9,7 @@
 #include "proxy/control/system/listening.h"
 #include "proxy/data/login_rule.h"
 #include "proxy/data/worker.h"
+#include "proxy/live/diagnosis.h"
 
 namespace azimuth {
 namespace {
@@ -21,10 +22,10 @@ constexpr uint64_t kBoardFactsAgeMsMax = 10'000;
 RedisFacts redis_facts(const RedisSettings& settings, const RedisWatch* watch) {
   RedisFacts facts;
   facts.address = to_string(settings.address);
-  facts.status = to_string(RedisStatus::kDown);
+  facts.status = RedisStatus::kDown;
   if (watch == nullptr) return facts;
   const RedisState& state = watch->probe().state();
-  facts.status = to_string(watch->probe().status());
+  facts.status = watch->probe().status();
   facts.reason = watch->trouble();
   if (facts.reason.empty()) {
     facts.reason = trouble_with_writes(state);
@@ -36,23 +37,31 @@ RedisFacts redis_facts(const RedisSettings& settings, const RedisWatch* watch) {
   facts.valkey_version = state.valkey_version;
   facts.run_id = state.run_id;
   facts.replid = state.replid;
-  facts.role = to_string(state.role);
+  facts.role = state.role;
   facts.offset = state.offset;
   facts.usage = watch->usage();
   return facts;
 }
 
-void add_reason(std::string& why, const std::string& reason) {
-  if (reason.empty() || why.find(reason) != std::string::npos) return;
-  why += (why.empty() ? "" : "; ") + reason;
+Why why_redis_not_ready(const std::string& address, const RedisWatch* watch) {
+  if (watch == nullptr) return {WhyCode::kRedisUnasked, {}, {address}};
+  const auto because = [&](WhyCode code) { return Why{code, {}, {address, watch->trouble()}}; };
+  if (watch->probe().status() == RedisStatus::kDown) return because(WhyCode::kRedisDown);
+  if (watch->probe().status() == RedisStatus::kStuck) return because(WhyCode::kRedisStuck);
+  if (!watch->trouble().empty()) return because(WhyCode::kRedisUnusable);
+  return watch->probe().loading() ? because(WhyCode::kRedisLoading) : Why{};
+}
+
+void add_reason(Reasons& why, WhyCode code, const std::string& sentence) {
+  if (!why.repeats(sentence)) why.add(coded(code, sentence));
 }
 
 // Whether a replica that has been in sync in this epoch answers `eventual` reads here.
 bool reads_while_cut_off(const Topology& topology, const NodeReport& node) {
-  if (!topology.cut_off() || node.draining || node.role == "removed" || node.role == "witness")
+  if (!topology.cut_off() || node.draining || node.role == NodeRole::kRemoved ||
+      node.role == NodeRole::kWitness)
     return false;
-  if (node.redis && (node.redis->loading || node.redis->status != to_string(RedisStatus::kUp)))
-    return false;
+  if (node.redis && (node.redis->loading || node.redis->status != RedisStatus::kUp)) return false;
   const int replica = replica_for(topology, node.zone, node.region, 0, -1);
   return replica >= 0 &&
          topology.members[static_cast<size_t>(replica)].readiness != Readiness::kNotReady;
@@ -90,12 +99,12 @@ NodeReport Control::node_status() {
   NodeReport node = status_without_secrets();
   for (Finding& each : findings()) node.findings.push_back(std::move(each));
   for (const std::string& each : certificates_.expired(*settings_)) {
-    add_reason(node.why, each);
+    add_reason(node.why, WhyCode::kCertificateExpired, each);
     node.findings.push_back(certificate_expired(each));
   }
-  for (const std::string& each : files_.faults()) add_reason(node.why, each);
+  for (const std::string& each : files_.faults()) add_reason(node.why, WhyCode::kFileRefused, each);
   for (const Finding& each : listener_secrets_.faults()) {
-    add_reason(node.why, each.text);
+    add_reason(node.why, WhyCode::kListenerLogin, each.text);
     node.findings.push_back(each);
   }
   if (node.shards && !node.shards->why.empty())
@@ -104,6 +113,7 @@ NodeReport Control::node_status() {
     node.findings.push_back(writes_fail(node.redis->address, node.redis->reason));
   if (site_) site_->add_primary_finding(node);
   if (!node.primary) advise_without_primary(node.findings);
+  node.starting = starting_ = starting_ && live::is_still_starting(node);
   return node;
 }
 
@@ -127,8 +137,8 @@ NodeReport Control::status_without_secrets() {
   if (const auto redis = watched_redis()) node.redis = redis_facts(*redis, watch_.get());
   if (following_) {
     following_->describe(node);
-    add_reason(node.why, trouble_with_mode());
-    add_reason(node.why, trouble_with_login());
+    add_reason(node.why, WhyCode::kRedisMode, trouble_with_mode());
+    add_reason(node.why, WhyCode::kLogin, trouble_with_login());
     return node;
   }
   if (group_) {
@@ -144,21 +154,21 @@ NodeReport Control::status_without_secrets() {
     }
     wiring_->syncs().describe(clock_now(), group_->pilot(), *node.cluster);
     append_links(*node.cluster);
-    add_reason(node.why, trouble_with_login());
+    add_reason(node.why, WhyCode::kLogin, trouble_with_login());
     node.ready_for_reads |=
         reads_while_cut_off(*topology_, node) && listener_secrets_.why_not_ready().empty();
     return node;
   }
   // A single Redis takes the writes, unless it is itself somebody's replica.
-  const bool replica = node.redis->role == to_string(RedisRole::kReplica);
-  node.role = replica ? "replica" : "primary";
+  const bool replica = node.redis->role == RedisRole::kReplica;
+  node.role = replica ? NodeRole::kReplica : NodeRole::kPrimary;
   if (!replica) node.primary = node.id;
   const bool alive = watch_ && watch_->probe().status() != RedisStatus::kDown;
   const bool ready = watch_ && watch_->probe().ready();
   const auto offset = static_cast<uint64_t>(std::max<int64_t>(node.redis->offset, 0));
   node.members = {{node.id, node.zone, node.region, node.role, alive, ready, {node.epoch, offset}}};
-  node.why = trouble_with_login();
-  add_reason(node.why, trouble_with_mode());
+  add_reason(node.why, WhyCode::kLogin, trouble_with_login());
+  add_reason(node.why, WhyCode::kRedisMode, trouble_with_mode());
   return node;
 }
 
@@ -220,25 +230,21 @@ std::string Control::trouble_with_mode() const {
          to_string(redis->address) + ", or list it under [shards]";
 }
 
-std::string Control::why_not_ready() const {
-  if (shutdown_.begun()) return "draining";
-  if (std::string why = listener_secrets_.why_not_ready(); !why.empty()) return why;
+Reasons Control::why_not_ready() const {
+  if (shutdown_.begun()) return Why{WhyCode::kDraining};
+  if (const std::string why = listener_secrets_.why_not_ready(); !why.empty())
+    return coded(WhyCode::kListenerLogin, why);
+  Reasons reasons;
   if (group_) {
-    const std::string why = group_->why_not_ready();
-    if (!why.empty()) return why;
-    return LoginRule::why_shut().empty() ? why_not_forwarding() : trouble_with_login();
+    reasons = group_->why_not_ready();
+  } else if (const std::optional<RedisSettings> redis = watched_redis()) {
+    reasons = why_redis_not_ready(to_string(redis->address), watch_.get());
+  } else {
+    reasons = coded(WhyCode::kNoPrimary, "there is no primary: " + topology_->why);
   }
-  const std::optional<RedisSettings> redis = watched_redis();
-  if (!redis) return "there is no primary: " + topology_->why;
-  const std::string name = "Redis at " + to_string(redis->address);
-  if (!watch_) return name + " has not been asked yet";
-  const RedisProbe& probe = watch_->probe();
-  if (probe.status() == RedisStatus::kDown) return name + " is down: " + watch_->trouble();
-  if (probe.status() == RedisStatus::kStuck) return name + " is stuck: " + watch_->trouble();
-  if (!watch_->trouble().empty()) return name + ": " + watch_->trouble();
-  if (probe.loading()) return name + " is loading its data set";
-  if (!LoginRule::why_shut().empty()) return trouble_with_login();
-  return following_ ? why_not_forwarding() : "";
+  if (!reasons.empty()) return reasons;
+  if (!LoginRule::why_shut().empty()) return coded(WhyCode::kLogin, trouble_with_login());
+  return group_ || following_ ? coded(WhyCode::kNoConnection, why_not_forwarding()) : Why{};
 }
 
 // A node may know the primary from datagrams and still be unable to connect to it. Short outages do

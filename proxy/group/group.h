@@ -201,7 +201,7 @@ class Group {
   void try_nodes(const std::shared_ptr<const LinkCertificates>& certificates);
   Findings findings() const;
   // Returns an empty string if the node can serve clients.
-  std::string why_not_ready() const;
+  Reasons why_not_ready() const;
 
  private:
   GroupSight sight() const;

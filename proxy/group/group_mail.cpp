@@ -385,20 +385,19 @@ void Group::describe(NodeReport& report) const {
   describe_leaving(report);
 }
 
-std::string Group::why_not_ready() const {
-  if (topology_->source && has_say()) return "";
-  if (takeover_.abstains() && has_say() && !topology_->why.empty()) return topology_->why;
+Reasons Group::why_not_ready() const {
+  if (topology_->source && has_say()) return {};
+  if (takeover_.abstains() && has_say() && !topology_->why.empty())
+    return coded(WhyCode::kTakeover, topology_->why);
   // A primary that serves is ready, whatever else there is to say of it.
   const bool serves = published_.leader_ready && !published_.leader.empty() && has_say();
   if (after_leave() || (published_.removed && has_say())) return published_.why;
   // The primary's lease messages may arrive while gossip lacks the address that the workers need.
-  if (serves && topology_->vacant()) {
-    return "this node does not know the address of " + published_.leader +
-           ", the primary: if that lasts, add it to cluster.seeds, and restart this node";
-  }
-  if (serves) return published_.leading ? "" : published_.why;
+  if (serves && topology_->vacant()) return Why{WhyCode::kNoAddress, {published_.leader}};
+  if (serves) return published_.leading ? Reasons() : published_.why;
   if (!has_say() && !participation_.stopping()) return participation_.why_no_say();
-  return published_.why.empty() ? "the cluster has no primary" : published_.why;
+  return published_.why.empty() ? coded(WhyCode::kNoPrimary, "the cluster has no primary")
+                                : published_.why;
 }
 
 }  // namespace azimuth

@@ -22,13 +22,15 @@ void log_not_saved(const std::string& reason) {
 
 }  // namespace
 
-std::string Participation::why_no_say() const {
-  if (stopping_) return "the node is leaving";
+Why Participation::why_no_say() const {
+  if (stopping_) return coded(WhyCode::kCannotVote, "the node is leaving");
   if (after_leave_) {
-    return "the cluster was dissolved by `azimuth leave`: this node only forwards to the primary";
+    return coded(
+        WhyCode::kLeaving,
+        "the cluster was dissolved by `azimuth leave`: this node only forwards to the primary");
   }
-  if (id_taken_) return "the node id is taken: " + id_taken_by_;
-  return "what it must not forget cannot be saved to " + file_.path();
+  if (id_taken_) return coded(WhyCode::kCannotVote, "the node id is taken: " + id_taken_by_);
+  return coded(WhyCode::kCannotVote, "what it must not forget cannot be saved to " + file_.path());
 }
 
 Participation::~Participation() {

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "conf/instant.h"
+#include "health/base/why.h"
 #include "health/leadership/save_barrier.h"
 #include "proxy/group/data_dir/background_save.h"
 #include "proxy/group/data_dir/state_file.h"
@@ -27,7 +28,7 @@ class Participation {
 
   bool has_say() const { return !failing_ && !hangs_ && !id_taken_ && !stopping_ && !after_leave_; }
   // Explains to operators why has_say() is false. The text is meaningless while it is true.
-  std::string why_no_say() const;
+  Why why_no_say() const;
 
   // Saves the state that the barrier waits for, and tells the barrier when that is done. Call in
   // every turn. After a failure, later calls retry at intervals, with the newest state only.

@@ -1,5 +1,6 @@
 #include "proxy/group/sidecar.h"
 
+#include "health/base/received_text.h"
 #include "health/leadership/era.h"
 #include "proxy/base/log.h"
 #include "proxy/group/topology_of.h"
@@ -48,7 +49,7 @@ const NodeRecord* Sidecar::explain_vacancy(Instant now, GroupView& view, bool ma
                                            std::mt19937_64& random) {
   if (view.leader_ready || view.isolated) {
     ask_why_at_ = kNever;
-    explanation_.clear();
+    explanation_ = {};
     return nullptr;
   }
   if (ask_why_at_ == kNever) {
@@ -64,12 +65,16 @@ const NodeRecord* Sidecar::explain_vacancy(Instant now, GroupView& view, bool ma
     });
     if (!voters.empty()) to_ask = voters[random() % voters.size()];
   }
-  if (!explanation_.empty()) view.why += "; " + explanation_;
+  for (const Why& each : explanation_) view.why.add(each);
   return to_ask;
 }
 
 void Sidecar::on_probe_reply(const std::string& voter, const ProbeReply& reply) {
-  explanation_ = reply.why.empty() ? "" : voter + " says: " + reply.why;
+  explanation_ = {};
+  for (Why each : received_reasons(reply.why_codes, reply.why)) {
+    if (explanation_.empty()) each.told_by = voter;
+    explanation_.add(std::move(each));
+  }
 }
 
 }  // namespace azimuth

@@ -43,7 +43,7 @@ class Sidecar {
   std::vector<std::string> voters_;
   std::uint64_t first_epoch_ = 0;  // lower epochs belong to an earlier group
   Instant ask_why_at_ = kNever;
-  std::string explanation_;
+  Reasons explanation_;
 };
 
 }  // namespace azimuth

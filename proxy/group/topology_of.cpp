@@ -78,10 +78,11 @@ std::uint32_t share_of_counted_reads(const NodeRecord& primary, std::size_t node
   return kCountedReadsMax / std::bit_ceil(others);
 }
 
-std::string role_of(const GroupSight& sight) {
-  if (sight.view.removed) return "removed";
-  if (!sight.self.member) return sight.self.wants_vote ? "witness" : "sidecar";
-  return sight.view.leading && is_primary(sight.view, sight.self.id) ? "primary" : "replica";
+NodeRole role_of(const GroupSight& sight) {
+  if (sight.view.removed) return NodeRole::kRemoved;
+  if (!sight.self.member) return sight.self.wants_vote ? NodeRole::kWitness : NodeRole::kSidecar;
+  return sight.view.leading && is_primary(sight.view, sight.self.id) ? NodeRole::kPrimary
+                                                                     : NodeRole::kReplica;
 }
 
 // A suspect in another region is declared dead only after many seconds. It has the benefit of the
@@ -105,11 +106,12 @@ MemberStatus member_status(const GroupSight& sight, const NodeRecord& record,
   member.region = record.region;
   // Its own lease may have run out before the others have noticed.
   const bool own = &record == &sight.self;
-  member.role = own ? role_of(sight) : primary ? "primary" : "replica";
+  member.role = own ? role_of(sight) : primary ? NodeRole::kPrimary : NodeRole::kReplica;
   member.alive = is_shown_alive(sight, record);
   member.aof_pending = is_in_sync(sight, record) && record.aof_pending;
   const bool synced = is_in_sync(sight, record) && !record.aof_pending;
-  member.ready = member.alive && record.redis_ready && (member.role == "primary" || synced);
+  member.ready =
+      member.alive && record.redis_ready && (member.role == NodeRole::kPrimary || synced);
   member.position = {record.epoch, record.offset};
   if (is_heeded(sight, record)) member.impairment = record.impairment;
   member.impairment.avoided = std::ranges::count(avoided, record.id) != 0;
@@ -157,7 +159,7 @@ Topology topology_of(const GroupSight& sight) {
   if (!sight.forks.empty() && sight.forks.back().epoch == sight.view.epoch) {
     for (const Fork& each : sight.forks) topology.starts.push_back({each.epoch, each.begin});
   }
-  if (!sight.view.leader_ready || sight.view.leader.empty()) topology.why = sight.view.why;
+  if (!sight.view.leader_ready || sight.view.leader.empty()) topology.why = sight.view.why.text();
   const std::vector<const NodeRecord*> nodes = nodes_of(sight);
   const auto leads = [&](const NodeRecord* each) { return is_primary(sight.view, each->id); };
   const auto primary = std::find_if(nodes.begin(), nodes.end(), leads);
@@ -251,26 +253,24 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
     return each->id == view.leader && each->lives();
   });
   if (view.isolated && foreign != nullptr) {
-    view.why = foreign->id +
-               " is of another cluster of this name than the one that this node followed, of which "
-               "nobody answers (if the cluster was created again, restart this node)";
+    view.why = Why{WhyCode::kClusterReplaced, {foreign->id}};
   } else if (view.isolated) {
-    view.why = "no node that votes answers";
+    view.why = Why{WhyCode::kNoVoterAnswers};
   } else if (view.leader.empty() && behind != nullptr) {
-    view.why = behind->leader + " is the primary of epoch " + std::to_string(behind->epoch) +
-               ", and this node has heard of epoch " + std::to_string(known) +
-               " (if the cluster was created again, restart this node)";
+    view.why = Why{WhyCode::kOlderEpoch,
+                   {behind->leader},
+                   {std::to_string(behind->epoch), std::to_string(known)}};
   } else if (view.leader.empty()) {
-    view.why = "no member knows of a primary";
+    view.why = Why{WhyCode::kPrimaryUnknown};
   } else if (leader == others.end()) {
-    view.why = view.leader + ", the last primary known, does not answer";
+    view.why = Why{WhyCode::kPrimarySilent, {view.leader}};
     view.leader.clear();
   } else {
     const NodeRecord& record = **leader;
     view.replid = record.replid;
     view.leader_ready = record.epoch == view.epoch && record.leader == record.id && record.readable;
     if (view.leader_ready) view.lossless_from = record.lossless_from;
-    if (!view.leader_ready) view.why = view.leader + " is about to become the primary";
+    if (!view.leader_ready) view.why = Why{WhyCode::kPromoting, {view.leader}};
   }
   return view;
 }
@@ -375,11 +375,7 @@ void describe(const GroupSight& sight, NodeReport& report) {
   if (view.leader_ready && !view.leader.empty()) report.primary = view.leader;
   report.isolated = view.isolated;
   report.why = view.why;
-  if (is_split_epoch(view.epoch) && report.why.empty()) {
-    report.why =
-        "this side of a split has no majority: its writes are merged on healing, and "
-        "`quorum` and `strong` are refused";
-  }
+  if (is_split_epoch(view.epoch) && report.why.empty()) report.why = Why{WhyCode::kSplit};
   ClusterReport& cluster = report.cluster.emplace();
   cluster.voters = view.electorate.voters;
   cluster.removed = view.electorate.removed;
@@ -402,10 +398,10 @@ void describe(const GroupSight& sight, NodeReport& report) {
   for (std::string& id : unseen) {
     MemberStatus& member = report.members.emplace_back();
     member.id = std::move(id);
-    member.role = "unknown";
+    member.role = NodeRole::kUnknown;
   }
   std::ranges::sort(report.members, {}, &MemberStatus::id);
-  const auto primary = std::ranges::find(report.members, "primary", &MemberStatus::role);
+  const auto primary = std::ranges::find(report.members, NodeRole::kPrimary, &MemberStatus::role);
   const uint64_t head = primary != report.members.end() ? primary->position.offset : 0;
   for (MemberStatus& each : report.members) {
     each.lag_bytes = head > each.position.offset ? head - each.position.offset : 0;

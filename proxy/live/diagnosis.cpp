@@ -1,21 +1,19 @@
 #include "proxy/live/diagnosis.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
-#include "conf/plain_text.h"
-#include "health/leadership/choice.h"
+#include "conf/text.h"
 
 namespace azimuth::live {
 namespace {
 
-constexpr size_t kNowhere = std::string::npos;
-
-// An election names no member if it cannot tell whose data to keep. The operator must choose then,
-// so the advice gives the commands that help to choose.
-constexpr const char* kUnnamedForce = "a forced election of a member";
-constexpr const char* kHowToChoose =
-    ". Before you force an election, compare the members by `azimuth member list` and `azimuth top "
-    "--once`. Then give azimuth elect --force the name of the one whose data is to be kept";
+// A healthy start takes about one lease. After this many seconds, the usual advice is given.
+constexpr uint64_t kStartingSecondsMax = 5;
+// The findings that may only mean that something has not answered yet.
+constexpr std::array<std::string_view, 4> kFindingsOfSilence = {"not_ready", "missing",
+                                                                "udp_blocked", "redis_down"};
 
 // The order in which findings are shown. A missing node comes after the outage, because the
 // outage's advice already says to start that node.
@@ -32,12 +30,6 @@ bool has_finding(const NodeReport& node, std::string_view name) {
   return std::ranges::count(node.findings, name, &Finding::name) != 0;
 }
 
-// Takes `part` out of a list with "; " between its items.
-void erase_item(std::string& list, const std::string& part) {
-  const size_t at = part.empty() ? kNowhere : list.find(part);
-  if (at != kNowhere) list.erase(at < 2 ? at : at - 2, part.size() + 2);
-}
-
 std::vector<std::string> absent_voters(const NodeReport& node) {
   if (!node.cluster) return {};
   std::vector<std::string> absent = node.cluster->voters;
@@ -51,35 +43,53 @@ std::vector<std::string> absent_voters(const NodeReport& node) {
   return absent;
 }
 
-// Returns the position of the separator before the advice in a `reason` of the form "facts;
-// advice", or kNowhere. The advice begins at the first clause with a command, or earlier if that
-// clause starts with "or,".
-size_t start_of_advice(const std::string& reason) {
-  size_t cut = std::min(reason.find(kForceCommand), reason.find("`azimuth "));
-  do {
-    cut = cut == kNowhere || cut == 0 ? kNowhere : reason.find_last_of(";:", cut - 1);
-  } while (cut != kNowhere && reason.compare(cut, 5, "; or,") == 0);
-  return cut;
+bool is_out_of_sync(const NodeReport& node) {
+  const auto self = std::ranges::find(node.members, node.id, &MemberStatus::id);
+  return self != node.members.end() && !self->ready;
 }
 
 Finding outage_of(const NodeReport& node) {
-  const std::string& reason = node.not_ready_reason;
-  const size_t cut = start_of_advice(reason);
-  std::string advice;
-  if (cut != kNowhere) {
-    advice = node.role == "sidecar" ? "at a member, " : "";
-    advice += in_shell_words(std::string(trimmed(std::string_view(reason).substr(cut + 1))));
-  }
+  std::vector<std::string> remedies;
+  for (const Why& each : node.not_ready_reason) remedies.push_back(each.advice(Spelling::kShell));
+  std::erase(remedies, "");
+  std::string advice = joined(remedies, "; ");
+  if (!advice.empty() && node.role == NodeRole::kSidecar) advice.insert(0, "at a member, ");
   const std::vector<std::string> absent = absent_voters(node);
   if (!node.primary && !absent.empty()) {
-    advice = "start azimuth at " + listed(absent) + std::string(kBySystemd) +
-             "; if it runs there, run `azimuth doctor` here and there" +
-             (advice.empty() ? "" : ". As a last resort: " + advice);
+    advice = fmt::format(
+        "start azimuth at {}{}; if it runs there, run `azimuth doctor` here and there{}{}",
+        listed(absent), kBySystemd, advice.empty() ? "" : ". As a last resort: ", advice);
   }
-  return not_ready(in_shell_words(reason.substr(0, cut)), advice);
+  const auto fact_of = [](const Why& each) { return each.fact(); };
+  return not_ready(joined(node.not_ready_reason, "; ", fact_of), advice);
+}
+
+// Returns the reasons in `node.why` that no finding shows. `shows_outage` is whether outage_of()
+// is among the findings.
+Reasons other_reasons(const NodeReport& node, bool shows_outage) {
+  Reasons rest;
+  for (const Why& why : node.why) {
+    const auto shows = [&](const Finding& each) { return Reasons(why).repeats(each.text); };
+    if (shows_outage && node.not_ready_reason.repeats(why.text())) continue;
+    if (std::ranges::none_of(node.findings, shows)) rest.add(why);
+  }
+  return rest;
+}
+
+// A starting node cannot tell a peer or a Redis that is down from one that has not answered yet.
+// So it advises waiting. The findings themselves stay, because a node that crashes again and again
+// is always starting, and its faults must still show.
+void advise_waiting(Findings& findings) {
+  for (Finding& each : findings) {
+    if (std::ranges::count(kFindingsOfSilence, each.name) == 0) continue;
+    each.advice =
+        "wait a few seconds, and ask again; if this node is still starting then, it keeps "
+        "restarting, and its log says why";
+  }
 }
 
 std::string headline_of(const NodeReport& node) {
+  if (node.starting && !node.ready) return "This node is starting";
   if (node.shards) {
     if (!node.primary) return "The cluster cannot be used";
     if (has_finding(node, "shard_down")) return "Not all slots are served";
@@ -90,7 +100,8 @@ std::string headline_of(const NodeReport& node) {
     return std::to_string(count) + (count == 1 ? " shard serves" : " shards serve") + " all slots";
   }
   if (node.redis && !node.cluster && !node.follow) {
-    return "Redis is " + (node.redis->loading ? "loading its data" : node.redis->status);
+    if (node.redis->loading) return "Redis is loading its data";
+    return fmt::format("Redis is {}", to_string(node.redis->status.value_or(RedisStatus::kDown)));
   }
   if (node.primary) return *node.primary + " is the primary";
   // A node is ready without a primary while the Redis that is being taken over serves its clients.
@@ -117,20 +128,11 @@ const char* how_clients_suffer(const NodeReport& node) {
 
 }  // namespace
 
-std::string in_shell_words(std::string text) {
-  for (size_t at = 0; (at = text.find(kForceCommand, at)) != kNowhere;) {
-    const size_t name = std::min(at + kForceCommand.size() + 1, text.size());
-    const size_t end = std::min(text.find_first_of(" ,;", name), text.size());
-    const std::string node = text.substr(name, end - name);
-    const bool is_named = !node.empty() && node.front() != '<';
-    text.replace(at, end - at, is_named ? "`azimuth elect --force " + node + "`" : kUnnamedForce);
-    if (!is_named) text += kHowToChoose;
-  }
-  constexpr std::string_view kFormerName = "`azimuth region lost ";
-  if (const size_t at = text.find(kFormerName); at != kNowhere) {
-    text.replace(at, kFormerName.size(), "`azimuth member lost ");
-  }
-  return text;
+bool is_still_starting(const NodeReport& node) {
+  if (node.uptime_s >= kStartingSecondsMax || node.draining || node.role == NodeRole::kRemoved)
+    return false;
+  const bool awaits_redis = node.redis && node.redis->status != RedisStatus::kUp;
+  return !node.ready || awaits_redis || is_out_of_sync(node) || !absent_voters(node).empty();
 }
 
 Diagnosis diagnose(const NodeReport& node) {
@@ -138,27 +140,25 @@ Diagnosis diagnose(const NodeReport& node) {
   Diagnosis diagnosis{suffering != nullptr, suffering != nullptr ? suffering : "Clients are served",
                       headline_of(node)};
   Findings& findings = diagnosis.findings = node.findings;
-  std::string rest = node.why;  // reduced below to the part that no finding repeats
   // In a cluster, the outage may have other causes beside those that were found.
   const bool explained =
       !node.cluster && std::ranges::count(findings, Precedence::kCause, precedence_of) != 0;
-  if (!node.ready && !explained) {
-    findings.push_back(outage_of(node));
-    erase_item(rest, node.not_ready_reason.ends_with(rest) ? node.why : node.not_ready_reason);
-  }
-  for (const Finding& each : node.findings) erase_item(rest, each.text);
-  if (!rest.empty()) diagnosis.notes.push_back(in_shell_words(rest));
+  const bool shows_outage = !node.ready && !explained;
+  if (shows_outage) findings.push_back(outage_of(node));
+  if (node.starting && node.ready) diagnosis.notes.emplace_back("this node is starting");
+  if (const Reasons rest = other_reasons(node, shows_outage); !rest.empty())
+    diagnosis.notes.push_back(rest.text(Spelling::kShell));
   if (node.cluster) {
     for (const config::Note& note : node.cluster->config) {
       if (!note.is_limit()) findings.push_back(members_differ(note.text));
     }
-    const auto self = std::ranges::find(node.members, node.id, &MemberStatus::id);
-    if (node.ready && node.primary && self != node.members.end() && !self->ready) {
+    if (node.ready && node.primary && is_out_of_sync(node)) {
       diagnosis.notes.emplace_back(
           "this node's Redis is not in sync, so other members serve its clients");
     }
   }
   if (!node.primary) advise_without_primary(findings);
+  if (node.starting) advise_waiting(findings);
   std::ranges::stable_sort(findings, {}, precedence_of);
   return diagnosis;
 }

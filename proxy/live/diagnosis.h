@@ -21,10 +21,11 @@ struct Diagnosis {
   Findings findings = {};               // the worst first
 };
 
-Diagnosis diagnose(const NodeReport& node);
+// Whether the node's start goes on. The start ends when the node is ready, is in sync and hears
+// all voters, or after five seconds. The caller remembers the end, so that a later fault does not
+// pass for a start.
+bool is_still_starting(const NodeReport& node);
 
-// Returns `text` with the redis-cli commands in an election's advice replaced by shell commands,
-// which can be run as printed.
-std::string in_shell_words(std::string text);
+Diagnosis diagnose(const NodeReport& node);
 
 }  // namespace azimuth::live

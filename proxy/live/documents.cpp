@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/live/diagnosis.h"
+#include "health/base/received_text.h"
 
 namespace azimuth::live {
 namespace {
@@ -35,7 +35,7 @@ json card_json(const Card& card) {
   object["id"] = card.id;
   object["zone"] = card.zone;
   object["region"] = card.region;
-  object["role"] = card.role;
+  object["role"] = to_string(card.role);
   object["tone"] = to_string(card.tone);
   object["state"] = card.state;
   object["note"] = card.note;

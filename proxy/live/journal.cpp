@@ -64,9 +64,9 @@ Load load_between(const Reading& before, const Reading& after) {
 }
 
 Activity activity_of(const RedisFacts& redis, CatchUpState sync) {
-  if (redis.status == "down") return Activity::kGone;
+  if (redis.status == RedisStatus::kDown) return Activity::kGone;
   if (redis.loading || sync == CatchUpState::kLoading) return Activity::kLoadingData;
-  if (redis.status == "stuck") return Activity::kSilent;
+  if (redis.status == RedisStatus::kStuck) return Activity::kSilent;
   if (sync == CatchUpState::kWaiting) return Activity::kAwaitingCopy;
   return sync == CatchUpState::kCopying ? Activity::kTakingCopy : Activity::kServing;
 }
@@ -79,14 +79,14 @@ std::string server_of(const RedisFacts& redis) {
 std::string trouble_at(const NodeReport& node) {
   if (node.redis && !node.redis->reason.empty()) return node.redis->reason;
   if (!node.primary) return "";  // The page's headline already explains a missing primary.
-  return node.ready ? node.why : node.not_ready_reason;
+  return (node.ready ? node.why : node.not_ready_reason).text(Spelling::kShell);
 }
 
 std::vector<ReplicaLag> measured_lags(const NodeReport& node) {
   std::vector<ReplicaLag> lags;
   for (const MemberStatus& each : node.members) {
     // A replica without an offset has no copy yet, which is not lag.
-    if (!each.alive || each.role != "replica" || each.position.offset == 0) continue;
+    if (!each.alive || each.role != NodeRole::kReplica || each.position.offset == 0) continue;
     if (each.pressure || !node.cluster) lags.push_back(lag_of(each));
   }
   std::sort(lags.begin(), lags.end(),
@@ -168,7 +168,8 @@ std::optional<int64_t> Journal::record(const NodeReport& node, Reading reading) 
   }
   // The workers count reads at this node's Redis as local even while that is the primary.
   const uint64_t local = reading.reads_local - std::exchange(counted_local_, reading.reads_local);
-  reading.reads_local = (last_ ? last_->reads_local : 0) + (node.role == "primary" ? 0 : local);
+  reading.reads_local =
+      (last_ ? last_->reads_local : 0) + (node.role == NodeRole::kPrimary ? 0 : local);
   if (!last_) last_ = slot_start_ = reading;
   vitals_.load = load_between(*last_, reading);
   vitals_.cpu_percent = rate_between(*last_, reading, &Reading::cpu_us) / 1e4F;

@@ -8,6 +8,7 @@
 
 #include "conf/text.h"
 #include "health/base/lookup.h"
+#include "health/base/received_text.h"
 #include "proxy/live/diagnosis.h"
 
 namespace azimuth::live {
@@ -19,12 +20,12 @@ constexpr std::array<const char*, kRefusalCauseNames.size()> kRefusalWords = {
     "failed login", "denied command", "server error", "rejected connection"};
 
 template <class Node>
-Card card_for(const Node& node, std::string role, std::string state) {
+Card card_for(const Node& node, NodeRole role, std::string state) {
   Card card;
   card.id = node.id;
   card.zone = node.zone;
   card.region = node.region;
-  card.role = std::move(role);
+  card.role = role;
   card.state = std::move(state);
   return card;
 }
@@ -113,7 +114,7 @@ class Painter {
     });
   }
 
-  Card& add_self(const std::string& role) {
+  Card& add_self(NodeRole role) {
     Card& card = picture_.cards.emplace_back(card_for(node_, role, "ready"));
     show_clients(card, collector_.own_vitals());
     if (!node_.ready) set_state(card, Tone::kWarning, "not ready");
@@ -121,7 +122,7 @@ class Painter {
   }
 
   void add_single(const RedisFacts& redis) {
-    add_self("proxy").target = redis.address;
+    add_self(NodeRole::kProxy).target = redis.address;
     Card& card = picture_.cards.emplace_back();
     card.id = redis.address;
     card.role = node_.role;
@@ -132,11 +133,11 @@ class Painter {
 
   void add_followed(const FollowReport& follow) {
     if (!follow.name.empty()) picture_.name = follow.name;
-    add_self("proxy");
+    add_self(NodeRole::kProxy);
     for (const MemberStatus& member : node_.members) {
       Card& card = add_member(member);
       if (card.zone == node_.zone) card.region = node_.region;
-      if (member.role == "primary" && member.alive) {
+      if (member.role == NodeRole::kPrimary && member.alive) {
         show_redis(card, collector_.own_vitals());
         if (node_.redis) show_trouble(card, node_.redis->reason);
       }
@@ -152,7 +153,7 @@ class Painter {
   }
 
   void add_shards(const ShardsReport& report) {
-    add_self("proxy");
+    add_self(NodeRole::kProxy);
     std::string primary;
     for (const ShardsReport::Server& server : report.servers) {
       Card& card = picture_.cards.emplace_back();
@@ -183,10 +184,10 @@ class Painter {
   Card& add_member(const MemberStatus& member) {
     Card& card = picture_.cards.emplace_back(card_for(member, member.role, "in sync"));
     if (!member.alive) {
-      if (member.role != "primary") card.role = "member";
+      if (member.role != NodeRole::kPrimary) card.role = NodeRole::kMember;
       set_state(card, Tone::kBad, "down");
       card.note = "It has stopped, or cannot be reached from " + node_.id + ".";
-    } else if (member.role == "primary") {
+    } else if (member.role == NodeRole::kPrimary) {
       card.state = "taking writes";
       if (!member.ready) set_state(card, Tone::kBad, "no writes");
     } else if (!primary_lives()) {
@@ -214,7 +215,7 @@ class Painter {
       card.note = "No figures from this node yet. Older releases send none.";
     }
     const Vitals* const current = current_vitals_of(card.id);
-    if (current != nullptr && primary_lives() && card.role == "replica" &&
+    if (current != nullptr && primary_lives() && card.role == NodeRole::kReplica &&
         !current->source.empty()) {
       card.source = current->source;
       card.stream_rate = current->stream_rate;
@@ -242,13 +243,13 @@ class Painter {
       // A sidecar has no list of voters, so it goes by whether the member wants a vote.
       const bool votes = cluster.voters.empty() ? seen != nullptr && seen->wants_vote
                                                 : std::ranges::count(cluster.voters, card.id) > 0;
-      card.may_lead = votes && card.role == "replica" && card.tone == Tone::kGood;
+      card.may_lead = votes && card.role == NodeRole::kReplica && card.tone == Tone::kGood;
     }
     for (const WitnessStatus& witness : cluster.witnesses) {
-      Card& card = picture_.cards.emplace_back(card_for(witness, "witness", "voting"));
+      Card& card = picture_.cards.emplace_back(card_for(witness, NodeRole::kWitness, "voting"));
       witness.alive ? add_own_account(card) : set_state(card, Tone::kBad, "down");
     }
-    if (node_.role == "sidecar") add_self("sidecar");
+    if (node_.role == NodeRole::kSidecar) add_self(NodeRole::kSidecar);
     add_sidecars();
     add_regions();
   }
@@ -259,7 +260,7 @@ class Painter {
       if (card.region.empty()) continue;
       Region& region = regions[card.region];
       region.name = card.region;
-      region.has_primary |= card.role == "primary";
+      region.has_primary |= card.role == NodeRole::kPrimary;
       region.here = card.region == node_.region;
       if (card.lag) region.lag_ms = std::max(region.lag_ms.value_or(0), card.lag->ms);
     }
@@ -280,7 +281,8 @@ class Painter {
       if (is_sidecar(*each) && each->lives()) zones[{each->region, each->zone}].push_back(each);
     }
     for (const auto& [place, sidecars] : zones) {
-      Card& card = picture_.cards.emplace_back(card_for(*sidecars.front(), "sidecar", "ready"));
+      Card& card =
+          picture_.cards.emplace_back(card_for(*sidecars.front(), NodeRole::kSidecar, "ready"));
       if (sidecars.size() > 1) card.id += " and " + std::to_string(sidecars.size() - 1) + " more";
       size_t counted = 0;
       for (const NodeRecord* each : sidecars) {
@@ -302,9 +304,10 @@ class Painter {
     for (const Card& card : picture_.cards) zone_of[card.id] = card.zone;
     const auto place = [&zone_of](const Card& card) {
       const bool fed_from_outside = !card.source.empty() && zone_of[card.source] != card.zone;
-      const bool first = card.role == "proxy" && !card.target.empty();
-      return std::tuple(!first, card.zone.empty(), card.region, card.zone, card.role != "primary",
-                        !fed_from_outside, card.role != "replica", card.role, card.id);
+      const bool first = card.role == NodeRole::kProxy && !card.target.empty();
+      return std::tuple(!first, card.zone.empty(), card.region, card.zone,
+                        card.role != NodeRole::kPrimary, !fed_from_outside,
+                        card.role != NodeRole::kReplica, to_string(card.role), card.id);
     };
     std::sort(picture_.cards.begin(), picture_.cards.end(),
               [&place](const Card& a, const Card& b) { return place(a) < place(b); });
@@ -322,7 +325,7 @@ class Painter {
     notes.insert(notes.begin(), first.begin(), first.end());
     for (const Card& card : picture_.cards) {
       if (card.tone == Tone::kGood || node_.shards) continue;
-      if (card.id == node_.primary && card.role == "primary" && card.tone == Tone::kBad) {
+      if (card.id == node_.primary && card.role == NodeRole::kPrimary && card.tone == Tone::kBad) {
         diagnosis = {true, "Writes wait", "The primary " + card.id + " is " + card.state};
       }
       troubled.push_back(card.id + " is " + card.state);

@@ -15,7 +15,8 @@ namespace azimuth::live {
 // One box on the page. It shows a member, a witness, a proxy, a Redis without an azimuth, or all
 // sidecars of one zone.
 struct Card {
-  std::string id, zone, region, role;
+  std::string id, zone, region;
+  NodeRole role = NodeRole::kNone;
   Tone tone = Tone::kGood;
   std::string state;  // completes "ID is ..."
   std::string note;

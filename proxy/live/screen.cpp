@@ -9,6 +9,8 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "proxy/group/status/report.h"
+
 namespace azimuth::live {
 namespace {
 
@@ -101,7 +103,7 @@ Line node_row(const json& card) {
   Line row = {{text_at(card, "id"), kBold},
               figure("shard", as_count, ""),
               {text_at(card, "zone")},
-              {role, role == "primary" ? kAccent : ""},
+              {role, role == to_string(NodeRole::kPrimary) ? kAccent : ""},
               {text_at(card, "state"), style_of(card)},
               {text_at(card, "slots")},
               {text_at(card, "source")},

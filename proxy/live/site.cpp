@@ -53,7 +53,7 @@ void Site::on_tick(const NodeReport& node, std::span<const WorkerMetrics* const>
   collector_.record(node, reading);
   take_events();
   const bool watched = now() < watched_until_;
-  if (watched || node.role != "sidecar") return collector_.poll(now(), roster(), watched);
+  if (watched || node.role != NodeRole::kSidecar) return collector_.poll(now(), roster(), watched);
   const NodeRecord* const primary = messenger_->gossip().find(node.primary.value_or(""));
   if (primary != nullptr) collector_.poll_vitals(now(), *primary);
 }

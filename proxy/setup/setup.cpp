@@ -20,6 +20,7 @@
 #include "proxy/control/admin/status_fields.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/control/run.h"
+#include "proxy/group/status/report.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/setup/home.h"
 #include "proxy/setup/prompt.h"
@@ -230,7 +231,7 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
     if (is_member(status, plan) || says(source, "stage", TakeoverStage::kFollowing)) return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
     if (why == "-") why = "its Redis is not in sync with the primary";
-    if (text_of(status, "role") == "removed") break;
+    if (says(status, "role", NodeRole::kRemoved)) break;
     // A firewall may block UDP to the node's port even though survey_cluster() succeeded, because
     // that check received its replies on another port.
     const bool is_deaf = !plan.seeds.empty() && member(status, "members").size() < 2;

@@ -18,6 +18,7 @@
 #include "conf/text.h"
 #include "proxy/base/random.h"
 #include "proxy/control/system/brief_question.h"
+#include "proxy/group/status/report.h"
 #include "proxy/net/files.h"
 #include "proxy/net/socket.h"
 #include "proxy/tools/dev.h"
@@ -243,7 +244,7 @@ bool is_whole(const DevZones& zones) {
 
 uint64_t epoch_led_by(const DevZone& zone) {
   const Json status = status_of_zone(zone);
-  return text_of(status, "role") == "primary" ? status.value("epoch", uint64_t{0}) : 0;
+  return says(status, "role", NodeRole::kPrimary) ? status.value("epoch", uint64_t{0}) : 0;
 }
 
 }  // namespace azimuth

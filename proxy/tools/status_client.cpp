@@ -14,6 +14,7 @@
 #include "conf/quoted.h"
 #include "conf/settings_url.h"
 #include "conf/url.h"
+#include "health/base/received_text.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/admin/status_table.h"
 #include "proxy/control/system/brief_question.h"
@@ -248,8 +249,7 @@ void AskedNode::warn(const Json& object, const char* key) const {
 }
 
 void AskedNode::give_up(const std::string& why) const {
-  std::fprintf(stderr, "azimuth %s: %s\n", command_,
-               without_controls(live::in_shell_words(why)).c_str());
+  std::fprintf(stderr, "azimuth %s: %s\n", command_, without_controls(in_shell_words(why)).c_str());
   throw Reported{1};
 }
 

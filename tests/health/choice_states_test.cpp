@@ -98,10 +98,8 @@ int advised(const Sight& sight, const Shown& d4) {
   const bool is_aof = d4.kind == Kind::kAof;
   const Holding holding{is_aof ? Position{} : at(d4.known), is_aof, d4.kind != Kind::kIntact,
                         is_aof ? at(d4.known) : Position{}};
-  const std::string advice = choice_among(sight, {{"d4", holding}}).why.force_advice;
-  if (advice.empty()) return kNone;
-  const char name = advice.at(advice.find(kForceCommand) + kForceCommand.size() + 1);
-  return name == '<' ? kNone : name - 'a';
+  const Why why = choice_among(sight, {{"d4", holding}}).why;
+  return why.candidates.empty() ? kNone : why.candidates.front().at(0) - 'a';
 }
 
 // Of all the states behind one sight.

@@ -85,7 +85,7 @@ TEST_CASE("I3: an old snapshot does not overwrite a winner that died during its 
   }
   const Choice choice = choose_among({{"a1", empty_one()}, {"b2", snapshot}, {"c3", winner}});
   CHECK(choice.winner.empty());
-  CHECK_THAT(choice.why.force_advice, Catch::StartsWith(": AZIMUTH ELECT FORCE c3"));
+  CHECK_THAT(choice.why.advice(Spelling::kRedis), Catch::StartsWith("AZIMUTH ELECT FORCE c3"));
 }
 
 TEST_CASE("I15: a diverged member's lead counts only against one that lacks much") {
@@ -129,11 +129,11 @@ TEST_CASE("I3: checkpoints do not decide if later writes may have gone without o
   CHECK(choose_among(promises).winner == "b2");
   leader.checkpoints_from = GENERATE(Position{5, 501}, Position{kNoLimit});
   CHECK(choose_among(promises).winner.empty());
-  CHECK_THAT(choose_among(promises).why.force_advice, Catch::Contains("FORCE b2"));
+  CHECK_THAT(choose_among(promises).why.advice(Spelling::kRedis), Catch::Contains("FORCE b2"));
   leader.rested = GENERATE(false, true);
   if (leader.checkpoints_from != kNoLimit) CHECK(choose_among(promises).winner.empty());
   leader.checkpoint = {5, 499};
-  CHECK_THAT(choose_among(promises).why.force_advice, Catch::Contains("FORCE a1"));
+  CHECK_THAT(choose_among(promises).why.advice(Spelling::kRedis), Catch::Contains("FORCE a1"));
 }
 
 TEST_CASE("I5: a member without a vote wins if it proves to hold more than the voters' AOFs") {
@@ -171,14 +171,15 @@ TEST_CASE("the advice to force names the fullest member, though no Redis has a k
   const Promises promises{{"a1", older}, {"b2", dead()}};
   Question question{kThree, promises, kForks, {}, {}, false};
   question.others["c3"] = {.position = {}, .restarted = true, .at_least = {5, 400}};
-  CHECK_THAT(choose(question).why.force_advice, Catch::Contains("FORCE c3"));
+  CHECK_THAT(choose(question).why.advice(Spelling::kRedis), Catch::Contains("FORCE c3"));
 }
 
 TEST_CASE("the advice to force names known data before data of unknown age") {
   const Promises promises{{"a1", restarted({5, 310})}, {"b2", empty_one()}, {"c3", empty_one()}};
   Question question{kThree, promises, kForks, {}, {}, false};
   question.others["d4"] = {.position = {}, .unplaced = true};
-  CHECK_THAT(choose(question).why.force_advice, Catch::StartsWith(": AZIMUTH ELECT FORCE a1"));
+  CHECK_THAT(choose(question).why.advice(Spelling::kRedis),
+             Catch::StartsWith("AZIMUTH ELECT FORCE a1"));
 }
 
 TEST_CASE("the advice to force names a restarted reader that holds more than a running one") {
@@ -187,7 +188,8 @@ TEST_CASE("the advice to force names a restarted reader that holds more than a r
   Question question{kThree, promises, kForks, {}, {}, false};
   question.others["d4"] = {.position = {5, 400}};
   question.others["e5"] = {.position = {5, 500}, .restarted = true};
-  CHECK_THAT(choose(question).why.force_advice, Catch::StartsWith(": AZIMUTH ELECT FORCE e5"));
+  CHECK_THAT(choose(question).why.advice(Spelling::kRedis),
+             Catch::StartsWith("AZIMUTH ELECT FORCE e5"));
 }
 
 TEST_CASE(
@@ -209,7 +211,8 @@ TEST_CASE(
   unplaced.alive = unplaced.restarted = true;
   const Choice disks = choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", unplaced}});
   CHECK(disks.winner.empty());
-  CHECK_THAT(disks.why.text(), Catch::Contains("a1 and c3 have restarted with data of unknown age"));
+  CHECK_THAT(disks.why.text(),
+             Catch::Contains("a1 and c3 have restarted with data of unknown age"));
   // Unless one of those led last and ended in an orderly way, and no Redis has kept running.
   Promise leader = unplaced;
   leader.led = leader.accepted = 5;
@@ -612,14 +615,6 @@ TEST_CASE("I3: no electorate of up to five elects without a quorum write that so
   }
   CHECK(elected > 0);
   CHECK(wrong == 0);
-}
-
-TEST_CASE("the advice to elect by force is found again in the text of a BallotOver") {
-  const Why sent = GENERATE(Why{"waiting for a1; b2 has restarted"},
-                            Why{"waiting for a1; b2 has restarted", "; AZIMUTH ELECT FORCE b2"},
-                            Why{"a1 and b2 hold data", ": choose by AZIMUTH ELECT FORCE; or not"});
-  CHECK(Why::from_text(sent.text()).fact == sent.fact);
-  CHECK(Why::from_text(sent.text()).force_advice == sent.force_advice);
 }
 
 }  // namespace azimuth::choice_test

@@ -47,7 +47,7 @@ TEST_CASE("I5: voters that have all restarted hear a distant reader out, and the
     world.run(5000);
     CHECK(world.leader().empty());
     CHECK(world.node("d4").redis.words == Words{"x"});
-    CHECK_THAT(world.machine("a1").view().why, Catch::Contains("AZIMUTH ELECT FORCE d4"));
+    CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("AZIMUTH ELECT FORCE d4"));
   }
 }
 
@@ -68,7 +68,8 @@ TEST_CASE("I5: voters that have lost data wait a minute for a reader, also after
   restart_redises(world, kVoters, {"x"});
   world.run(58'000);
   CHECK(world.leader().empty());
-  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("d4, without a vote, may hold more"));
+  CHECK_THAT(world.machine("a1").view().why.text(),
+             Catch::Contains("d4, without a vote, may hold more"));
   CHECK(world.run_until([&] { return !world.leader().empty(); }, 6000));
 }
 
@@ -96,7 +97,7 @@ TEST_CASE("I5: what a reader may hold, and nobody can place, is not overwritten 
   }
   CHECK(world.leader().empty());
   for (const std::string& id : kVoters)
-    CHECK_THAT(world.machine(id).view().why, Catch::Contains(advice));
+    CHECK_THAT(world.machine(id).view().why.text(), Catch::Contains(advice));
 }
 
 TEST_CASE("a reader that has nothing to lose keeps nobody waiting") {
@@ -274,7 +275,7 @@ TEST_CASE("a ballot does not advise force while a voter has promised a rival") {
     world.inject("a1", "c3", Reject{contested, contested, "c3", RejectReason::kPromised});
   REQUIRE(world.run_until([&] { return !why.empty(); }));
   CHECK_THAT(why, Catch::Contains("waiting for c3"));
-  CHECK(Why::from_text(why).force_advice.empty() == has_rival);
+  CHECK((why.find(kForceCommand) == std::string::npos) == has_rival);
 }
 
 TEST_CASE("the advice to force names a voter that has lost its state, if it holds most") {
@@ -289,7 +290,7 @@ TEST_CASE("the advice to force names a voter that has lost its state, if it hold
   world.start("c3");
   world.run(5000);
   CHECK(world.leader().empty());
-  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("AZIMUTH ELECT FORCE c3"));
+  CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("AZIMUTH ELECT FORCE c3"));
 }
 
 }  // namespace azimuth::election_test

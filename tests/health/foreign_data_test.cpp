@@ -83,7 +83,8 @@ TEST_CASE("I2 I5: the last leader of a group that was founded anew has no say in
   CHECK(world.node("a1").redis.words == Words{"new"});
   CHECK(world.node("c3").redis.words == Words{"old"});
   CHECK(world.saw("other_group"));
-  CHECK_THAT(world.machine("c3").view().why, Catch::Contains("of another cluster named test"));
+  CHECK_THAT(world.machine("c3").view().why.text(),
+             Catch::Contains("of another cluster named test"));
   // Its disk is emptied, and its Redis.
   world.kill("c3");
   world.node("c3").disk.reset();

@@ -79,7 +79,8 @@ void chaos(std::uint64_t seed, const Words& ids, std::uint64_t save_ms_max = 0) 
   }
   if (world.run_until_settled(15'000)) return;
   // Too much is lost for anybody but an operator to decide.
-  for (const std::string& id : ids) UNSCOPED_INFO(id << ": " << world.machine(id).view().why);
+  for (const std::string& id : ids)
+    UNSCOPED_INFO(id << ": " << world.machine(id).view().why.text());
   REQUIRE(world.leader().empty());
   world.forgive();
   const auto forced = [&] {

@@ -18,7 +18,7 @@ TEST_CASE("a new group waits for its members, and then elects the lowest id") {
   world.start("c3");
   world.run(3000);
   CHECK(world.leader().empty());
-  CHECK_THAT(world.machine("b2").view().why, Catch::Contains("1 more member"));
+  CHECK_THAT(world.machine("b2").view().why.text(), Catch::Contains("1 more member"));
   world.start("a1");
   REQUIRE(world.run_until_settled());
   CHECK(world.leader() == "a1");
@@ -41,7 +41,7 @@ TEST_CASE("a new group takes the one Redis that holds data; two are refused unti
     for (const char* id : {"a1", "b2", "c3"}) world.start(id);
     world.run(3000);
     CHECK(world.leader().empty());
-    CHECK_THAT(world.machine("a1").view().why, Catch::Contains("b2 and c3 hold data"));
+    CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("b2 and c3 hold data"));
     CHECK(world.node("b2").redis.words == Words{"x", "y"});
     REQUIRE(world.force("b2", "c3").ok());
     REQUIRE(world.run_until_settled());
@@ -225,7 +225,7 @@ TEST_CASE("I3: members that lost their memory do not make a majority") {
   world.heal();
   world.run(5000);
   CHECK(world.leader().empty());
-  CHECK_THAT(world.machine("b2").view().why, Catch::Contains("a1"));
+  CHECK_THAT(world.machine("b2").view().why.text(), Catch::Contains("a1"));
   // The one that knows comes back.
   world.start("a1");
   REQUIRE(world.run_until_settled());
@@ -419,7 +419,7 @@ TEST_CASE("an operator's word goes on even where most voters have lost their dis
   for (const char* id : {"a1", "b2"}) world.start(id);
   world.run(5000);
   REQUIRE(world.leader().empty());
-  CHECK_THAT(world.machine("c3").view().why, Catch::Contains("a1 and b2 lost the election"));
+  CHECK_THAT(world.machine("c3").view().why.text(), Catch::Contains("a1 and b2 lost the election"));
   CHECK_FALSE(world.force("a1", "c3").ok());  // it knows of no group
   const std::uint64_t before = world.epoch();
   REQUIRE(world.force("c3", "c3").ok());
@@ -457,7 +457,7 @@ TEST_CASE("a Redis that cannot be driven leads nothing, and its node says so") {
     for (const char* id : {"a1", "b2", "c3"}) world.start(id);
     REQUIRE(world.run_until([&] { return world.leader() == "b2"; }, 3000));
     CHECK(world.run_until([&] { return !world.machine("a1").view().leader.empty(); }, 500));
-    CHECK_THAT(world.machine("a1").view().why, Catch::Contains(trouble));
+    CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains(trouble));
     CHECK(world.machine("b2").view().why.empty());
   }
   SECTION("later in life") {
@@ -483,8 +483,8 @@ TEST_CASE("a Redis that cannot be driven leads nothing, and its node says so") {
     world.run(5000);
     CHECK(world.leader().empty());
     for (const char* id : {"b2", "c3"}) {
-      CHECK_THAT(world.machine(id).view().why, Catch::Contains("b2 (" + trouble + ")"));
-      CHECK_THAT(world.machine(id).view().why, Catch::Contains("holds more"));
+      CHECK_THAT(world.machine(id).view().why.text(), Catch::Contains("b2 (" + trouble + ")"));
+      CHECK_THAT(world.machine(id).view().why.text(), Catch::Contains("holds more"));
     }
     world.node("b2").redis.trouble.clear();
     REQUIRE(world.run_until([&] { return world.leader() == "b2"; }));
@@ -650,11 +650,11 @@ TEST_CASE("a voter does not return from a power cut: an operator's word can be g
   }
   world.run(5000);
   CHECK(world.leader().empty());
-  CHECK_THAT(world.machine("b2").view().why, Catch::Contains("waiting for c3"));
-  CHECK_THAT(world.machine("b2").view().why, Catch::Contains("AZIMUTH ELECT FORCE a1"));
+  CHECK_THAT(world.machine("b2").view().why.text(), Catch::Contains("waiting for c3"));
+  CHECK_THAT(world.machine("b2").view().why.text(), Catch::Contains("AZIMUTH ELECT FORCE a1"));
   REQUIRE(world.run_until([&] { return world.leader() == "a1"; }));
-  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("elected by force"));
-  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("waiting for c3"));
+  CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("elected by force"));
+  CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("waiting for c3"));
   world.start_redis("c3", {"x"});
   world.start("c3");
   REQUIRE(world.run_until_settled());
@@ -753,7 +753,7 @@ TEST_CASE("bootstrap_expect counts members, and says so where there is a witness
   world.add("w1", false);
   for (const char* id : {"a1", "b2", "w1"}) world.start(id);
   world.run(1000);
-  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("w1 is a witness"));
+  CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("w1 is a witness"));
 }
 
 }  // namespace azimuth::leadership_test

@@ -92,7 +92,7 @@ TEST_CASE("a voter is taken out: fenced, told, and kept out over restarts of eve
   REQUIRE(world.run_until([&] { return world.machine("d4").view().removed; }, 300));
   CHECK(electorate(world, "a1").voters == Words{"a1", "b2", "c3"});
   CHECK(electorate(world, "a1").removed == Words{"d4"});
-  CHECK_THAT(world.machine("d4").view().why, Catch::Contains("azimuth member add d4"));
+  CHECK_THAT(world.machine("d4").view().why.text(), Catch::Contains("azimuth member add d4"));
   CHECK(world.machine("d4").view().leader == "a1");  // its clients still find the primary
   REQUIRE(world.run_until([&] { return !world.node("d4").redis.link_up; }, 300));
   CHECK(world.node("d4").redis.fenced);

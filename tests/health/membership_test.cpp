@@ -63,7 +63,7 @@ TEST_CASE("a voter that waits to be readmitted, by nobody, is named as the obsta
   world.kill("a1");
   world.run(10'000);
   CHECK(world.leader().empty());
-  CHECK_THAT(world.machine("b2").view().why, Catch::Contains("ELECT FORCE"));
+  CHECK_THAT(world.machine("b2").view().why.text(), Catch::Contains("ELECT FORCE"));
 }
 
 TEST_CASE("members join one at a time, once they are in sync") {
@@ -334,7 +334,7 @@ TEST_CASE("I5: a member with data of its own is not taken in") {
   world.start("d4");
   world.run(3000);
   CHECK(world.node("d4").redis.words == Words{"precious"});
-  CHECK_THAT(world.machine("d4").view().why, Catch::Contains("unknown origin"));
+  CHECK_THAT(world.machine("d4").view().why.text(), Catch::Contains("unknown origin"));
   world.start_redis("d4");
   REQUIRE(world.run_until_settled());
   CHECK(world.node("d4").redis.words == Words{"x"});
@@ -349,7 +349,7 @@ TEST_CASE("I5: voters that have all lost their data do not overwrite a member wi
   world.run(8000);
   CHECK(world.leader().empty());
   CHECK(world.node("d4").redis.words == Words{"x"});
-  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("AZIMUTH ELECT FORCE d4"));
+  CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("AZIMUTH ELECT FORCE d4"));
   REQUIRE(world.force("a1", "d4").ok());
   REQUIRE(world.run_until([&] { return world.leader() == "d4"; }));
   REQUIRE(world.run_until_settled());
@@ -376,10 +376,10 @@ TEST_CASE("I5: nor do voters that come back with less, and who has foreign data 
     world.node(id).redis.replid = replid;  // as an RDB file keeps it
   }
   world.run(4000);
-  INFO(world.machine("a1").view().why);
+  INFO(world.machine("a1").view().why.text());
   CHECK(world.leader().empty() == !foreign);
   if (foreign) return;
-  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("AZIMUTH ELECT FORCE d4"));
+  CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("AZIMUTH ELECT FORCE d4"));
 }
 
 TEST_CASE("an operator may name a member that does not vote yet, and it becomes a voter") {

@@ -48,7 +48,7 @@ TEST_CASE("a voter that left long ago is not waited for, and is once it has coun
     world.heal();
     world.run(5000);
     CHECK(world.leader().empty());
-    CHECK_THAT(world.machine("b2").view().why, Catch::Contains("waiting for c3"));
+    CHECK_THAT(world.machine("b2").view().why.text(), Catch::Contains("waiting for c3"));
   }
 }
 
@@ -120,7 +120,7 @@ TEST_CASE("I5: a founder that is put back to when it was alone follows the other
   world.start("b2");
   world.run(5000);
   CHECK(world.node("b2").redis.words == Words{"early", "late"});
-  CHECK_THAT(world.machine("b2").view().why, Catch::Contains("put back in time"));
+  CHECK_THAT(world.machine("b2").view().why.text(), Catch::Contains("put back in time"));
 
   world.checks_leases = false;
   world.start("c3");

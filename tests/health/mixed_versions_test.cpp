@@ -69,7 +69,7 @@ TEST_CASE("a switchover goes to an older server first, and says what a newer one
     REQUIRE(world.run_until([&] { return world.leader() == "b2"; }));
     REQUIRE(world.run_until([&] { return world.machine("b2").too_old().contains("a1"); }));
     CHECK(world.saw("too_old"));
-    CHECK(world.machine("b2").view().why ==
+    CHECK(world.machine("b2").view().why.text() ==
           "the Redis of a1 is older than that of b2, and cannot load a full copy of it: upgrade "
           "a1");
     world.node("a1").redis.release = kNew;

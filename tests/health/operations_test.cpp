@@ -127,7 +127,7 @@ TEST_CASE("a switchover that fails says why") {
   node.see(led_by("c1", 4));
   node.switch_over("b1");
   GroupView vacant = led_by("", 4, false);
-  vacant.why = "b1 does not answer";
+  vacant.why = coded(WhyCode::kOther, "b1 does not answer");
   node.now = node.now + seconds(9);
   node.see(vacant);
   CHECK(node.answers.size() == 2);

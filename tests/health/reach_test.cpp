@@ -22,7 +22,9 @@ void run_with(World& world, const Missed& missed, int duration_s) {
   }
 }
 
-std::string why_at(World& world, const std::string& id) { return world.machine(id).view().why; }
+std::string why_at(World& world, const std::string& id) {
+  return world.machine(id).view().why.text();
+}
 
 }  // namespace
 

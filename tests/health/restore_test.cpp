@@ -117,7 +117,7 @@ TEST_CASE_METHOD(RestoringBesideWitness, "I5: only an operator elects a failed r
     world.start(loader);
   }
   REQUIRE_FALSE(world.run_until([&] { return !world.leader().empty(); }, 20'000));
-  CHECK(machine().view().why.find("FORCE " + loader) == std::string::npos);
+  CHECK(machine().view().why.text().find("FORCE " + loader) == std::string::npos);
   world.forgive();
   REQUIRE(world.force(loader, loader).ok());
   REQUIRE(world.run_until([&] { return world.leader() == loader; }));

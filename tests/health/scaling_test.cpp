@@ -225,7 +225,7 @@ TEST_CASE("pods found a group by name, whatever their files say") {
   for (const std::uint32_t ordinal : {0U, 3U, 4U, 5U}) start(ordinal);
   world.run(5000);
   CHECK(world.epoch() == 0);
-  CHECK(world.machine("o-3").view().why.starts_with("waiting for o-1 and o-2"));
+  CHECK(world.machine("o-3").view().why.text().starts_with("waiting for o-1 and o-2"));
   start(1);
   start(2);
   CHECK(world.run_until_settled());

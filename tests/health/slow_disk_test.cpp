@@ -156,13 +156,13 @@ TEST_CASE("no force is advised while a living voter's disk hangs") {
   PeerFacts& voter = core.peers["b2"].facts;
   voter.alive = true;
   const policy::Advice advice(core);
-  const Why why{"waiting for b2", "; or force"};
+  const Why why{WhyCode::kOther, {}, {"waiting for b2"}, Remedy::kForce};
   voter.slow_save = seconds(1);  // a merely slow disk is waited for, so it is not the obstacle
-  CHECK(advice.worded(why) == why.text());
+  CHECK(advice.with_safest_advice(why).text() == why.text());
   voter.slow_save = kSaveHangs;
-  CHECK(advice.worded(why) == "waiting for b2; the disk of b2 hangs: fix that");
+  CHECK(advice.with_safest_advice(why).text() == "waiting for b2; the disk of b2 hangs: fix that");
   core.state.electorate.voters = {"b2", "dead", "lost"};
-  CHECK(advice.worded(why) == why.text());
+  CHECK(advice.with_safest_advice(why).text() == why.text());
 }
 
 // Otherwise a voter that has lost its disk could be readmitted while its old promise still counts.

@@ -26,7 +26,7 @@ struct Node {
     status.zone = "z1";
     status.region = "r1";
     status.version = "0.1.0";
-    status.role = "primary";
+    status.role = NodeRole::kPrimary;
     status.epoch = 7;
     status.primary = "a1";
     status.ready = true;
@@ -34,8 +34,8 @@ struct Node {
     status.listen = {"127.0.0.1:6380"};
     status.redis = RedisFacts{};
     status.redis->address = "127.0.0.1:6379";
-    status.redis->status = "up";
-    status.members.push_back({"a1", "z1", "r1", "primary", true, true, {7, 1234}, 0});
+    status.redis->status = RedisStatus::kUp;
+    status.members.push_back({"a1", "z1", "r1", NodeRole::kPrimary, true, true, {7, 1234}, 0});
   }
 };
 
@@ -109,7 +109,8 @@ TEST_CASE("quantiles name the bucket that holds them") {
 
 TEST_CASE("reasons may name Redis's address, and are not for users without INFO") {
   NodeReport node;
-  node.why = node.not_ready_reason = node.redis.emplace().reason = "Redis at 10.1.2.3 is stuck";
+  node.redis.emplace().reason = "Redis at 10.1.2.3 is stuck";
+  node.why = node.not_ready_reason = coded(WhyCode::kOther, node.redis->reason);
   CHECK_THAT(status_json_without_info(node), !Catch::Contains("10.1.2.3"));
 }
 
@@ -256,7 +257,7 @@ TEST_CASE("/status has its released fields") {
   node.status.primary.reset();
   node.status.redis.reset();
   node.status.ready = false;
-  node.status.not_ready_reason = "bad bytes \xff\xfe";
+  node.status.not_ready_reason = coded(WhyCode::kOther, "bad bytes \xff\xfe");
   status = nlohmann::json::parse(status_json(node.status, node.workers));
   CHECK(status["primary"].is_null());
   CHECK(status["redis"].is_null());
@@ -266,7 +267,7 @@ TEST_CASE("/status has its released fields") {
 TEST_CASE("the status and the metrics name an impaired member") {
   Node node;
   node.status.cluster.emplace();
-  node.status.members.push_back({"b1", "z2", "r1", "replica", true, true, {7, 1000}, 234});
+  node.status.members.push_back({"b1", "z2", "r1", NodeRole::kReplica, true, true, {7, 1000}, 234});
   node.status.members[1].impairment = {35, Impairment::Cause::kLost, true};
   const auto status = nlohmann::json::parse(status_json(node.status, node.workers));
   CHECK(status["members"][0].at("impaired").is_null());
@@ -285,10 +286,11 @@ TEST_CASE("the status and the metrics name an impaired member") {
 TEST_CASE("a node of a cluster tells of the group, everywhere") {
   Node node;
   node.status.primary.reset();
-  node.status.role = "replica";
+  node.status.role = NodeRole::kReplica;
   node.status.isolated = true;
-  node.status.why = "no word from <b1>";
-  node.status.members.push_back({"b1", "z2", "r1", "replica", false, false, {7, 1000}, 234});
+  node.status.why = coded(WhyCode::kOther, "no word from <b1>");
+  node.status.members.push_back(
+      {"b1", "z2", "r1", NodeRole::kReplica, false, false, {7, 1000}, 234});
   ClusterReport& cluster = node.status.cluster.emplace();
   cluster.name = "orders";
   cluster.voters = {"a1", "b1", "w1"};
@@ -436,9 +438,11 @@ TEST_CASE("only peers that live stay in the report") {
 TEST_CASE("Redis's figures are metrics only while that Redis answers") {
   Node node;
   const auto samples = [&] { return samples_of(prometheus_text(node.status, node.workers)); };
-  const RedisUsage usage = read_usage(
-      "used_memory:900\r\nmaxmemory:1000\r\nmaxmemory_policy:noeviction\r\nevicted_keys:4\r\n"
-      "keyspace_hits:5\r\nkeyspace_misses:6\r\ndb0:keys=7,expires=1\r\n").value();
+  const RedisUsage usage =
+      read_usage(
+          "used_memory:900\r\nmaxmemory:1000\r\nmaxmemory_policy:noeviction\r\nevicted_keys:4\r\n"
+          "keyspace_hits:5\r\nkeyspace_misses:6\r\ndb0:keys=7,expires=1\r\n")
+          .value();
   node.status.redis->usage = usage;
   CHECK(samples().at("azimuth_redis_memory_bytes") == "900");
   CHECK(samples().at("azimuth_redis_maxmemory_bytes{policy=\"noeviction\"}") == "1000");
@@ -446,7 +450,7 @@ TEST_CASE("Redis's figures are metrics only while that Redis answers") {
   CHECK(samples().at("azimuth_redis_hits_total") == "5");
   CHECK(samples().at("azimuth_redis_misses_total") == "6");
   CHECK(samples().at("azimuth_redis_keys") == "7");
-  node.status.redis->status = "down";
+  node.status.redis->status = RedisStatus::kDown;
   CHECK_FALSE(samples().contains("azimuth_redis_keys"));
 
   node.status.usage = {{"up:1", usage}, {"down:1", usage}, {"gone:1", usage}};
@@ -489,7 +493,7 @@ TEST_CASE("the pages by path") {
   CHECK(admin_page("/tables", node.status, node.workers).body.starts_with("<!doctype html>"));
   CHECK(admin_page("/statusx", node.status, node.workers).status == 404);
   node.status.ready = false;
-  node.status.not_ready_reason = "Redis is down";
+  node.status.not_ready_reason = coded(WhyCode::kOther, "Redis is down");
   CHECK(admin_page("/healthz", node.status, node.workers).status == 200);
   CHECK(admin_page("/readyz", node.status, node.workers).status == 503);
   CHECK(admin_page("/readyz", node.status, node.workers).body == "not ready: Redis is down\n");
@@ -497,8 +501,8 @@ TEST_CASE("the pages by path") {
 
 TEST_CASE("a primary tells what it makes of its replicas' lag") {
   Node node;
-  node.status.role = "primary";
-  MemberStatus replica{"b1", "z2", "r1", "replica", true, true, {7, 1000}, 234};
+  node.status.role = NodeRole::kPrimary;
+  MemberStatus replica{"b1", "z2", "r1", NodeRole::kReplica, true, true, {7, 1000}, 234};
   replica.pressure = MemberPressure{"hopeless", 500, 1500, 1.25, 0.5, 1800};
   node.status.members.push_back(replica);
   node.status.cluster.emplace().write_delay_us = 2500;

@@ -386,7 +386,7 @@ TEST_CASE("I1: a sidecar does not go back to an older epoch") {
     CHECK(later.epoch == 5);
     CHECK(later.leader.empty());
     CHECK_FALSE(later.leader_ready);
-    CHECK(later.why.find("b1 is the primary of epoch 4") != std::string::npos);
+    CHECK(later.why.text().find("b1 is the primary of epoch 4") != std::string::npos);
   }
   SECTION("nobody leads") {
     for (NodeRecord* each : {&scene.a1, &scene.b1, &scene.c1}) each->leader.clear();
@@ -488,7 +488,7 @@ TEST_CASE("a sidecar is no member, and has none of its own") {
   CHECK(topology.primary == 1);
   NodeReport report;
   describe(sight, report);
-  CHECK(report.role == "sidecar");
+  CHECK(report.role == NodeRole::kSidecar);
   CHECK(report.primary == "b1");
 }
 
@@ -505,7 +505,7 @@ TEST_CASE("/status tells members, witnesses and voters that nobody has seen") {
   Scene scene;
   scene.c1.status = NodeStatus::kDead;
   NodeReport report = scene.report();
-  CHECK(report.role == "replica");
+  CHECK(report.role == NodeRole::kReplica);
   CHECK(report.epoch == 4);
   CHECK(report.primary == "b1");
   CHECK(report.why.empty());
@@ -513,12 +513,12 @@ TEST_CASE("/status tells members, witnesses and voters that nobody has seen") {
   CHECK(report.members[0].id == "a1");
   CHECK(report.members[0].ready);
   CHECK(report.members[0].lag_bytes == 10);
-  CHECK(report.members[1].role == "primary");
+  CHECK(report.members[1].role == NodeRole::kPrimary);
   CHECK(report.members[1].lag_bytes == 0);
   CHECK_FALSE(report.members[2].alive);
   CHECK_FALSE(report.members[2].ready);
   CHECK(report.members[3].id == "d1");
-  CHECK(report.members[3].role == "unknown");
+  CHECK(report.members[3].role == NodeRole::kUnknown);
   CHECK_FALSE(report.members[3].alive);
   REQUIRE(report.cluster);
   REQUIRE(report.cluster->witnesses.size() == 1);
@@ -526,7 +526,7 @@ TEST_CASE("/status tells members, witnesses and voters that nobody has seen") {
   CHECK(report.cluster->sidecars == 1);
   CHECK(report.cluster->voters.size() == 5);
   // That the group has a primary does not say that this node has its part in it.
-  scene.view.why = "the Redis of a1 holds data of unknown origin";
+  scene.view.why = coded(WhyCode::kOther, "the Redis of a1 holds data of unknown origin");
   CHECK(scene.report().why == scene.view.why);
 }
 
@@ -534,15 +534,15 @@ TEST_CASE("a primary whose lease is out does not call itself one") {
   Scene scene;
   scene.view = led_by("a1", 4);
   scene.view.leading = true;
-  CHECK(scene.report().role == "primary");
+  CHECK(scene.report().role == NodeRole::kPrimary);
   scene.view.leading = scene.view.leader_ready = false;
   scene.view.isolated = true;
-  scene.view.why = "2 of 3 voters do not answer";
+  scene.view.why = coded(WhyCode::kOther, "2 of 3 voters do not answer");
   const NodeReport report = scene.report();
-  CHECK(report.role == "replica");
+  CHECK(report.role == NodeRole::kReplica);
   CHECK_FALSE(report.primary);
   CHECK(report.isolated);
-  CHECK(report.why == "2 of 3 voters do not answer");
+  CHECK(report.why.text() == "2 of 3 voters do not answer");
 }
 
 TEST_CASE("a replica may be read when it follows this epoch and is in sync") {

@@ -1,11 +1,10 @@
 // The `# Azimuth` section of INFO.
-#include "proxy/control/admin/status.h"
-
 #include <map>
 #include <memory>
 #include <sstream>
 #include <string>
 
+#include "proxy/control/admin/status.h"
 #include "tests/catch.h"
 
 namespace azimuth::info_section_test {
@@ -35,7 +34,7 @@ NodeReport some_node() {
   node.zone = "z1";
   node.region = "r1";
   node.version = "0.1.0";
-  node.role = "primary";
+  node.role = NodeRole::kPrimary;
   node.primary = "a1";
   node.epoch = 3;
   node.workers = 2;

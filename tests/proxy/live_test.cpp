@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "health/base/received_text.h"
 #include "proxy/live/collector.h"
 #include "proxy/live/diagnosis.h"
 #include "proxy/live/documents.h"
@@ -71,8 +72,8 @@ NodeReport report_of_two() {
   node.ready = true;
   node.primary = "other";
   node.cluster = ClusterReport{};
-  node.members = {{"other", "a", "r", "primary", true, true, {1, 900}},
-                  {"viewer", "b", "r", "replica", true, true, {1, 100}, 800}};
+  node.members = {{"other", "a", "r", NodeRole::kPrimary, true, true, {1, 900}},
+                  {"viewer", "b", "r", NodeRole::kReplica, true, true, {1, 100}, 800}};
   return node;
 }
 
@@ -177,7 +178,7 @@ TEST_CASE("the largest journal fits a datagram, and a cut one is refused") {
   node.redis = RedisFacts{};
   node.redis->reason = node.redis->version = text;
   for (uint64_t lag = 1; lag <= kMembersMax; ++lag) {
-    node.members.push_back({text, "", "", "replica", true, true, {1, 1}, lag});
+    node.members.push_back({text, "", "", NodeRole::kReplica, true, true, {1, 1}, lag});
   }
   Journal journal;
   journal.observe(node);
@@ -222,7 +223,7 @@ NodeReport report_without_primary(const std::string& why) {
   NodeReport node = report_of_two();
   node.ready = node.members[0].alive = false;
   node.primary.reset();
-  node.why = node.not_ready_reason = why;
+  node.why = node.not_ready_reason = why_from_sentence(why);
   node.cluster->voters = {"other", "viewer"};
   return node;
 }
@@ -332,8 +333,9 @@ TEST_CASE("a frame of top fits any screen, and a node's text cannot control it")
   TwoNodes two;
   for (int second = 0; second < 100; ++second) two.pass_second();
   NodeReport node = report_of_two();
-  node.why = node.members[0].zone = "\033[2J\xc2\x9b\n\xff שלום";
-  two.viewer.note(event_named("odd", node.why));
+  node.members[0].zone = "\033[2J\xc2\x9b\n\xff שלום";
+  node.why = coded(WhyCode::kOther, node.members[0].zone);
+  two.viewer.note(event_named("odd", node.why.text()));
   const Snapshot snapshot = {
       now_json(two.now, node, picture_of(two.now, node, two.roster, two.viewer), {}, {}),
       history_json(two.viewer.history(), slot_of(two.now)), events_json(two.viewer.timeline())};

@@ -38,7 +38,7 @@ TEST_CASE("who was taken out is no member for the others, and says so of itself"
         Readiness::kNotReady);
   CHECK(topology.members[static_cast<std::size_t>(topology.primary)].id == "a1");
   describe(at_d4, report);
-  CHECK(report.role == "removed");
+  CHECK(report.role == NodeRole::kRemoved);
 }
 
 }  // namespace azimuth::removed_member_test

@@ -136,7 +136,7 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(Refuse{v.n(), v.n()});
   add(Probe{v.n(), v.n()});
   add(ProbeReply{v.n(), v.n(), v.n(), v.n(), v.position(), v.flag(), v.text(), v.flag(), v.n(),
-                 v.flag(), v.position(), v.n(), v.position()});
+                 v.flag(), v.position(), v.n(), v.position(), v.text()});
   add(Prepare{v.n(), v.n(), v.flag(), v.flag(), v.electorate(), v.n(), v.n()});
   add(Promise{v.n(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.position(), v.n(), v.n(),
               v.text(), v.flag(), v.flag(), v.position(), v.electorate(), v.n(), v.flag(), v.flag(),
@@ -148,7 +148,7 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n(), v.n()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
   add(WishResult{v.n(), v.flag(), v.text(), WishStanding::kNotYet});
-  add(BallotOver{v.n(), v.text()});
+  add(BallotOver{v.n(), v.text(), v.text()});
   add(TellApplied{v.n()});
   add(HasApplied{v.position()});
   add(Claim{v.n(), v.position(), v.n(), v.flag(), v.n()});

@@ -100,9 +100,9 @@ bool may_need_force(const World& world) {
 std::optional<std::size_t> advised_member(const World& world) {
   for (std::size_t i = 0; i < world.size(); ++i) {
     const GroupView& view = world.node(i).view();
-    const std::size_t command = view.why.find(kForceCommand);
+    const std::size_t command = view.why.text().find(kForceCommand);
     if (!view.leader.empty() || command == std::string::npos) continue;
-    const std::string rest = view.why.substr(command + kForceCommand.size());
+    const std::string rest = view.why.text().substr(command + kForceCommand.size());
     for (std::size_t named = 0; named < world.size(); ++named) {
       if (rest.starts_with(" " + world.node(named).setup().id + " ")) return named;
     }

@@ -61,13 +61,15 @@ const std::string* Members::answer(std::uint64_t id) const {
 void Members::on_answer(const Asked& asked) {
   const Wish& wish = asked.wish;
   const std::string& why_not = (answers_[wish.id] = **asked.answer).text;
-  world_.trace(asked.machine, "is told of " + wish.node + ": " + (why_not.empty() ? "done" : why_not));
+  world_.trace(asked.machine,
+               "is told of " + wish.node + ": " + (why_not.empty() ? "done" : why_not));
   const GroupState* const state = world_.node(asked.machine).state();
   if (!why_not.empty() || state == nullptr) return;
   // Somebody may have been asked to let it in meanwhile, or long before and is not answered yet.
   const std::vector<std::uint64_t>& adds = adds_[wish.node];
   const bool settled = std::all_of(adds.begin(), adds.end(), [&](std::uint64_t add) {
-    return add < wish.id && answers_.contains(add) && answers_[add].kind != OperationResult::Kind::kUnknown;
+    return add < wish.id && answers_.contains(add) &&
+           answers_[add].kind != OperationResult::Kind::kUnknown;
   });
   // A sidecar keeps no electorate, so only the epoch that it follows shows its era.
   const std::uint64_t version = state->electorate.version;
@@ -117,7 +119,8 @@ void Members::let_all_in() {
   const std::vector<std::string> removed = world_.node(*leader).view().electorate.removed;
   for (const std::string& node : removed) ask(*leader, Wish::Kind::kAdd, node);
   for (std::size_t i = 0; i < world_.size(); ++i) {
-    if (world_.node(i).view().why.find("data of unknown origin") != std::string::npos) empty(i);
+    if (world_.node(i).view().why.text().find("data of unknown origin") != std::string::npos)
+      empty(i);
   }
 }
 

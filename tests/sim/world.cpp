@@ -19,7 +19,8 @@ World::World(const Plan& of, bool verbose)
     nodes_.push_back(std::make_unique<Node>(*this, i, machine.node, machine.clock));
   }
   copies_take = of.copies_take;
-  servers_.push_back(std::make_unique<RedisServer>(*this, source(), RedisSetup{.boots_fenced = false}));
+  servers_.push_back(
+      std::make_unique<RedisServer>(*this, source(), RedisSetup{.boots_fenced = false}));
   if (of.has_source) server(source()).start();
 }
 
@@ -41,7 +42,8 @@ std::optional<std::size_t> World::leader() const {
   std::optional<std::size_t> found;
   for (std::size_t i = 0; i < size(); ++i) {
     const std::uint64_t epoch = nodes_[i]->view().epoch;
-    if (nodes_[i]->view().leading && nodes_[i]->lease_holds(epoch) && !is_split_epoch(epoch)) found = i;
+    if (nodes_[i]->view().leading && nodes_[i]->lease_holds(epoch) && !is_split_epoch(epoch))
+      found = i;
   }
   return found;
 }
@@ -53,7 +55,8 @@ std::string World::why_not_whole(bool all_run) const {
   if (!primary) {
     std::string text = "no leader:";
     for (const auto& node : nodes_) {
-      text += " " + node->setup().id + (node->running() ? ": " + node->view().why : " is down");
+      text +=
+          " " + node->setup().id + (node->running() ? ": " + node->view().why.text() : " is down");
       text += ";";
     }
     return text;
@@ -68,12 +71,12 @@ std::string World::why_not_whole(bool all_run) const {
     if (node.view().epoch != view.epoch || node.view().leader != view.leader) {
       return id + " is in epoch " + std::to_string(node.view().epoch) + " of " +
              node.view().leader + " and not in " + std::to_string(view.epoch) + " of " +
-             view.leader + ": " + node.view().why;
+             view.leader + ": " + node.view().why.text();
     }
     if (i == *primary || !member(i)) continue;
     const LocalRedis& redis = node.facts();
     if (redis.done != OrderKind::kFollow || redis.done_epoch != view.epoch) {
-      return "the Redis of " + id + " does not follow: " + node.view().why;
+      return "the Redis of " + id + " does not follow: " + node.view().why.text();
     }
   }
   return {};

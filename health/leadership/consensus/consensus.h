@@ -129,8 +129,8 @@ class Consensus : private ConsensusState {
   virtual std::string next_successor(Instant now) const = 0;  // empty if no member can take over
   virtual SourceOrder source_of(std::string_view node) const = 0;
   virtual std::string worded(const Why& reason) const = 0;
-  // The text for operators in GroupView::why, such as the reason why there is no leader.
-  virtual std::string explain(Instant now, const GroupView& seen) const = 0;
+  // The reasons for operators in GroupView::why, such as why there is no leader.
+  virtual Reasons explain(Instant now, const GroupView& seen) const = 0;
 
   const std::uint64_t boot_;
   const Instant started_ = last_now;
@@ -159,8 +159,8 @@ class Consensus : private ConsensusState {
   // While Redis loads a full copy, state.intact_run_id is cleared and its value is kept here.
   // The value is put back afterwards, unless Redis has restarted or copied from a replica.
   std::string copying_run_id_;
-  bool copied_nearby_ = false;  // Redis is loading a full copy from a replica, which may lag
-  Position diverged_at_;  // the position at which Redis failed to apply a write, or {}
+  bool copied_nearby_ = false;     // Redis is loading a full copy from a replica, which may lag
+  Position diverged_at_;           // the position at which Redis failed to apply a write, or {}
   Instant in_sync_at_ = started_;  // when Redis was last in sync
 
   // --- a follower ---
@@ -186,7 +186,7 @@ class Consensus : private ConsensusState {
   std::optional<Pending> pending_;
   // The last epoch that an earlier process of this node has promised. See still_holds().
   const std::uint64_t promised_before_start_ = state.promised;
-  Instant quiet_until_{};  // this node starts no election before this time
+  Instant quiet_until_{};           // this node starts no election before this time
   Instant aside_until_ = kLongAgo;  // until then it does not vote either: see stand_aside()
 
   // --- a coordinator ---

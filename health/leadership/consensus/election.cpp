@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "health/base/received_text.h"
 #include "health/leadership/consensus/consensus.h"
 
 namespace azimuth {
@@ -210,14 +211,14 @@ void Consensus::ballot_progress(Instant now) {
   if (!ballot_->winner.empty()) {
     // The winner's first Renew ends the ballot. A winner that sends none is presumed dead.
     if (now >= ballot_->announced + times.ballot)
-      return fail_ballot(now, {ballot_->winner + " was elected and has not taken over"});
+      return fail_ballot(now, {WhyCode::kWinnerSilent, {ballot_->winner}});
     if (now < ballot_->next_send) return;
     ballot_->next_send = now + times.again;
     return send(ballot_->winner, result_of_ballot());
   }
   const Electorate& electorate = ballot_->electorate;
   if (electorate.removes(ballot_->forced))
-    return fail_ballot(now, {ballot_->forced + " was removed from the cluster"});
+    return fail_ballot(now, {WhyCode::kWinnerRemoved, {ballot_->forced}});
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
   // `rested` means that the last leader stopped cleanly. Data loss is then unlikely, so the ballot
@@ -240,7 +241,7 @@ void Consensus::ballot_progress(Instant now) {
   const bool waits = !choice.whole && any_unheard;
   if (!choice.winner.empty()) {
     if (ballot_->restores && !ballot_->promises.at(choice.winner).restored)
-      return fail_ballot(now, {choice.winner + " no longer holds the backup"});
+      return fail_ballot(now, {WhyCode::kBackupLost, {choice.winner}});
     if (rival_may_know(choice.whole)) return try_again_or_yield(now);
     if ((all_heard() && !waits) || now >= decides_at(waits)) return announce(now, choice.winner);
   } else if (hopeless()) {
@@ -267,7 +268,7 @@ void Consensus::ballot_progress(Instant now) {
     // coordinator, because that voter's data position is then unknown here. In that case, keep the
     // previous advice (in `why`), or give none.
     if (!lowest_rival().empty())
-      return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
+      return fail_ballot(now, why.advises_force() ? why : choice.why.advising(Remedy::kNone));
     return fail_ballot(now, choice.why);
   }
   send_prepares(now);
@@ -331,7 +332,7 @@ void Consensus::try_again_or_yield(Instant now) {
   const bool first = !ballot_->forced.empty() || lowest_rival() > settings.node;
   if (!first || ballot_->attempt >= kAttempts) {
     if (!first) quiet_until_ = now + times.ballot;
-    return fail_ballot(now, {"another election is running"});
+    return fail_ballot(now, {WhyCode::kOtherElection});
   }
   ++ballot_->attempt;
   start_ballot(now, *ballot_);
@@ -396,7 +397,7 @@ void Consensus::announce(Instant now, const std::string& winner) {
   if (ballot_->bootstrap) ballot_->electorate.epoch = ballot_->epoch;
   const Elected elected = result_of_ballot();
   if (is_self(winner) && !still_holds(elected))
-    return fail_ballot(now, {"the Redis of " + winner + " has restarted during the election"});
+    return fail_ballot(now, {WhyCode::kWinnerRestarted, {winner}});
   for (const std::string& voter : others_asked()) send(voter, elected);
   if (!is_self(winner)) return;
   adopt(elected.electorate);
@@ -433,8 +434,9 @@ void Consensus::become_leader(Instant now, const Elected& elected) {
 
 void Consensus::fail_ballot(Instant now, Why reason) {
   event("ballot_failed", "epoch " + std::to_string(ballot_->epoch) + ": " + worded(reason));
-  for (const std::string& voter : others_asked())
-    send(voter, BallotOver{ballot_->epoch, reason.text().substr(0, kReasonBytesMax)});
+  const BallotOver over{ballot_->epoch, reason.text().substr(0, kReasonBytesMax),
+                        encode_reasons(reason)};
+  for (const std::string& voter : others_asked()) send(voter, over);
   why = std::move(reason);
   ballots_failed_ = std::min(ballots_failed_ + 1, kBackoffSteps);
   if (ballots_failed_ == kVacantAfter) event("vacant", worded(why), LogLevel::kWarn);
@@ -463,7 +465,8 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
 void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotOver& over) {
   if (over.epoch != state.promised || state.promised_to != from || state.accepted == over.epoch)
     return;
-  why = Why::from_text(over.why);
+  const Reasons told = received_reasons(over.why_codes, over.why);
+  why = told.empty() ? Why{} : *told.begin();
   // The sender's ballot failed. Shorten this node's wait, but leave the sender time to retry first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
   // A coordinator of an older release cannot compare this node's data, and would fail every time.

@@ -125,7 +125,7 @@ void Consensus::hold_or_lose(Instant now) {
     lead->ready = false;
     if (!leased) {
       hand_over.reset();
-      why = {"the lease of " + settings.node + " ran out: no majority of the voters answers"};
+      why = {WhyCode::kLeaseExpired, {settings.node}};
     }
     event(leased ? "lease_held" : "lease_lost", "epoch " + std::to_string(lead->epoch),
           leased ? LogLevel::kInfo : LogLevel::kWarn);
@@ -479,7 +479,7 @@ void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refu
 void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));
-  why = {std::string(reason)};
+  why = coded(WhyCode::kSteppedDown, std::string(reason), {settings.node});
   // A leader without a lease may have been replaced already, so it only steps down. So does a
   // leader that won as a non-voter (`invited`), since its own ballot would ignore its data.
   if (!leading(now) || in_split() || (lead->invited && !votes())) return end_lead(now, reason);

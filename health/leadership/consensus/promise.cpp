@@ -130,7 +130,10 @@ void Consensus::on_probe(Instant now, std::string_view from, const Probe& probe)
   ProbeReply reply = reply_to(now, from, probe);
   if (!state.electorate.has(from)) {
     const GroupView seen = present_view(now);
-    if (seen.leader.empty()) reply.why = seen.why.substr(0, kReasonBytesMax);
+    if (seen.leader.empty()) {
+      reply.why = seen.why.text().substr(0, kReasonBytesMax);
+      reply.why_codes = encode_reasons(seen.why);
+    }
   }
   send(from, std::move(reply));
 }

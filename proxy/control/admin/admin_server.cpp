@@ -102,7 +102,8 @@ bool lacks_copy(const NodeReport& node) {
 }
 
 AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
-  if (!node.ready) return {.status = 503, .body = "not ready: " + node.not_ready_reason + "\n"};
+  if (!node.ready)
+    return {.status = 503, .body = "not ready: " + node.not_ready_reason.text() + "\n"};
   if (needs_copy && lacks_copy(node)) {
     const bool rewrites = std::ranges::any_of(node.members, [&](const MemberStatus& each) {
       return each.id == node.id && each.aof_pending;

@@ -83,12 +83,13 @@ void append_node_facts(Text& text, const NodeReport& node) {
                   {"node", node.id},
                   {"zone", node.zone},
                   {"region", node.region},
-                  {"role", node.role}});
+                  {"role", to_string(node.role)}});
   text.single("azimuth_uptime_seconds", "Seconds since the process began.", node.uptime_s);
   text.single("azimuth_ready", "Whether the node can serve clients.", node.ready);
   text.single("azimuth_epoch", "The current epoch; 0 without a cluster.", node.epoch);
   if (node.redis) {
-    text.single("azimuth_redis_up", "Whether the local Redis answers.", node.redis->status == "up");
+    text.single("azimuth_redis_up", "Whether the local Redis answers.",
+                node.redis->status == RedisStatus::kUp);
     text.single("azimuth_redis_loading", "Whether the local Redis loads its data set.",
                 node.redis->loading);
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
@@ -127,7 +128,7 @@ void append_usage(Text& text, const NodeReport& node) {
     for (const ShardsReport::Server& each : node.shards->servers) {
       if (each.trouble.empty()) add(each.endpoint);
     }
-  } else if (node.redis && node.redis->status == "up" && node.redis->usage) {
+  } else if (node.redis && node.redis->status == RedisStatus::kUp && node.redis->usage) {
     servers.emplace_back(Labels(), &*node.redis->usage);
   }
   if (servers.empty()) return;
@@ -258,7 +259,7 @@ void append_shard_facts(Text& text, const ShardsReport& report) {
   for (const ShardsReport::Server& each : report.servers) {
     text.sample(each.trouble.empty(), {{"shard", std::to_string(each.shard)},
                                        {"server", each.endpoint},
-                                       {"role", each.role()},
+                                       {"role", to_string(each.role())},
                                        {"zone", each.zone}});
   }
   using Counts = ShardCounts::Counts;
@@ -291,7 +292,7 @@ void append_impairments(Text& text, const std::vector<MemberStatus>& members) {
 
 void append_group_facts(Text& text, const NodeReport& node) {
   text.single("azimuth_leading", "Whether this node's Redis takes the writes.",
-              node.role == "primary");
+              node.role == NodeRole::kPrimary);
   text.single("azimuth_isolated", "Whether the node hears from no majority.", node.isolated);
   text.single("azimuth_members_differ", "Whether members differ in users or Redis settings.",
               !std::ranges::all_of(node.cluster->config, &config::Note::is_limit));
@@ -311,7 +312,7 @@ void append_group_facts(Text& text, const NodeReport& node) {
   std::ranges::for_each(node.members, round_trip);
   std::ranges::for_each(node.cluster->witnesses, round_trip);
   append_impairments(text, node.members);
-  if (node.role == "primary") {
+  if (node.role == NodeRole::kPrimary) {
     text.family("azimuth_replica_counts", "Whether the primary delays writes for this replica.");
     for (const MemberStatus& each : node.members) {
       if (each.pressure) text.sample(each.pressure->standing == "counts", labels_of(each));

@@ -69,7 +69,7 @@ Json member_json(const MemberStatus& member) {
   return {{"id", member.id},
           {"zone", member.zone},
           {"region", member.region},
-          {"role", member.role},
+          {"role", to_string(member.role)},
           {"alive", member.alive},
           {"ready", member.ready},
           {"position", {{"epoch", member.position.epoch}, {"offset", member.position.offset}}},
@@ -266,15 +266,32 @@ Json shards_json(const ShardsReport& report, const std::string& home) {
           {"list", list}};
 }
 
+template <class Enum>
+std::string_view name_or_empty(std::optional<Enum> value) {
+  return value ? to_string(*value) : "";
+}
+
+Json reasons_json(const Reasons& reasons) {
+  Json list = Json::array();
+  for (const Why& each : reasons) {
+    list.push_back({{"code", to_string(each.code)},
+                    {"nodes", each.nodes},
+                    {"text", each.fact()},
+                    {"advice", each.advice(Spelling::kShell)},
+                    {"force", each.candidates}});
+  }
+  return list;
+}
+
 Json redis_json(const RedisFacts& redis) {
-  Json object = {{"address", redis.address}, {"status", redis.status}};
+  Json object = {{"address", redis.address}, {"status", name_or_empty(redis.status)}};
   if (!redis.reason.empty()) object["reason"] = redis.reason;
   object["loading"] = redis.loading;
   object["version"] = redis.version;
   if (!redis.server_name.empty()) object["server_name"] = redis.server_name;
   if (!redis.valkey_version.empty()) object["valkey_version"] = redis.valkey_version;
   object["run_id"] = redis.run_id;
-  object["role"] = redis.role;
+  object["role"] = name_or_empty(redis.role);
   object["replid"] = redis.replid;
   object["offset"] = redis.offset;
   return object;
@@ -346,22 +363,30 @@ std::string status_json_without_info(const NodeReport& node) {
   told.workers = node.workers;
   told.ready = node.ready;
   told.ready_for_reads = node.ready_for_reads;
+  told.starting = node.starting;
   told.draining = node.draining;
-  told.not_ready_reason = "the reason is shown to users who may run INFO";
+  told.not_ready_reason = Why{WhyCode::kHidden};
   if (node.redis) told.redis.emplace();
   return status_json(told, {});
 }
 
 std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   Json document = {{"node", node.id},           {"zone", node.zone},
-                   {"region", node.region},     {"role", node.role},
+                   {"region", node.region},     {"role", to_string(node.role)},
                    {"epoch", node.epoch},       {"primary", or_null(node.primary)},
                    {"isolated", node.isolated}, {"ready", node.ready}};
   document["ready_for_reads"] = node.ready_for_reads;
-  if (!node.ready) document["not_ready_reason"] = node.not_ready_reason;
-  if (!node.why.empty()) document["why"] = node.why;
+  if (!node.ready) {
+    document["not_ready_reason"] = node.not_ready_reason.text();
+    document["not_ready_reasons"] = reasons_json(node.not_ready_reason);
+  }
+  if (!node.why.empty()) {
+    document["why"] = node.why.text();
+    document["reasons"] = reasons_json(node.why);
+  }
   if (!node.findings.empty()) document["findings"] = findings_json(node.findings);
   if (is_split_epoch(node.epoch)) document["split"] = true;
+  document["starting"] = node.starting;
   document["draining"] = node.draining;
   document["admin_password"] = node.admin_password;
   document["version"] = node.version;
@@ -395,18 +420,19 @@ std::string info_section(const NodeReport& node, WorkerMetricsView workers) {
   add("node", node.id);
   add("zone", node.zone);
   add("region", node.region);
-  add("role", node.role);
+  add("role", to_string(node.role));
   add("epoch", std::to_string(node.epoch));
   add("primary", node.primary.value_or(""));
   add("ready", std::to_string(node.ready));
   if (node.cluster) {
     add("cluster", node.cluster->name);
     add("isolated", std::to_string(node.isolated));
-    add("why", node.why);
+    add("why", node.why.text());
     for (size_t i = 0; i < node.members.size(); ++i) {
       const MemberStatus& each = node.members[i];
       add("member" + std::to_string(i),
-          "id=" + each.id + ",zone=" + each.zone + ",region=" + each.region + ",role=" + each.role +
+          "id=" + each.id + ",zone=" + each.zone + ",region=" + each.region +
+              ",role=" + std::string(to_string(each.role)) +
               ",alive=" + std::to_string(each.alive) + ",ready=" + std::to_string(each.ready) +
               ",epoch=" + std::to_string(each.position.epoch) + ",offset=" +
               std::to_string(each.position.offset) + ",lag=" + std::to_string(each.lag_bytes));
@@ -416,7 +442,7 @@ std::string info_section(const NodeReport& node, WorkerMetricsView workers) {
   add("uptime_in_seconds", std::to_string(node.uptime_s));
   if (node.redis) {
     add("redis_address", node.redis->address);
-    add("redis_status", node.redis->status);
+    add("redis_status", name_or_empty(node.redis->status));
   }
   for (const WorkerFigure& figure : figures::kRows) {
     if (!figure.info.empty()) add(figure.info, std::to_string(figure.read(workers)));

@@ -1,14 +1,44 @@
 #include "proxy/control/admin/status_reader.h"
 
+#include "health/base/received_text.h"
+
 namespace azimuth {
+namespace {
+
+// Keeps the node's own sentences, because a newer node may have codes that this release lacks.
+Reasons reasons_in(const Json& list) {
+  Reasons reasons;
+  for (const Json& each : list) {
+    std::string advice = text_of(each, "advice");
+    advice = advice == "-" ? "" : "; " + advice;
+    reasons.add({.code = reason_named(text_of(each, "code")).value_or(WhyCode::kOther),
+                 .nodes = texts_of(each, "nodes"),
+                 .written = Why::Written{text_of(each, "text"), advice, advice}});
+  }
+  return reasons;
+}
+
+// Reads the lists of reasons, or the sentences of an older node. Needs `node.findings`.
+void read_reasons(const Json& status, NodeReport& node) {
+  node.not_ready_reason = reasons_in(member(status, "not_ready_reasons"));
+  node.why = reasons_in(member(status, "reasons"));
+  if (node.not_ready_reason.empty() && !node.ready)
+    node.not_ready_reason = why_from_sentence(text_of(status, "not_ready_reason"));
+  if (!node.why.empty() || !status.contains("why")) return;
+  std::vector<std::string> shown_elsewhere = {node.not_ready_reason.text()};
+  for (const Finding& each : node.findings) shown_elsewhere.push_back(each.text);
+  node.why = why_from_sentence(without_clauses(text_of(status, "why"), shown_elsewhere));
+}
+
+}  // namespace
 
 NodeReport report_in(const Json& status) {
   NodeReport node;
   node.id = text_of(status, "node");
-  node.role = text_of(status, "role");
+  node.role =
+      from_name<NodeRole>(kNodeRoleNames, text_of(status, "role")).value_or(NodeRole::kUnknown);
   if (member(status, "primary").is_string()) node.primary = text_of(status, "primary");
-  if (status.contains("why")) node.why = text_of(status, "why");
-  node.not_ready_reason = text_of(status, "not_ready_reason");
+  node.starting = is_true(status, "starting");
   node.ready = is_true(status, "ready");
   node.ready_for_reads = is_true(status, "ready_for_reads");
   node.isolated = is_true(status, "isolated");
@@ -19,12 +49,16 @@ NodeReport report_in(const Json& status) {
                              text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
                              text_of(each, "advice")});
   }
+  read_reasons(status, node);
   for (const Json& each : member(status, "members")) {
     node.members.push_back(
-        {text_of(each, "id"), "", "", "", is_true(each, "alive"), is_true(each, "ready"), {}});
+        {text_of(each, "id"), "", "", {}, is_true(each, "alive"), is_true(each, "ready"), {}});
   }
   if (const Json& redis = member(status, "redis"); redis.is_object()) {
-    node.redis.emplace().status = text_of(redis, "status");
+    node.redis.emplace();
+    for (const RedisStatus each : {RedisStatus::kDown, RedisStatus::kStuck, RedisStatus::kUp}) {
+      if (says(redis, "status", each)) node.redis->status = each;
+    }
     node.redis->loading = is_true(redis, "loading");
   }
   if (status.contains("follow")) node.follow.emplace();

@@ -105,7 +105,7 @@ std::string member_table(const Json& status, bool with_addresses) {
   const Json& addresses = member(member(status, "cluster"), "addresses");
   for (const Json& each : members) {
     const Json& position = member(each, "position");
-    const bool alive = is_true(each, "alive"), was_heard = text_of(each, "role") != "unknown";
+    const bool alive = is_true(each, "alive"), was_heard = !says(each, "role", NodeRole::kUnknown);
     rows.push_back(
         {text_of(each, "id"), text_of(each, "zone"), text_of(each, "region"), text_of(each, "role"),
          alive ? "yes" : "no", is_true(each, "ready") ? "yes" : "no",

@@ -260,8 +260,8 @@ void Following::log_troubles() {
 void Following::describe(NodeReport& node) const {
   const Topology& topology = *topology_;
   node.usage = usage_;
-  node.role = "follower";
-  node.why = topology.why;
+  node.role = NodeRole::kFollower;
+  node.why = coded(WhyCode::kNoPrimary, topology.why);
   if (const Member* const primary = topology.primary_member()) node.primary = primary->id;
   const auto offset_of = [](const FollowedServer* server) {
     return server != nullptr ? server->state.offset_or_zero() : 0;
@@ -272,7 +272,7 @@ void Following::describe(NodeReport& node) const {
     MemberStatus& status = node.members.emplace_back();
     status.id = member.id;
     status.zone = member.zone;
-    status.role = leads ? "primary" : "replica";
+    status.role = leads ? NodeRole::kPrimary : NodeRole::kReplica;
     status.alive = member.alive;
     status.ready = leads ? member.alive : member.readiness == Readiness::kReady;
     status.position = {status.ready ? topology.epoch : 0, offset_of(follower_.find(member.redis))};

@@ -78,7 +78,7 @@ void ShardWatch::close() {
 }
 
 void ShardWatch::describe(NodeReport& node) const {
-  node.role = "follower";
+  node.role = NodeRole::kFollower;
   node.usage = usage_;
   const ShardMap unread;
   const ShardMap& map = topology_->shards ? *topology_->shards : unread;
@@ -110,7 +110,8 @@ void ShardWatch::describe(NodeReport& node) const {
     report.why +=
         ". With cluster-require-full-coverage, all shards refuse commands until that ends";
   }
-  node.why = topology_->vacant() ? topology_->why : report.why;
+  node.why = topology_->vacant() ? coded(WhyCode::kNoPrimary, topology_->why)
+                                 : coded(WhyCode::kShardDown, report.why);
   if (const Member* const home = topology_->primary_member()) node.primary = home->id;
   for (const std::string& server : survey_.diverged())
     node.findings.push_back(replica_diverged(server));

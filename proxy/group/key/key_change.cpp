@@ -167,7 +167,7 @@ void KeyChange::describe(NodeReport& report) const {
   } else if (report.cluster->keys.size() > 1) {
     why = "key_file holds two keys: take the old one out when all nodes have the new one";
   }
-  if (!why.empty()) report.why += (report.why.empty() ? "" : "; ") + why;
+  report.why.add(coded(WhyCode::kClusterKey, why));
 }
 
 }  // namespace azimuth

@@ -1,6 +1,8 @@
 // What Group does during and after `azimuth leave` (leave_driver.h). Once the cluster is dissolved,
 // there are no more elections. A node keeps routing to the last primary under the last epoch, so
 // that clients stay connected. Gossip continues, so that the primary's node can still be found.
+#include <fmt/core.h>
+
 #include <utility>
 
 #include "conf/defects.h"
@@ -65,7 +67,7 @@ bool Group::is_pledged() const {
 std::string Group::why_not_leave() const {
   const std::string& id = gossip_.self().id;
   const GroupView& view = leadership_.view();
-  if (!has_say()) return id + ": " + participation_.why_no_say();
+  if (!has_say()) return id + ": " + participation_.why_no_say().text();
   if (will_stop_) return id + " is stopping";
   if (is_split_epoch(view.epoch)) return "the cluster is split";
   if (std::string why = conflict(OperationKind::kLeave); !why.empty()) return why;
@@ -140,8 +142,9 @@ GroupView Group::view_after_leaving() const {
   const NodeRecord* const primary = gossip_.find(plan.primary);
   view.leader_ready = view.leading || (primary != nullptr && primary->status != NodeStatus::kLeft);
   if (!view.leader_ready && has_left()) {
-    view.why = "the cluster was dissolved, and the azimuth of " + plan.primary +
-               " is stopped: connect to its Redis, at " + plan.address();
+    view.why = coded(WhyCode::kLeaving, fmt::format("the cluster was dissolved, and the azimuth of "
+                                                    "{} is stopped: connect to its Redis, at {}",
+                                                    plan.primary, plan.address()));
   }
   return view;
 }
@@ -158,13 +161,14 @@ void Group::share_leaving(NodeRecord& record) const {
 }
 
 void Group::describe_leaving(NodeReport& report) const {
-  if (is_pledged()) report.why = policy::why_pledged(leave_.machine().state().plan.primary);
+  if (is_pledged())
+    report.why =
+        coded(WhyCode::kLeaving, policy::why_pledged(leave_.machine().state().plan.primary));
   if (!has_left()) return;
   report.cluster->sources.clear();
   report.cluster->config.clear();
   if (!published_.why.empty()) report.why = published_.why;
-  const std::string unfinished = leave_.machine().unfinished();
-  if (!unfinished.empty()) report.why += "; " + unfinished;
+  report.why.add(coded(WhyCode::kLeaving, leave_.machine().unfinished()));
 }
 
 }  // namespace azimuth

@@ -120,7 +120,7 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
 // Passes `wish` to leadership_, or returns why it cannot. A sidecar does not run leadership_, so it
 // forwards `wish` to the primary. If there is no primary, it forwards `wish` to any live voter.
 std::string Group::send_wish(const Wish& wish) {
-  if (!has_say()) return participation_.why_no_say();
+  if (!has_say()) return participation_.why_no_say().text();
   if (!is_sidecar()) {
     leadership_.ask(clock_now(), wish);
     return {};
@@ -165,7 +165,7 @@ bool Group::has_successor() const {
 void Group::take_over(const TakeoverTerms& terms, const Operations::Answer& answer) {
   log_info("takeover", {});
   const auto begin = [this, terms](const Wish& wish) {
-    if (!has_say()) return participation_.why_no_say();
+    if (!has_say()) return participation_.why_no_say().text();
     topology_stale_ = true;
     return takeover_.take_over(clock_now(), terms,
                                [this, id = wish.id](const std::string& why_not) {
@@ -192,7 +192,7 @@ void Group::reserve_for_restore(Operations::Answer answer) {
 }
 
 Outcome Group::begin_restore() {
-  if (!has_say()) return system_fault(participation_.why_no_say());
+  if (!has_say()) return system_fault(participation_.why_no_say().text());
   if (std::string why = conflict(OperationKind::kRestore); !why.empty()) return system_fault(why);
   Outcome begun = leadership_.begin_restore(clock_now());
   turns_.run();
@@ -216,7 +216,7 @@ RestoreProgress Group::restore_progress() const {
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
   // At kFenced the caller loads the backup into Redis. GroupState::restoring must be on disk first.
   if (progress.stage != RestoreProgress::Stage::kFenced) return progress;
-  if (!has_say()) return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
+  if (!has_say()) return {RestoreProgress::Stage::kFailed, participation_.why_no_say().text()};
   return barrier_.holds() ? RestoreProgress{RestoreProgress::Stage::kFencing} : progress;
 }
 

@@ -13,12 +13,15 @@
 #include <utility>
 #include <vector>
 
+#include "conf/names.h"
 #include "conf/position.h"
 #include "health/base/impairment.h"
+#include "health/base/why.h"
 #include "health/config/messages.h"
 #include "health/operations/direct_clients.h"
 #include "health/operations/findings.h"
 #include "health/redis/redis_pilot.h"
+#include "health/redis/redis_probe.h"
 #include "health/replication/catch_up.h"
 #include "health/replication/copy_queue.h"
 #include "proxy/base/shard_counts.h"
@@ -28,6 +31,23 @@
 #include "router/shard_map.h"
 
 namespace azimuth {
+
+enum class NodeRole : uint8_t {
+  kNone,  // hidden from a user who may not run INFO
+  kPrimary,
+  kReplica,
+  kWitness,
+  kSidecar,   // a client node
+  kFollower,  // a node with [follow] or [shards]
+  kRemoved,
+  kUnknown,  // a voter that this node has not heard from since its start
+  kMember,   // only on the status page: a member that is down
+  kProxy,    // only on the status page: a node outside a cluster
+};
+inline constexpr std::array<std::string_view, 10> kNodeRoleNames = {
+    "",         "primary", "replica", "witness", "sidecar",
+    "follower", "removed", "unknown", "member",  "proxy"};
+inline std::string_view to_string(NodeRole role) { return name_of(kNodeRoleNames, role); }
 
 // The primary's view of a replica for back-pressure: the lag that the replica reported, and how
 // much that delays writes (health/replication/back_pressure.h).
@@ -42,7 +62,7 @@ struct MemberPressure {
 
 struct MemberStatus {
   std::string id, zone, region;
-  std::string role;  // "primary", "replica"
+  NodeRole role = NodeRole::kNone;
   bool alive = false;
   bool ready = false;
   Position position;
@@ -193,7 +213,7 @@ struct ShardsReport {
     std::string trouble;  // why the server counts as down; empty if it is up
     ShardCounts::Counts counts;
 
-    const char* role() const { return primary ? "primary" : "replica"; }
+    NodeRole role() const { return primary ? NodeRole::kPrimary : NodeRole::kReplica; }
   };
 
   std::vector<std::vector<SlotRange>> slots;  // the slot ranges of each shard
@@ -219,13 +239,13 @@ std::optional<RedisUsage> read_usage(std::string_view info);
 // The local Redis, as of the last probe.
 struct RedisFacts {
   std::string address;
-  std::string status;  // "up", "stuck", "down"
-  std::string reason;  // why it is not up, or why writes fail
+  std::optional<RedisStatus> status;  // unset for a user who may not see it
+  std::string reason;                 // why it is not up, or why writes fail
   bool loading = false;
   bool writes_fail = false;  // Redis is out of disk or memory
   std::string version, run_id, replid;
   std::string server_name, valkey_version;  // Valkey only; its `version` is a Redis version
-  std::string role;                         // as Redis reports it: "master", "replica", "unknown"
+  std::optional<RedisRole> role;            // unset until the node watches its Redis
   int64_t offset = -1;
   std::optional<RedisUsage> usage = {};
 };
@@ -249,15 +269,16 @@ struct CertificateExpiry {
 
 struct NodeReport {
   std::string id, zone, region, version;
-  std::string role;  // "primary", "replica", "witness", "sidecar", "follower"
+  NodeRole role = NodeRole::kNone;
   uint64_t epoch = 0;
   std::optional<std::string> primary;  // a node id
   bool isolated = false;
-  std::string why;  // why there is no primary, or another problem for operators
+  Reasons why;  // why there is no primary, or another problem for operators
   bool ready = false;
-  std::string not_ready_reason;  // shown by /readyz and to operators
+  Reasons not_ready_reason;      // shown by /readyz and to operators
   bool ready_for_reads = false;  // the node is ready, or is cut off but can read a replica
   bool draining = false;
+  bool starting = false;        // see live::is_still_starting()
   bool admin_password = false;  // whether the [admin] settings have a password
   uint32_t workers = 0;
   std::string_view io;  // "epoll" or "io_uring"

@@ -514,7 +514,7 @@ void TakeoverDriver::route(Topology& topology) {
 
 void TakeoverDriver::describe(NodeReport& report) const {
   if (!report_.stage.empty()) report.cluster->source = report_;
-  if (abstains()) report.why = report_.text;
+  if (abstains()) report.why = coded(WhyCode::kTakeover, report_.text);
   for (const config::Difference& each :
        abstains() ? watch_->differences() : config::Differences()) {
     config::Note note{
@@ -525,7 +525,8 @@ void TakeoverDriver::describe(NodeReport& report) const {
   }
   if (gateway_.empty()) return;
   const std::string way = "clients are served by the source, through " + gateway_;
-  report.why = abstains() ? report.why + "; " + way : way;
+  if (!abstains()) report.why = {};
+  report.why.add(coded(WhyCode::kTakeover, way, {gateway_}));
 }
 
 }  // namespace azimuth

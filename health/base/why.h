@@ -1,0 +1,127 @@
+// Why there is no primary, why a node is not ready, or what else an operator should know. A reason
+// is a code with the nodes that it concerns. Logic reads only these fields, and the sentence is
+// written when the reason is shown. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace azimuth {
+
+enum class WhyCode : std::uint8_t {
+  kNone,
+#define AZIMUTH_REASON(enumerator, code, sentence) enumerator,
+#include "health/base/reasons.inc"
+#undef AZIMUTH_REASON
+};
+// Returns the code that /status shows, such as "no_majority".
+std::string_view to_string(WhyCode reason);
+// Returns nullopt for an unknown code, which a newer release may send.
+std::optional<WhyCode> reason_named(std::string_view code);
+
+// What an operator is advised to do. why.cpp has the sentences. Nodes exchange the numbers, so
+// append new remedies.
+enum class Remedy : std::uint8_t {
+  kNone,
+  kStartRedis,
+  kAddMember,
+  kForce,
+  kForceWithoutAbsent,
+  kForceWithoutNonVoters,
+  kForceWithoutUncontrolled,
+  kForceWithoutDiverged,
+  kForceDespiteLag,
+  kForceHolder,
+  kForceHolderOrVoter,
+  kForceVoterOrHolder,
+  kForceNewCluster,
+  kRestartOrForce,
+  kChooseData,
+  kEmptyOrForce,
+  kReplaceVoters,
+};
+
+// How advice spells a command: as Redis clients send it, or as it is typed in a shell.
+enum class Spelling : std::uint8_t { kRedis, kShell };
+
+inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
+// Returns the command that elects `node` by force. An empty `node` leaves the choice to the
+// operator. In a shell, kHowToChoose should then follow the advice.
+std::string force_command(const std::string& node, Spelling spelling);
+inline constexpr std::string_view kHowToChoose =
+    ". Before you force an election, compare the members by `azimuth member list` and `azimuth top "
+    "--once`. Then give azimuth elect --force the name of the one whose data is to be kept";
+
+struct Why {
+  // The sentence of a reason that another process has already put into words.
+  struct Written {
+    std::string fact, advice, shell_advice;
+
+    friend bool operator==(const Written&, const Written&) = default;
+  };
+
+  WhyCode code = WhyCode::kNone;
+  std::vector<std::string> nodes = {};
+  std::vector<std::string> details = {};  // the other values in the sentence; at most three
+  Remedy remedy = Remedy::kNone;
+  // The members whose forced election the remedy offers. Empty if the operator must choose one.
+  std::vector<std::string> candidates = {};
+  std::string told_by = {};             // the voter that a client node has this reason from
+  std::optional<Written> written = {};  // if set, it is shown instead of this release's sentence
+
+  bool empty() const { return code == WhyCode::kNone; }
+  bool advises_force() const;
+  // Returns this reason with its advice replaced.
+  Why advising(Remedy other, std::vector<std::string> to_force = {}) const;
+
+  std::string fact() const;
+  // Returns the advice without its leading punctuation, or "" if there is none.
+  std::string advice(Spelling spelling) const;
+  // Returns the fact, followed by the advice.
+  std::string text(Spelling spelling = Spelling::kRedis) const;
+
+  friend bool operator==(const Why&, const Why&) = default;
+};
+
+// Gives a code to a `sentence` that another module writes. The row of `code` must be just "{0}".
+// An empty sentence gives an empty Why.
+Why coded(WhyCode code, std::string sentence, std::vector<std::string> nodes = {});
+
+// Several reasons, the main one first. None of them is empty.
+class Reasons {
+ public:
+  Reasons() = default;
+  Reasons(Why why) { add(std::move(why)); }
+
+  // Ignores an empty `why`, and one that is in the list already.
+  void add(Why why);
+  bool empty() const { return all_.empty(); }
+  auto begin() const { return all_.begin(); }
+  auto end() const { return all_.end(); }
+  // Joins the sentences with semicolons.
+  std::string text(Spelling spelling = Spelling::kRedis) const;
+  // Whether text() contains `words`. Use this only to avoid saying something twice.
+  bool repeats(std::string_view words) const { return text().find(words) != std::string::npos; }
+
+  friend bool operator==(const Reasons&, const Reasons&) = default;
+
+ private:
+  std::vector<Why> all_;
+};
+
+// A datagram carries reasons twice: as codes, and as a sentence for older releases.
+inline constexpr std::size_t kReasonCodesBytesMax = 600;
+// Returns "" if there is no reason, if one is known only as a sentence, or if the codes need more
+// than kReasonCodesBytesMax.
+std::string encode_reasons(const Reasons& reasons);
+// Returns no reasons if `bytes` are malformed, or have a code or a remedy of a newer release.
+Reasons decode_reasons(std::string_view bytes);
+
+// Joins names for a message, as in "a1, b2 and c3".
+std::string listed(const std::vector<std::string>& names);
+
+}  // namespace azimuth
