@@ -17,6 +17,10 @@ size_t start_of_advice(const std::string& reason) {
   return cut;
 }
 
+RedisTrouble cut_at_colon(const std::string& sentence, std::size_t colon) {
+  return {sentence.substr(0, colon), colon == std::string::npos ? "" : sentence.substr(colon + 2)};
+}
+
 }  // namespace
 
 Why why_from_sentence(const std::string& sentence) {
@@ -43,6 +47,14 @@ std::string without_clauses(std::string sentence, const std::vector<std::string>
     if (at != std::string::npos) sentence.erase(at < 2 ? at : at - 2, clause.size() + 2);
   }
   return sentence;
+}
+
+RedisTrouble write_trouble_from_sentence(const std::string& sentence) {
+  return cut_at_colon(sentence, sentence.rfind(": "));
+}
+
+RedisTrouble difference_from_sentence(const std::string& sentence) {
+  return cut_at_colon(sentence, sentence.rfind(": run "));
 }
 
 std::string in_shell_words(std::string text) {

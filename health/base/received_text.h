@@ -20,6 +20,11 @@ Reasons received_reasons(std::string_view codes, const std::string& sentence);
 // An older node joins all its reasons in one sentence. Returns that sentence without `clauses`.
 std::string without_clauses(std::string sentence, const std::vector<std::string>& clauses);
 
+// These two separate the advice from a sentence that every release sends as text: why a node's
+// Redis refuses writes (live::Vitals), and how members differ (config::Note).
+RedisTrouble write_trouble_from_sentence(const std::string& sentence);
+RedisTrouble difference_from_sentence(const std::string& sentence);
+
 // Respells the commands in `text` for a shell. Log events and the refusals of operators' commands
 // need this in every release, because they travel as text.
 std::string in_shell_words(std::string text);

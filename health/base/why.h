@@ -121,6 +121,16 @@ std::string encode_reasons(const Reasons& reasons);
 // Returns no reasons if `bytes` are malformed, or have a code or a remedy of a newer release.
 Reasons decode_reasons(std::string_view bytes);
 
+// What is wrong with a Redis, and what to do about it.
+struct RedisTrouble {
+  std::string fact = {};  // empty if nothing is wrong
+  std::string advice = {};
+  std::string command = {};  // the command or setting that Redis refuses, if that is the trouble
+
+  bool empty() const { return fact.empty(); }
+  std::string text() const { return advice.empty() ? fact : fact + ": " + advice; }
+};
+
 // Joins names for a message, as in "a1, b2 and c3".
 std::string listed(const std::vector<std::string>& names);
 

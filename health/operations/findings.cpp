@@ -1,5 +1,7 @@
 #include "health/operations/findings.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdlib>
 #include <utility>
@@ -7,6 +9,7 @@
 #include "conf/endpoint.h"
 #include "conf/limits.h"
 #include "conf/names.h"
+#include "health/base/received_text.h"
 #include "health/config/redis_conf.h"
 #include "health/leadership/choice.h"
 #include "health/redis/divergence.h"
@@ -130,12 +133,8 @@ Finding memory_finding(const RedisSight& sight) {
                     "set maxmemory to about 60 % of the memory, or the kernel may kill Redis");
 }
 
-// Makes a finding from a sentence of the form "what is wrong: what to do", split at index `colon`.
-Finding split_at(std::string name, std::string subject, const std::string& sentence,
-                 std::size_t colon) {
-  return problem_of(
-      std::move(name), std::move(subject), sentence.substr(0, colon),
-      colon == std::string::npos ? "see the log of that Redis" : sentence.substr(colon + 2));
+std::string advice_for(const RedisTrouble& trouble) {
+  return trouble.advice.empty() ? "see the log of that Redis" : trouble.advice;
 }
 
 }  // namespace
@@ -252,13 +251,13 @@ Findings network_findings(const NetworkSight& sight) {
 
 // --- Redis ---------------------------------------------------------------------------------------
 
-Finding redis_unreachable(const std::string& address, const std::string& error,
+Finding redis_unreachable(const std::string& address, const std::string& error, bool is_untrusted,
                           const std::string& listening) {
   std::string text = "Redis at " + address + " cannot be reached (" + error + ")";
   std::string advice =
       "start it (on Debian: `sudo systemctl start redis-server`); if it runs, make "
       "redis.address agree with bind and port in redis.conf, and redis.tls with tls-port";
-  if (error.find("SHA-256 fingerprint") != std::string::npos) {
+  if (is_untrusted) {
     advice = "if that is its certificate, trust it by redis.tls_ca_file or redis.tls_fingerprints";
   } else if (!listening.empty()) {
     text += ", but something listens at " + listening;
@@ -298,9 +297,10 @@ Finding secret_fails(const std::string& address, const std::string& fault) {
                     "which Redis accepts for listen.username");
 }
 
-Finding writes_fail(const std::string& address, const std::string& why) {
-  const std::string sentence = "Redis at " + address + " takes no writes: " + why;
-  return split_at("writes_fail", address, sentence, sentence.rfind(": "));
+Finding writes_fail(const std::string& address, const RedisTrouble& why) {
+  return problem_of("writes_fail", address,
+                    fmt::format("Redis at {} takes no writes: {}", address, why.fact),
+                    advice_for(why));
 }
 
 Finding stray_redis(const std::string& address, std::uint64_t keys) {
@@ -333,10 +333,10 @@ Finding replica_diverged(const std::string& replica, const std::string& lack) {
                     "version, modules, `databases` and `rename-command` lines");
 }
 
-Finding command_refused(const std::string& refusal) {
-  const std::size_t end = refusal.rfind("): ");
-  return split_at("rights", refusal.substr(0, refusal.find(" (")), refusal,
-                  end == std::string::npos ? end : end + 1);
+Finding command_refused(const RedisTrouble& refusal) {
+  const std::string subject =
+      refusal.command.empty() ? refusal.fact : "Redis refuses " + refusal.command;
+  return problem_of("rights", subject, refusal.fact, advice_for(refusal));
 }
 
 Finding rights_finding(const std::string& address, Rights rights) {
@@ -379,7 +379,7 @@ Findings redis_findings(const RedisSight& sight) {
                                   "Redis at " + address + " is a node of a Redis Cluster",
                                   "write cluster://" + address + ", or list it under [shards]"));
   }
-  if (const std::string why = trouble_with_writes(state); !why.empty()) {
+  if (const RedisTrouble why = trouble_with_writes(state); !why.empty()) {
     findings.push_back(writes_fail(address, why));
   }
   if (sight.program_replaced) {
@@ -408,8 +408,8 @@ Finding members_differ(const std::string& what, const std::string& here, const s
 }
 
 Finding members_differ(const std::string& difference) {
-  if (const std::size_t remedy = difference.rfind(": run "); remedy != std::string::npos)
-    return as_warning(split_at("members_differ", difference, difference, remedy));
+  if (const RedisTrouble told = difference_from_sentence(difference); !told.advice.empty())
+    return warning_of("members_differ", difference, told.fact, told.advice);
   const std::string align = "run azimuth align to give all members what the primary has";
   const std::string later = "once there is a primary, " + align;
   return {Finding::Level::kWarning, "members_differ", difference, difference, align, later};

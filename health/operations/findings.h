@@ -92,8 +92,9 @@ void add_record_findings(const NodeRecord& record, Findings& all);
 
 // --- Redis ---------------------------------------------------------------------------------------
 
+// `is_untrusted` is whether Redis has presented a certificate that azimuth does not accept.
 // `listening` is another local address at which something listens on the same port, or empty.
-Finding redis_unreachable(const std::string& address, const std::string& error,
+Finding redis_unreachable(const std::string& address, const std::string& error, bool is_untrusted,
                           const std::string& listening);
 // A Redis of redis.command that does not answer. `found`: whether `program` can be run.
 Finding own_redis_down(const std::string& program, bool found, bool node_runs);
@@ -101,8 +102,8 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // `fault`: a sentence about the password_file or password_command of the listener at `address`.
 Finding secret_fails(const std::string& address, const std::string& fault);
-// `address` names the Redis that refuses writes, or its node. `why` has the form "cause: advice".
-Finding writes_fail(const std::string& address, const std::string& why);
+// `address` names the Redis that refuses writes, or its node.
+Finding writes_fail(const std::string& address, const RedisTrouble& why);
 // Warns of a Redis outside the cluster that uses the default port and needs no password.
 Finding stray_redis(const std::string& address, std::uint64_t keys);
 // `why`: a sentence that names the slots and their server.
@@ -113,7 +114,7 @@ Finding password_differs(const std::string& primary, const std::string& error);
 // full copy (why_no_copy), and is empty if no obstacle is known.
 Finding replica_diverged(const std::string& replica, const std::string& lack = {});
 // `refusal`: a result of explain_refusal().
-Finding command_refused(const std::string& refusal);
+Finding command_refused(const RedisTrouble& refusal);
 // Whether a member's Redis login has all rights, or lacks those to merge a former primary's writes.
 // Refused commands are reported separately, by command_refused().
 enum class Rights : std::uint8_t { kAll, kNoMerge, kUnknown };

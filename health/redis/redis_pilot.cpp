@@ -287,7 +287,7 @@ void RedisPilot::answer_info(const RedisReply& reply) {
   if (unsupported.empty()) {
     refusals_.erase(kReleaseName);
   } else {
-    refusals_[kReleaseName] = {unsupported, kNever};
+    refusals_[kReleaseName] = {{unsupported}, kNever};
   }
   if (lead_run_id_.empty() && lead_epoch_ != 0) lead_run_id_ = known_.run_id;
   if (known_.run_id == facts_.run_id || known_.run_id == seen_before) return;
@@ -340,7 +340,7 @@ void RedisPilot::finish_round(Instant now) {
     // A Redis that refuses INFO or ROLE cannot be controlled, so it counts as dead. If it is only
     // BUSY with a script, it gets the same grace period as a silent Redis.
     const auto refusal = refusals_.find("INFO");
-    const bool busy = refusal != refusals_.end() && refusal->second.text.empty();
+    const bool busy = refusal != refusals_.end() && refusal->second.trouble.empty();
     if (!busy) set_fact(facts_.alive, false);
     if (now - round_due_ >= silence_max_) on_stuck(now, "it refuses INFO");
     // A kFence order names a leader if this is a former primary whose unreplicated writes have yet

@@ -108,7 +108,7 @@ class RedisPilot {
   // which never changes during a connection.
   void on_tap(Instant now, bool attached, std::string_view replid = {});
   // Reports that Redis persistently refuses the tap. An empty `reason` clears the report.
-  void on_tap_trouble(Instant now, std::string_view reason);
+  void on_tap_trouble(Instant now, const RedisTrouble& trouble);
   // Reports the primary's latest known position. It shows whether this replica is catching up, in
   // which case its offset does not reflect the write rate. A diverged Redis takes a full copy only
   // if it meets `needs`.
@@ -137,7 +137,7 @@ class RedisPilot {
   bool abreast(Instant now) const;
   // Returns why the pilot cannot control Redis (an ACL, a renamed command, a protected setting),
   // with advice. Empty if there is no trouble.
-  const std::string& trouble() const { return trouble_; }
+  const RedisTrouble& trouble() const { return trouble_; }
 
  private:
   // The two values of min-replicas-to-write. The fence demands more replicas than there will ever
@@ -171,7 +171,7 @@ class RedisPilot {
     Instant when{};
   };
   struct Refusal {
-    std::string text;  // empty for a temporary error, such as LOADING
+    RedisTrouble trouble;  // empty for a temporary error, such as LOADING
     Instant retry_at;
   };
 
@@ -266,7 +266,7 @@ class RedisPilot {
   Instant copy_at_{};  // when a diverged Redis may take its next full copy
   PilotOutbox out_;
   LocalRedis facts_;
-  std::string trouble_;
+  RedisTrouble trouble_;
   std::map<std::string, Instant> told_troubles_;  // when each text was last logged
   Duration silence_max_ = milliseconds(1000);
   bool stands_still_ = false;

@@ -175,9 +175,9 @@ RedisNumbers RedisPilot::numbers() const {
 // --- refused commands: their effect, retries and messages
 
 void RedisPilot::refused(Instant now, const std::string& what, std::string_view error) {
-  std::string text = explain_refusal(what, error);
-  const Duration delay = text.empty() ? kRetryPassing : kRetryRefused;
-  refusals_[what] = {std::move(text), now + delay};
+  RedisTrouble trouble = explain_refusal(what, error);
+  const Duration delay = trouble.empty() ? kRetryPassing : kRetryRefused;
+  refusals_[what] = {std::move(trouble), now + delay};
   if (what == kFenceName) fence_sent_.reset();
   tell_trouble(now);
 }
@@ -190,14 +190,15 @@ void RedisPilot::tell_trouble(Instant now) {
   // No order can be carried out if Redis refuses one of these. Other settings are optional.
   constexpr std::string_view kVital[] = {"INFO",   "ROLE",     "CONFIG GET", "REPLICAOF",
                                          kTapName, kFenceName, kLagName,     kReleaseName};
-  std::string text, vital;
+  RedisTrouble first, vital;
   for (const auto& [what, refusal] : refusals_) {
-    if (text.empty()) text = refusal.text;
-    if (vital.empty() && std::ranges::count(kVital, what) != 0) vital = refusal.text;
+    if (first.empty()) first = refusal.trouble;
+    if (vital.empty() && std::ranges::count(kVital, what) != 0) vital = refusal.trouble;
   }
-  set_fact(facts_.trouble, vital);
-  if (text == trouble_) return;
-  trouble_ = text;
+  set_fact(facts_.trouble, vital.text());
+  const std::string text = first.text();
+  if (text == trouble_.text()) return;
+  trouble_ = std::move(first);
   out_.facts_changed = true;
   std::erase_if(told_troubles_,
                 [&](const auto& told) { return now >= told.second + kTellTroubleAgain; });
@@ -250,7 +251,7 @@ void RedisPilot::notice_dropped_tap() {
 // A failed snapshot blocks writes only if Redis has save points and stop-writes-on-bgsave-error.
 std::string RedisPilot::disk_trouble() const {
   const bool matters = known_.append_failed || (saves_.value_or(false) && stops_unsaved_);
-  return matters ? trouble_with_disk(known_) : std::string();
+  return matters ? trouble_with_disk(known_).text() : std::string();
 }
 
 bool RedisPilot::pending_refusal(Instant now, const std::string& what) const {
@@ -258,8 +259,8 @@ bool RedisPilot::pending_refusal(Instant now, const std::string& what) const {
   return found != refusals_.end() && now < found->second.retry_at;
 }
 
-void RedisPilot::on_tap_trouble(Instant now, std::string_view reason) {
-  refusals_[kTapName] = {std::string(reason), now + kTapRefusedFor};
+void RedisPilot::on_tap_trouble(Instant now, const RedisTrouble& trouble) {
+  refusals_[kTapName] = {trouble, now + kTapRefusedFor};
   tell_trouble(now);
 }
 

@@ -176,7 +176,7 @@ bool RedisPilot::hold_fence(Instant now) {
   // A refusal keeps this Redis from being elected until an attempt succeeds, so it is retried even
   // if the fence is right already.
   const auto refusal = refusals_.find(kFenceName);
-  const bool in_trouble = refusal != refusals_.end() && !refusal->second.text.empty();
+  const bool in_trouble = refusal != refusals_.end() && !refusal->second.trouble.empty();
   // A Redis that must stay writable gets its current value once, to test that CONFIG SET works.
   const bool untried = spares() && !fence_sent_;
   if ((held && !in_trouble && !untried) || pending_refusal(now, kFenceName)) return false;

@@ -1,5 +1,7 @@
 #include "health/redis/redis_pilot_settings.h"
 
+#include <fmt/core.h>
+
 #include <utility>
 
 #include "health/base/numbers.h"
@@ -21,13 +23,16 @@ constexpr std::pair<std::string_view, const char*> kRemedies[] = {
 
 }  // namespace
 
-std::string explain_refusal(std::string_view what, std::string_view error) {
+RedisTrouble explain_refusal(std::string_view what, std::string_view error) {
   // Redis 6 says this instead of LOADING.
   if (error.starts_with("ERR Only CONFIG GET is allowed during loading")) return {};
   // Drop the quoted arguments, which do not help and differ between attempts.
   error = error.substr(0, error.find(", with args"));
-  const std::string said = std::string(error.substr(0, kErrorBytesMax));
-  const std::string refused = "Redis refuses " + std::string(what) + " (" + said + "): ";
+  const std::string fact =
+      fmt::format("Redis refuses {} ({})", what, error.substr(0, kErrorBytesMax));
+  const auto refused = [&](const char* advice) {
+    return RedisTrouble{fact, advice, std::string(what)};
+  };
   switch (refusal_of(error)) {
     case RedisRefusal::kLoading:
     case RedisRefusal::kBusy:
@@ -35,18 +40,18 @@ std::string explain_refusal(std::string_view what, std::string_view error) {
     case RedisRefusal::kMisconf:
       return {};
     case RedisRefusal::kNoAuth:
-      return refused + "set redis.password (and redis.username) to what it accepts";
+      return refused("set redis.password (and redis.username) to what it accepts");
     case RedisRefusal::kNoPerm:
-      return refused +
-             "its user needs the ACL rules +config +info +role +replicaof +psync +replconf";
+      return refused(
+          "its user needs the ACL rules +config +info +role +replicaof +psync +replconf");
     case RedisRefusal::kNone:
     case RedisRefusal::kOther:
       break;
   }
   for (const auto& [words, remedy] : kRemedies) {
-    if (error.find(words) != error.npos) return refused + remedy;
+    if (error.find(words) != error.npos) return refused(remedy);
   }
-  return refused + "azimuth cannot drive this Redis until it takes the command; it tries again";
+  return refused("azimuth cannot drive this Redis until it takes the command; it tries again");
 }
 
 void PilotSettings::need(std::string name, std::string value, Rule rule, bool secret) {

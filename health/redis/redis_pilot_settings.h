@@ -14,12 +14,13 @@
 #include <vector>
 
 #include "health/base/lookup.h"
+#include "health/base/why.h"
 
 namespace azimuth {
 
-// Returns why Redis has refused the command or setting `what`, with advice. Returns an empty text
+// Returns why Redis has refused the command or setting `what`, with advice. The result is empty
 // for a temporary error, such as LOADING or BUSY.
-std::string explain_refusal(std::string_view what, std::string_view error);
+RedisTrouble explain_refusal(std::string_view what, std::string_view error);
 
 class PilotSettings {
  public:

@@ -157,7 +157,7 @@ void RedisProbe::compare_with_last_round() {
   } else if (!refused && last_.refusal != RedisRefusal::kNone) {
     emit(RedisEventKind::kAccepted, "it answers our questions again");
   }
-  const std::string trouble = trouble_with_writes(state_);
+  const std::string trouble = trouble_with_writes(state_).text();
   if (trouble.empty() != trouble_with_writes(last_).empty()) {
     emit(trouble.empty() ? RedisEventKind::kWritesPass : RedisEventKind::kWritesFail,
          trouble.empty() ? "it takes writes again" : trouble);

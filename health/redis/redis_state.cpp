@@ -99,27 +99,29 @@ bool is_login_refusal(std::string_view error) {
   return refusal_of(error) == RedisRefusal::kNoAuth || error.starts_with("ERR AUTH");
 }
 
-std::string trouble_with_disk(const RedisState& state) {
+RedisTrouble trouble_with_disk(const RedisState& state) {
+  const char* const advice = "see its log, and make room on its disk";
   if (state.append_failed) {
-    return "it cannot write its append-only file, and takes no writes meanwhile: see its log, and "
-           "make room on its disk";
+    return {"it cannot write its append-only file, and takes no writes meanwhile", advice};
   }
   if (state.snapshot_failed) {
-    return "its last snapshot failed, and it takes no writes until one succeeds (unless "
-           "stop-writes-on-bgsave-error is no): see its log, and make room on its disk";
+    return {
+        "its last snapshot failed, and it takes no writes until one succeeds (unless "
+        "stop-writes-on-bgsave-error is no)",
+        advice};
   }
   return {};
 }
 
-std::string trouble_with_writes(const RedisState& state) {
+RedisTrouble trouble_with_writes(const RedisState& state) {
   // Redis answers PING with MISCONF while a disk failure blocks writes. If the ACL forbids PING
   // (NOPERM), we cannot see that answer, so rely on the disk failures that INFO reports.
   if (state.ping == RedisRefusal::kMisconf || state.ping == RedisRefusal::kNoPerm)
     return trouble_with_disk(state);
   if (state.role == RedisRole::kReplica) return {};  // a replica ignores maxmemory
   if (state.memory_max == 0 || state.evicts || state.memory_used <= state.memory_max) return {};
-  return "it has reached maxmemory and evicts nothing, so writes that need memory fail: raise "
-         "maxmemory, or delete something";
+  return {"it has reached maxmemory and evicts nothing, so writes that need memory fail",
+          "raise maxmemory, or delete something"};
 }
 
 std::string RedisState::version_text() const {

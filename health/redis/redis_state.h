@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "health/base/why.h"
 #include "health/redis/server_release.h"
 
 namespace azimuth {
@@ -91,10 +92,10 @@ struct RedisState {
   std::string version_text() const;
 };
 
-// Both return why an otherwise healthy Redis refuses writes, with advice, or else an empty text.
+// Both return why an otherwise healthy Redis refuses writes, with advice, or an empty result.
 // trouble_with_disk() covers only disk failures, which a Redis on another disk would not share.
-std::string trouble_with_disk(const RedisState& state);
-std::string trouble_with_writes(const RedisState& state);
+RedisTrouble trouble_with_disk(const RedisState& state);
+RedisTrouble trouble_with_writes(const RedisState& state);
 
 // Updates `state` from the INFO reply `text`, which may have any sections.
 void apply_info(RedisState& state, std::string_view text);

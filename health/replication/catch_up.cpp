@@ -1,5 +1,7 @@
 #include "health/replication/catch_up.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cmath>
 #include <utility>
@@ -73,6 +75,7 @@ bool CatchUp::waits(Instant now) const {
 
 void CatchUp::enter(Instant now, CatchUpState state) {
   state_ = state;
+  reason_on_entry_ = reason_;
   over_ = told_ = now;
 }
 
@@ -179,8 +182,7 @@ void CatchUp::on_end(Instant now, std::uint64_t connection, const std::string& w
 void CatchUp::on_held(Instant now, Duration wait) {
   if (state_ == CatchUpState::kLoading) break_off(now, kNotTaken);
   if (state_ != CatchUpState::kBroken && state_ != CatchUpState::kRefused) return;
-  const std::string until = "; the next try is in " + std::to_string((wait.ms + 999) / 1000) + " s";
-  reason_ = reason_.substr(0, reason_.find("; the next try is in ")) + until;
+  reason_ = fmt::format("{}; the next try is in {} s", reason_on_entry_, (wait.ms + 999) / 1000);
   emit(now, SyncEvent::Kind::kWaits);
 }
 

@@ -143,7 +143,8 @@ class CatchUp {
   std::string source_;
   SyncChoice choice_;
   std::string reason_;
-  std::string replid_;  // the replication id from +FULLRESYNC
+  std::string reason_on_entry_;  // `reason_` as it was when the current state began
+  std::string replid_;           // the replication id from +FULLRESYNC
   std::uint64_t offset_ = 0;
   bool waited_ = false;  // a kWaits event was emitted for this connection
   Instant waits_until_{};

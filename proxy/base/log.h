@@ -30,6 +30,9 @@
 
 namespace azimuth {
 
+// The `reason` of the event upstream_lost while no primary is known. The status page skips it.
+inline constexpr const char* kLostForNoPrimary = "there is no primary";
+
 // Limits that only the log uses. Those that other code depends on are in conf/limits.h.
 inline constexpr size_t kLogLineBytesMax = 4000;  // pipe writes are atomic up to 4096 bytes
 inline constexpr size_t kLogEventNamesMax = 256;  // event names with their own rate limit

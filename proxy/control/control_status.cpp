@@ -28,7 +28,7 @@ RedisFacts redis_facts(const RedisSettings& settings, const RedisWatch* watch) {
   facts.status = watch->probe().status();
   facts.reason = watch->trouble();
   if (facts.reason.empty()) {
-    facts.reason = trouble_with_writes(state);
+    facts.reason = trouble_with_writes(state).text();
     facts.writes_fail = !facts.reason.empty();
   }
   facts.loading = watch->probe().loading();
@@ -110,7 +110,8 @@ NodeReport Control::node_status() {
   if (node.shards && !node.shards->why.empty())
     node.findings.push_back(shard_down(node.shards->why));
   if (node.redis && node.redis->writes_fail)
-    node.findings.push_back(writes_fail(node.redis->address, node.redis->reason));
+    node.findings.push_back(
+        writes_fail(node.redis->address, trouble_with_writes(watch_->probe().state())));
   if (site_) site_->add_primary_finding(node);
   if (!node.primary) advise_without_primary(node.findings);
   node.starting = starting_ = starting_ && live::is_still_starting(node);
@@ -187,7 +188,8 @@ Findings Control::findings() const {
     if (watch_->trouble().empty()) return all;  // no connection attempt has failed yet
     all.push_back(supervised_ != nullptr
                       ? supervised_->down_finding()
-                      : redis_unreachable(address, watch_->trouble(), redis_listens_at_));
+                      : redis_unreachable(address, watch_->trouble(), watch_->is_untrusted(),
+                                          redis_listens_at_));
   } else if (lent_.used) {
     const std::string& error = watch_->login_error();
     const std::string listener = to_string(settings_->listen[lent_.listener].address);

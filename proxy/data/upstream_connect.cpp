@@ -47,7 +47,7 @@ bool Upstream::asks_own_redis() const {
 }
 
 void Upstream::dial() {
-  if (!has_destination()) return lost("there is no primary", true);
+  if (!has_destination()) return lost(kLostForNoPrimary, true);
   choose_copies();
   const Target& target = backend_.target();
   if (target.kind != TargetKind::kFar) return dial_near();

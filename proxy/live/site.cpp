@@ -3,6 +3,7 @@
 #include <ctime>
 #include <utility>
 
+#include "health/base/received_text.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/network/messenger.h"
@@ -62,7 +63,8 @@ void Site::add_primary_finding(NodeReport& node) const {
   if (!node.primary || node.primary == node.id) return;
   const Vitals* const primary = collector_.vitals_of(now(), *node.primary);
   if (primary != nullptr && primary->epoch == node.epoch && primary->writes_fail) {
-    node.findings.push_back(writes_fail(*node.primary, primary->trouble));
+    node.findings.push_back(
+        writes_fail(*node.primary, write_trouble_from_sentence(primary->trouble)));
   }
 }
 

@@ -116,7 +116,7 @@ std::optional<Event> word_event(const LoggedEvent& logged, const std::string& no
   // Every replica starts a partial sync after every election, so only the sync's end is listed.
   if (logged.name == "sync_started" && logged.field("how") != "full") return std::nullopt;
   // This is normal at startup, before a primary is known. The loss of a primary has its own event.
-  if (logged.name == "upstream_lost" && logged.field("reason") == "there is no primary") {
+  if (logged.name == "upstream_lost" && logged.field("reason") == kLostForNoPrimary) {
     return std::nullopt;
   }
   // In a cluster, RedisPilot logs these events a second time, without an address. Skip its entries.

@@ -2,6 +2,7 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <sys/socket.h>
 
@@ -220,6 +221,11 @@ ssize_t TlsSession::decrypt(char* to, size_t most, bool consume) {
   if (got != 0 && tickets_) std::exchange(tickets_, nullptr)->keep(server_, engine_.ssl());
   if (got != 0) return static_cast<ssize_t>(got);
   return ended_ ? error_ : -EAGAIN;
+}
+
+bool TlsSession::rejected_certificate() const {
+  return error_ == -EPROTO && engine_.end() == TlsEngine::End::kFault &&
+         SSL_get_verify_result(engine_.ssl()) != X509_V_OK;
 }
 
 void TlsSession::end_with_engine() {

@@ -60,6 +60,8 @@ class TlsSession final : private TlsEngine::Source {
   // Returns the TLS fault as a phrase for the log, or empty. It never contains text sent by the
   // peer.
   const std::string& fault() const { return fault_; }
+  // Whether the fault is that this side does not accept the peer's certificate.
+  bool rejected_certificate() const;
 
   // These behave like Wire's. peek() is a read() of one byte that does not consume it.
   void watch(int events, Callback on_event);

@@ -118,6 +118,7 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
   std::string why;
   const SocketAddress address = must(address_to_dial(found.address), found.name() + ": ");
   const auto open = [&](RedisSocket& socket) { return socket.open(address); };
+  bool absent = false;
   try {
     merge::Redis redis(blocking_server(found.name(), {}, open, seconds(5)));
     found.closed = error_of(redis, {"PING"}).starts_with("NOAUTH");
@@ -127,10 +128,12 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
     found.info = redis.info();
     found.rights = rights_at(redis, to_string(found.address), found.login.username);
     return found;
+  } catch (const ConnectionFailure& failure) {
+    why = failure.what();
+    absent = failure.error == -ECONNREFUSED;
   } catch (const merge::Failure& failure) {
     why = failure.what();
   }
-  const bool absent = why.ends_with("onnection refused");
   if (absent && options.address.empty()) return std::nullopt;
   if (!absent) why = found.name() + " cannot be used: " + why;
   throw Refusal(why + "; start it, name another with --redis ADDR" + std::string(kOrOwn));

@@ -71,8 +71,8 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   }
   exam.logged_in = true;
   if (info.error) {
-    const std::string refusal = explain_refusal("INFO", text);
-    return exam.findings.push_back(command_refused(refusal.empty() ? text : refusal));
+    const RedisTrouble refusal = explain_refusal("INFO", text);
+    return exam.findings.push_back(command_refused(refusal.empty() ? RedisTrouble{text} : refusal));
   }
   RedisSight sight{address};
   apply_info(sight.state, text);
@@ -111,18 +111,21 @@ void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& find
   const std::string address = to_string(endpoint);
   const Result<SocketAddress> resolved = address_to_dial(endpoint);
   std::string error = resolved.ok() ? "" : resolved.error().message;
+  bool is_untrusted = false;
   if (resolved.ok()) {
     const auto open = [&](RedisSocket& socket) { return socket.open(*resolved, tls); };
     try {
       merge::Redis redis(blocking_server("it", {}, open, kProbePatience));
       return ask(redis, address);
+    } catch (const ConnectionFailure& failure) {
+      error = failure.cause;
+      is_untrusted = failure.error == RedisSocket::kUntrusted;
     } catch (const merge::Failure& failure) {
-      constexpr std::string_view kSaidAlready = "no connection to it: ";
       error = failure.what();
-      if (error.starts_with(kSaidAlready)) error.erase(0, kSaidAlready.size());
     }
   }
-  findings.push_back(redis_unreachable(address, error, listening_elsewhere(endpoint)));
+  findings.push_back(
+      redis_unreachable(address, error, is_untrusted, listening_elsewhere(endpoint)));
 }
 
 // Drops misleading findings about a Redis that azimuth starts itself (redis.command). That Redis is

@@ -1,5 +1,5 @@
 """`azimuth doctor` in front of one Redis and in a cluster; `azimuth status` names who is missing."""
-# load: 40 s, 15 % of a core
+# load: 48 s, 15 % of a core
 import json
 import os
 import pathlib
@@ -305,6 +305,44 @@ def an_outage_comes_first_everywhere_and_its_advice_works(stage: Stage) -> None:
                           "what may be missing")[0]
         assert "It was the last primary" in said, said
         assert "is not running" in texts(doctor(stage, first.file), "problem")
+
+
+@only_azimuth
+def a_starting_node_advises_waiting_and_then_names_the_remedy(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        node = cluster.wait_whole()
+        for each in cluster.nodes:
+            each.kill()
+
+        def status() -> str:
+            return said_by(stage, "status", "--config", node.file)[1]
+
+        def first_status() -> str:
+            """Restarts the node. Returns nothing if a loaded machine has missed its first seconds."""
+            node.kill()
+            node.start()
+            said = status()
+            return said if re.search(r", up [0-3] s", said) else ""
+
+        said = wait_until(first_status, 60, "a status from the first seconds")
+        assert "This node is starting" in said and "to do: wait" in said, said
+        assert "start azimuth at" not in said and "member lost" not in said, said
+        wait_until(lambda: "to do: start azimuth at" in status(), 60, "the advice for a lasting outage")
+        later = node.status()
+        reason = later["not_ready_reasons"][0]
+        assert not later["starting"] and later["not_ready_reason"].startswith(reason["text"]), later
+        assert reason["code"] == "no_majority", reason
+        assert reason["nodes"] == [each.id for each in cluster.nodes if each is not node], reason
+
+
+@only_azimuth
+def a_fault_after_a_good_start_does_not_pass_for_the_start(stage: Stage) -> None:
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        wait_until(lambda: not node.status()["starting"], what="the start has ended")
+        node.redis.kill()
+        wait_until(lambda: "cannot be reached" in problems_of(node), what="the finding")
+        assert "to do: start it" in said_by(stage, "status", "--config", node.file)[1]
 
 
 if __name__ == "__main__":

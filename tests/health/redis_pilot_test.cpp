@@ -731,8 +731,8 @@ TEST_CASE("trouble says what is refused and what to do, until it is over") {
       "ERR CONFIG SET failed (possibly related to argument 'repl-backlog-ttl') - can't set "
       "protected config";
   s.pass(0);
-  CHECK(s.pilot.trouble().find("repl-backlog-ttl") != std::string::npos);
-  CHECK(s.pilot.trouble().find("enable-protected-configs") != std::string::npos);
+  CHECK(s.pilot.trouble().text().find("repl-backlog-ttl") != std::string::npos);
+  CHECK(s.pilot.trouble().text().find("enable-protected-configs") != std::string::npos);
   CHECK(s.pilot.facts().fenced);
   // It is not hammered.
   s.commands.clear();
@@ -762,7 +762,7 @@ TEST_CASE("a Redis that cannot be asked is not counted on") {
   s.redis.errors["INFO"] = "NOAUTH Authentication required.";
   s.pass(0);
   CHECK_FALSE(s.pilot.facts().alive);
-  CHECK(s.pilot.trouble().find("redis.password") != std::string::npos);
+  CHECK(s.pilot.trouble().text().find("redis.password") != std::string::npos);
   s.redis.errors["INFO"] = "BUSY Redis is busy running a script";
   s.pass(200);
   CHECK_FALSE(s.pilot.facts().alive);
@@ -812,7 +812,7 @@ TEST_CASE("a Redis that refuses the tap cannot lead, until it takes it or some t
   Story s;
   s.pass(0);
   s.order(OrderKind::kLead, 3);
-  s.pilot.on_tap_trouble(s.now, "Redis refuses PSYNC");
+  s.pilot.on_tap_trouble(s.now, {"Redis refuses PSYNC"});
   s.settle();
   CHECK(s.pilot.facts().trouble == "Redis refuses PSYNC");
   s.lose();

@@ -60,7 +60,7 @@ TEST_CASE("what makes writes fail: the disk, and memory that nothing is evicted 
   CHECK(trouble_with_writes(state).empty());
   apply_info(state, memory);
   CHECK(state.memory_used == 2500);
-  CHECK(trouble_with_writes(state).find("maxmemory") != std::string::npos);
+  CHECK(trouble_with_writes(state).fact.find("maxmemory") != std::string::npos);
   CHECK(trouble_with_disk(state).empty());
   RedisState replica = state;
   replica.role = RedisRole::kReplica;
@@ -77,11 +77,11 @@ TEST_CASE("what makes writes fail: the disk, and memory that nothing is evicted 
   CHECK(trouble_with_writes(state).empty());  // at the limit, not above
 
   apply_info(state, "rdb_last_bgsave_status:err\r\naof_last_write_status:ok\r\n");
-  CHECK(trouble_with_disk(state).find("snapshot") != std::string::npos);
+  CHECK(trouble_with_disk(state).fact.find("snapshot") != std::string::npos);
   apply_info(state, "rdb_last_bgsave_status:ok\r\naof_last_write_status:err\r\n");
   CHECK(trouble_with_writes(state).empty());  // the error outlives `appendonly no`
   state.ping = GENERATE(RedisRefusal::kMisconf, RedisRefusal::kNoPerm);
-  CHECK(trouble_with_writes(state).find("append-only") != std::string::npos);
+  CHECK(trouble_with_writes(state).fact.find("append-only") != std::string::npos);
 }
 
 TEST_CASE("a replica's offset is what it has applied, not what it has received") {

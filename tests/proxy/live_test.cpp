@@ -253,6 +253,27 @@ TEST_CASE("an outage is told as cause, safe advice, and then the shell's command
   CHECK(diagnose(node).findings.at(0).name == "unresolved");
 }
 
+TEST_CASE(
+    "a starting node names every fault, but advises only on those that silence cannot cause") {
+  NodeReport node = report_without_primary("");
+  node.why = node.not_ready_reason =
+      Why{WhyCode::kNoMajority, {"other"}, {"other and viewer"}, Remedy::kReplaceVoters};
+  node.findings = {node_finding({"10.0.0.2:7380", NodeAnswer::Tcp::kOtherKey}, "")};
+  const Diagnosis later = diagnose(node);
+  CHECK_THAT(later.findings.at(1).advice, Catch::Contains("`azimuth member lost other`"));
+  node.starting = is_still_starting(node);
+  const Diagnosis first = diagnose(node);
+  CHECK(first.headline == "This node is starting");
+  CHECK(first.notes.empty());
+  CHECK(first.findings.at(0).advice == later.findings[0].advice);
+  CHECK(first.findings.at(1).text == later.findings[1].text);
+  CHECK(first.findings[1].level == Finding::Level::kProblem);
+  CHECK_THAT(first.findings[1].advice, Catch::StartsWith("wait"));
+  node.uptime_s = 5;
+  CHECK_FALSE(is_still_starting(node));
+  CHECK_FALSE(is_still_starting(report_of_two()));
+}
+
 TEST_CASE("without a primary, the advice to align says to wait for one") {
   NodeReport node = report_without_primary("waiting for other");
   node.cluster->config.push_back({config::Note::Kind::kSettings, "maxmemory differs"});
@@ -264,7 +285,7 @@ TEST_CASE("without a primary, the advice to align says to wait for one") {
 
 TEST_CASE("a primary that refuses writes does not pass for one that serves") {
   NodeReport node = report_of_two();
-  node.findings = {writes_fail("127.0.0.1:6379", "it is full: make room")};
+  node.findings = {writes_fail("127.0.0.1:6379", {"it is full", "make room"})};
   CHECK_FALSE(diagnose(node).clients_suffer);
   node.primary = node.id;
   CHECK(diagnose(node).service == "Clients can read, but writes fail");

@@ -464,14 +464,14 @@ TEST_CASE("what stands in the way is told, with what to do") {
     settings.password.clear();
     Control node(loop, settings);
     REQUIRE(loop.turn_until([&] { return !node.control->pilot().trouble().empty(); }));
-    CHECK(node.control->pilot().trouble().find("redis.password") != std::string::npos);
+    CHECK(node.control->pilot().trouble().text().find("redis.password") != std::string::npos);
     CHECK_FALSE(node.facts().alive);
   }
   SECTION("a renamed command") {
     RedisServer redis({"--rename-command", "CONFIG", ""});
     Control node(loop, redis);
     REQUIRE(loop.turn_until([&] { return !node.control->pilot().trouble().empty(); }));
-    CHECK(node.control->pilot().trouble().find("rename-command") != std::string::npos);
+    CHECK(node.control->pilot().trouble().text().find("rename-command") != std::string::npos);
     CHECK_FALSE(node.facts().fenced);
   }
   SECTION("a user without the rights, until it has them") {
@@ -487,7 +487,7 @@ TEST_CASE("what stands in the way is told, with what to do") {
     node.tunnel_port = leader.port;
     node.control->set_order({OrderKind::kFollow, 1, "a", a.facts().replid});
     REQUIRE(loop.turn_until([&] { return !node.control->pilot().trouble().empty(); }));
-    CHECK(node.control->pilot().trouble().find("+replicaof") != std::string::npos);
+    CHECK(node.control->pilot().trouble().text().find("+replicaof") != std::string::npos);
     redis.command({"CONFIG", "SET", "masteruser", ""});
     redis.command({"ACL", "SETUSER", "pilot", "+@all"});
     CHECK(loop.turn_until([&] { return node.control->pilot().trouble().empty(); }));

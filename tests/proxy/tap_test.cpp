@@ -62,7 +62,7 @@ struct Tapped {
            .on_applied = [this](std::uint64_t offset, auto) { applied = offset; },
            .may_ack = [] { return true; },
            .random = [] { return std::uint64_t{1}; },
-           .on_trouble = [](std::string_view) {}}};
+           .on_trouble = [](const RedisTrouble&) {}}};
 };
 
 TEST_CASE_METHOD(Tapped, "I3: a stream that goes on is counted from where it was asked for") {

@@ -171,7 +171,7 @@ std::string copy_line(const Json& copy) {
 // Describes the node's running or most recent merge. Empty if the node has never merged.
 std::string merge_line(const Json& merge) {
   std::string out = text_of(merge, "state");
-  if (out == "-" || out == "none") return "";
+  if (out == "-" || out == name_of(merge::kStageNames, merge::Stage::kNone)) return "";
   for (const char* const name :
        {"keys", "keys_left", "taken", "merged", "superseded", "set_aside"}) {
     if (number_of(merge, name) > 0) out += std::string(", ") + name + " " + text_of(merge, name);

@@ -80,6 +80,8 @@ class RedisWatch {
   void give_up_machine(std::string_view reason);
   // A phrase that says why Redis is down or unsupported. Empty if all is well.
   const std::string& trouble() const { return trouble_.empty() ? unsupported_ : trouble_; }
+  // Whether the last connection failed because azimuth does not accept Redis's certificate.
+  bool is_untrusted() const { return client_.is_untrusted(); }
 
  private:
   Instant now() const { return {static_cast<int64_t>(uv_now(loop_))}; }

@@ -1,5 +1,6 @@
 #include "proxy/group/redis/blocking_socket.h"
 
+#include <fmt/core.h>
 #include <sys/socket.h>
 
 #include <array>
@@ -61,6 +62,9 @@ merge::Server blocking_server(const std::string& peer, const std::stop_token& st
           std::move(username), std::move(password)};
 }
 
+ConnectionFailure::ConnectionFailure(const std::string& peer, const std::string& why, int code)
+    : Failure(fmt::format("no connection to {}: {}", peer, why)), cause(why), error(code) {}
+
 BlockingSocket::BlockingSocket(std::string peer, std::stop_token stop, const Opener& open,
                                Duration patience)
     : peer_(std::move(peer)),
@@ -69,7 +73,10 @@ BlockingSocket::BlockingSocket(std::string peer, std::stop_token stop, const Ope
       socket_(loop_.get(), {.on_open = [this] { connected_ = true; },
                             .on_bytes = [this](std::string_view bytes) { received_ += bytes; },
                             .on_lost = [this](std::string_view reason) { error_ = reason; }}) {
-  if (const int error = open(socket_); error != 0) error_ = uv_strerror(error);
+  if (const int error = open(socket_); error != 0) {
+    open_error_ = error;
+    error_ = uv_strerror(error);
+  }
 }
 
 void BlockingSocket::send(std::string_view bytes) {
@@ -92,7 +99,8 @@ void BlockingSocket::wait_until(const std::function<bool()>& ready) {
   // A stop request is not a merge::Failure, since it does not show whether the merge can succeed.
   if (stop_.stop_requested()) throw std::runtime_error("interrupted by an election");
   if (ready()) return;
-  if (!error_.empty()) throw merge::Failure("no connection to " + peer_ + ": " + error_);
+  if (!error_.empty())
+    throw ConnectionFailure(peer_, error_, open_error_ != 0 ? open_error_ : socket_.error());
   throw merge::Failure(peer_ + " does not answer");
 }
 

@@ -44,6 +44,14 @@ merge::Server blocking_server(const std::string& peer, const std::stop_token& st
                               const Opener& open, Duration patience, std::string username = {},
                               std::string password = {});
 
+// A BlockingSocket throws this if its connection cannot be made, or is lost.
+struct ConnectionFailure : merge::Failure {
+  ConnectionFailure(const std::string& peer, const std::string& why, int code);
+
+  std::string cause;  // the message without the peer's name
+  int error;          // as RedisSocket::error()
+};
+
 class BlockingSocket final : public merge::Channel {
  public:
   // `peer` names the other side in error messages. `patience` is the timeout of each call.
@@ -67,6 +75,7 @@ class BlockingSocket final : public merge::Channel {
   RedisSocket socket_;
   bool connected_ = false;
   std::string received_, error_;
+  int open_error_ = 0;  // -errno if the Opener has failed
 };
 
 }  // namespace azimuth

@@ -101,13 +101,15 @@ void PolledServer::log_in(Phase phase) {
 // Sentinel closes all connections of the server that it promotes. So if a working connection is
 // lost, reconnect at once, and do not report the server as down.
 void PolledServer::on_lost(std::string_view why, int error) {
-  if (error == RedisClient::kUnreadable) return fail(Contact::kDown, kNotLikeRedis);
-  if (!has_answered_) return fail(Contact::kDown, std::string(why));
+  if (error == RedisClient::kUnreadable) return fail(Contact::kDown, kNotLikeRedis, true);
+  if (!has_answered_)
+    return fail(Contact::kDown, std::string(why), error == 0 || error == -ECONNRESET);
   // A server that closes every connection is dialed once a poll, not in a loop.
   now() - dialed_at_ >= kRedialEvery ? connect() : enter(Phase::kApart);
 }
 
-void PolledServer::fail(Contact contact, const std::string& why) {
+void PolledServer::fail(Contact contact, const std::string& why, bool like_tls_port) {
+  may_want_tls_ = like_tls_port;
   client_.close();
   enter(Phase::kApart);
   ++attempts_;
@@ -128,7 +130,7 @@ void PolledServer::ask() {
 // Each login command waits for its reply, since some servers do not answer a failed AUTH in a
 // pipeline.
 void PolledServer::on_reply(std::string reply) {
-  if (phase_ == Phase::kIdle) return fail(Contact::kDown, kNotLikeRedis);
+  if (phase_ == Phase::kIdle) return fail(Contact::kDown, kNotLikeRedis, true);
   const bool error = reply.starts_with('-');
   if (phase_ == Phase::kReset) {
     can_log_out_ = !error;

@@ -73,6 +73,9 @@ class PolledServer {
   }
   // Whether the server supports RESET, or needs no login.
   bool can_log_out() const { return can_log_out_; }
+  // Whether the last failure was that the server closed or reset the connection, or sent something
+  // other than a reply. A TLS port does that to a client without TLS.
+  bool may_want_tls() const { return may_want_tls_; }
 
  private:
   enum class Phase : std::uint8_t {
@@ -93,7 +96,7 @@ class PolledServer {
   void ask();
   void on_reply(std::string reply);
   void on_lost(std::string_view why, int error);
-  void fail(Contact contact, const std::string& why);
+  void fail(Contact contact, const std::string& why, bool like_tls_port = false);
 
   uv_loop_t* loop_;
   const Endpoint endpoint_;
@@ -108,6 +111,7 @@ class PolledServer {
   Phase phase_ = Phase::kApart;
   Instant phase_since_, dialed_at_, retry_at_, thorough_at_;
   Backoff backoff_{milliseconds(20), milliseconds(500)};
+  bool may_want_tls_ = false;
   bool has_answered_ = false;  // a round has completed on the current connection
   bool can_log_out_ = true;
 

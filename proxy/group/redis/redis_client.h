@@ -97,6 +97,8 @@ class RedisClient {
   const SocketAddress& address() const { return address_; }
   // Redis's error for the last login; empty if that login worked.
   const std::string& login_error() const { return login_error_; }
+  // Whether the last lost connection had a certificate that azimuth does not accept.
+  bool is_untrusted() const { return socket_.error() == RedisSocket::kUntrusted; }
 
  private:
   void on_timer();

@@ -105,7 +105,7 @@ Tap::Hooks RedisControl::tap_hooks() {
     return commanded && hooks_.may_ack();
   };
   hooks.random = [this] { return random_(); };
-  hooks.on_trouble = [this](std::string_view reason) {
+  hooks.on_trouble = [this](const RedisTrouble& reason) {
     pilot_.on_tap_trouble(clock_now(), reason);
     carry_out();
   };

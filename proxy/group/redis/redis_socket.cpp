@@ -104,6 +104,7 @@ void RedisSocket::read() {
 void RedisSocket::lost(ssize_t error) {
   error_ = static_cast<int>(error);
   const std::string why = error == 0 ? "Redis closed the connection" : socket_->describe(error);
+  if (socket_->tls() != nullptr && socket_->tls()->rejected_certificate()) error_ = kUntrusted;
   close();
   hooks_.on_lost(why);
 }

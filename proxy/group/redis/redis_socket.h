@@ -6,6 +6,7 @@
 
 #include <uv.h>
 
+#include <cerrno>
 #include <functional>
 #include <memory>
 #include <string>
@@ -18,6 +19,9 @@ namespace azimuth {
 
 class RedisSocket {
  public:
+  // The error() of a TLS handshake in which this side has rejected the peer's certificate.
+  static constexpr int kUntrusted = -EKEYREJECTED;
+
   struct Hooks {
     std::function<void()> on_open;
     // Called with each chunk that is read. The hook may call close().

@@ -202,8 +202,8 @@ void Tap::on_sync_reply(const std::string& line) {
   // an unknown position with a full copy. A replica without its link, or a Redis that is loading,
   // will accept the tap later.
   const bool passes = line.starts_with("-NOMASTERLINK") || line.starts_with("-LOADING");
-  const std::string why =
-      passes ? std::string() : explain_refusal("PSYNC", std::string_view(line).substr(1));
+  const RedisTrouble why =
+      passes ? RedisTrouble() : explain_refusal("PSYNC", std::string_view(line).substr(1));
   end();
   if (!why.empty()) hooks_.on_trouble(why);
 }

@@ -28,6 +28,7 @@
 
 #include "conf/instant.h"
 #include "health/base/backoff.h"
+#include "health/base/why.h"
 #include "health/replication/sync_meter.h"
 #include "proxy/group/redis/redis_client.h"
 
@@ -43,7 +44,7 @@ class Tap {
     std::function<bool()> may_ack;
     std::function<std::uint64_t()> random;
     // Called when Redis refuses PSYNC, with the reason and advice for the operator.
-    std::function<void(std::string_view reason)> on_trouble;
+    std::function<void(const RedisTrouble&)> on_trouble;
   };
 
   Tap(uv_loop_t* loop, Hooks hooks);

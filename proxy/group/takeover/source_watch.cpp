@@ -145,8 +145,7 @@ void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
     trouble_ += ": source.username needs +info +psync +replconf +ping +client +acl +config";
   } else if (refusal == RedisRefusal::kNoAuth || why.find("AUTH") != std::string::npos) {
     trouble_ += ": set source.password (and source.username) to what it accepts";
-  } else if (contact == Contact::kDown && !tls_ && address_.size == 0 &&
-             (why.find("Redis") != std::string::npos || why.find("reset") != std::string::npos)) {
+  } else if (contact == Contact::kDown && !tls_ && address_.size == 0 && source_.may_want_tls()) {
     trouble_ += ": if it wants TLS, write rediss:// in source.address";
   }
   // Call on_news() only if the error has changed. on_news() may start a poll that fails and calls
