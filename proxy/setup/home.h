@@ -1,9 +1,8 @@
-// Installs a node on this machine: chooses the paths and the owner of its files, writes them, and
-// starts the node.
+// A node's files on this machine: chooses their paths and their owner, and writes them.
 //
 // Invariants: no existing file is overwritten (the package's sample settings are renamed). Other
-// users can never read a secret, even briefly. A child process does not outlive this process.
-// Errors are thrown as Refusal. Owned by the main thread.
+// users can never read a secret, even briefly. Errors are thrown as Refusal. Owned by the main
+// thread.
 #pragma once
 
 #include <sys/types.h>
@@ -12,7 +11,6 @@
 #include <string>
 #include <vector>
 
-#include "proxy/control/system/child.h"
 #include "proxy/setup/plan.h"
 #include "proxy/tools/doctor_machine.h"
 
@@ -51,28 +49,6 @@ class Files {
   const Home home_;
   std::vector<std::string> made_;  // the files and folders created so far, oldest first
   bool sample_moved_ = false, written_ = false, kept_ = false;
-};
-
-// Whether the node of `home` would run as azimuth.service.
-bool has_service(const Home& home);
-
-// Runs the node that has just been set up: as azimuth.service where systemd has that unit, and
-// otherwise as a child of this process, which passes signals on.
-class Launch {
- public:
-  // Throws a Refusal if the service does not start.
-  explicit Launch(const Home& home);
-
-  bool is_service() const { return !signals_; }
-  // Waits for up to 50 ms. Returns the exit code if the child has exited, and otherwise nullopt.
-  std::optional<int> wait();
-  // Stops the node and waits for it to exit. Also disables the service, if the node runs as one.
-  void stop();
-
- private:
-  std::optional<HeldSignals> signals_;  // set only if the node runs as a child process
-  Child child_;
-  std::optional<int> exit_code_;
 };
 
 }  // namespace azimuth::setup

@@ -23,6 +23,7 @@
 #include "proxy/group/status/report.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/setup/home.h"
+#include "proxy/setup/launch.h"
 #include "proxy/setup/prompt.h"
 #include "proxy/setup/redis_match.h"
 #include "proxy/setup/refusal.h"

@@ -1,0 +1,36 @@
+// Starts a node that has just been set up, as a service or as a child process.
+//
+// Invariant: a child process does not outlive this process. Errors are thrown as Refusal. Owned by
+// the main thread.
+#pragma once
+
+#include <optional>
+
+#include "proxy/control/system/child.h"
+#include "proxy/setup/home.h"
+
+namespace azimuth::setup {
+
+// Whether the node of `home` would run as azimuth.service.
+bool has_service(const Home& home);
+
+// Runs the node that has just been set up: as azimuth.service where systemd has that unit, and
+// otherwise as a child of this process, which passes signals on.
+class Launch {
+ public:
+  // Throws a Refusal if the service does not start.
+  explicit Launch(const Home& home);
+
+  bool is_service() const { return !signals_; }
+  // Waits for up to 50 ms. Returns the exit code if the child has exited, and otherwise nullopt.
+  std::optional<int> wait();
+  // Stops the node and waits for it to exit. Also disables the service, if the node runs as one.
+  void stop();
+
+ private:
+  std::optional<HeldSignals> signals_;  // set only if the node runs as a child process
+  Child child_;
+  std::optional<int> exit_code_;
+};
+
+}  // namespace azimuth::setup
