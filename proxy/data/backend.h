@@ -28,7 +28,7 @@
 #include "proxy/data/replica.h"
 #include "proxy/data/scripts.h"
 #include "proxy/data/sent_changes.h"
-#include "proxy/data/switchover.h"
+#include "proxy/data/succession.h"
 #include "proxy/data/target.h"
 #include "proxy/data/voters.h"
 #include "proxy/data/write_pace.h"

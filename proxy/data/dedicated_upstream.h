@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "proxy/data/drain.h"
-#include "proxy/data/switchover.h"
+#include "proxy/data/standby.h"
 #include "proxy/data/upstream.h"
 #include "proxy/redis/blocked_command.h"
 #include "proxy/redis/client_wait.h"
@@ -220,7 +220,7 @@ class DedicatedUpstream final : public Upstream {
   void send_tracking(std::string_view target_id);
   void on_tracking(std::string_view reply);
 
-  // switchover.cpp
+  // dedicated_switchover.cpp
   void on_stream_note(std::string_view payload) override;
   void on_successor(std::string_view node);
   void stay();

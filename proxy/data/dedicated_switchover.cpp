@@ -1,0 +1,131 @@
+// The part of DedicatedUpstream that moves a subscriber in a switchover (switchover.md).
+//
+// A subscriber opens a standby connection to the successor, reads the former primary's messages to
+// the end, and then continues on the standby connection.
+#include <utility>
+
+#include "proxy/data/dedicated_upstream.h"
+#include "proxy/data/standby.h"
+#include "proxy/data/worker.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+namespace {
+
+// A client that subscribes only to invalidations may miss some, because it is told to drop its
+// whole cache anyway.
+bool only_hears_invalidations(Client& client) {
+  const Subscriptions& has = client.extra().subscriptions;
+  return client.redirected_to && has.count(PubsubFamily::kChannel) == 1 &&
+         has.count(PubsubFamily::kPattern) + has.count(PubsubFamily::kShard) == 0 &&
+         has.names(PubsubFamily::kChannel).contains("__redis__:invalidate");
+}
+
+}  // namespace
+
+// --- a subscriber's connection before the pause ------------------------------------------------
+
+void DedicatedUpstream::on_stream_note(std::string_view payload) {
+  if (!payload.starts_with(kSuccessorNote)) return Upstream::on_stream_note(payload);
+  on_successor(payload.substr(kSuccessorNote.size()));
+}
+
+void DedicatedUpstream::on_own_successor(std::string_view node) {
+  if (ready() && io_.wire() != nullptr && (node.empty() || !parked())) on_successor(node);
+}
+
+void DedicatedUpstream::on_successor(std::string_view node) {
+  if (node.empty()) return stay();
+  move_ = {};
+  move_.successor = node;
+  move_.epoch = ready() && io_.stream() != nullptr ? epoch_ : backend_.target().epoch;
+  mark_dirty();
+}
+
+// The switchover is abandoned.
+void DedicatedUpstream::stay() {
+  // If a failover has followed, the connection cannot stay with its former primary.
+  if (parked() && backend_.target().epoch > move_.epoch) return;
+  move_ = {};
+  unpark();
+  if (std::exchange(reported_quiet_, false)) io_.stream()->note(kGoesOnNote);
+  if (!backend_.holding()) release();
+}
+
+bool DedicatedUpstream::needs_every_message() {
+  return subscribed_ && owner() != nullptr && owner()->extra().subscriptions.any() &&
+         !only_hears_invalidations(*owner());
+}
+
+// Whether the owner has confirmed subscriptions that must move to the successor.
+bool DedicatedUpstream::moves() { return !move_.successor.empty() && needs_every_message(); }
+
+// A standby copies the subscriptions, user, database, protocol and name when it is created. So it
+// is created only after a pending change has finished, and later changes are held for the
+// successor.
+void DedicatedUpstream::hold_change() {
+  if (!move_.successor.empty() && subscribed_ && ready()) hold();
+}
+
+bool DedicatedUpstream::is_changing() {
+  const auto sent = [this](const Entry& entry, uint64_t place) {
+    const bool changes =
+        entry.topic == Topic::kSubscribe || (subscribed_ && entry.topic == Topic::kSessionChange);
+    return changes && place < queue_.fence();
+  };
+  return queue_.find(sent).index != queue_.size();
+}
+
+bool DedicatedUpstream::awaits_standby() {
+  if (move_.successor.empty() || !ready()) return false;
+  return move_.standby ? move_.standby->stage() == Standby::Stage::kOpening
+                       : moves() || is_changing();
+}
+
+void DedicatedUpstream::tend_standby() {
+  if (!move_.standby && moves() && ready() && !is_changing()) {
+    const Session& session = owner()->session;
+    std::string request;
+    for (const auto& [bytes, names] : subscription_requests(true)) request += bytes;
+    request += own_request({"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME", session.name()});
+    move_.standby = std::make_unique<Standby>(worker_, *this, *owner()->identity, move_.successor,
+                                              std::move(request));
+  }
+  if (move_.standby) move_.standby->flush();
+  if (io_.stream() != nullptr && !awaits_standby() && !std::exchange(move_.reported, true))
+    io_.stream()->note(kStandsByNote);
+}
+
+// --- a subscriber's connection after the pause -------------------------------------------------
+
+void DedicatedUpstream::quit(const std::function<bool()>& in_time) {
+  if (!ready() || io_.wire() == nullptr || !moves()) return;
+  const bool sent = move_.standby && quiet() && !io_.full() &&
+                    std::cmp_equal(io_.wire()->write(kQuitRequest), kQuitRequest.size());
+  sent&& in_time() ? park() : lost("the primary has moved", true);
+}
+
+// The former connection has ended, and the client's requests wait in the queue.
+void DedicatedUpstream::take_standby() {
+  const Member* const primary = backend_.topology().primary_member();
+  const bool follows = primary != nullptr && backend_.target().epoch > move_.epoch;
+  const Standby::Stage stage = move_.standby->stage();
+  if (stage == Standby::Stage::kFailed || (follows && primary->id != move_.successor))
+    return backend_.losses().end(*owner());
+  if (!follows || stage != Standby::Stage::kSubscribed) return;
+  const Move move = std::exchange(move_, {});
+  const Standby::Heard heard = move.standby->take_heard();
+  take_connection(*move.standby);
+  if (io_.stream() != nullptr) io_.stream()->set_user(*this);
+  io_.begin_requests(io_.stream() != nullptr ? io_.stream()->sent() : 0, queue_.sent());
+  choose_copies();
+  positions_.want_stamps();
+  on_greeting(Greeting::kAccepted, {});
+  io_.pause(false);
+  if (ready() && !heard.successor.empty()) on_successor(heard.successor);
+  if (!ready() || heard.messages.empty()) return;
+  const BlockRef block(Block::make(static_cast<uint32_t>(heard.messages.size())));
+  on_stream_data(block, {block->data(), heard.messages.copy(block->data(), heard.messages.size())});
+}
+
+}  // namespace azimuth
