@@ -1,6 +1,9 @@
 #include "conf/units.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <cmath>
 #include <string>
@@ -98,6 +101,15 @@ std::optional<std::uint64_t> count_of(std::string_view key, std::string_view tex
 
 std::optional<std::uint64_t> count_with_unit(std::string_view key, std::string_view text) {
   return std::any_of(text.begin(), text.end(), is_letter) ? count_of(key, text) : std::nullopt;
+}
+
+std::string size_text(std::uint64_t bytes) {
+  constexpr std::array kSymbols = {"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
+  auto size = static_cast<double>(bytes);
+  std::size_t unit = 0;
+  for (; std::round(size) >= 1024; ++unit) size /= 1024;
+  return size < 100 ? fmt::format("{:.3g} {}", size, kSymbols[unit])
+                    : fmt::format("{:.0f} {}", size, kSymbols[unit]);
 }
 
 }  // namespace azimuth

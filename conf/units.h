@@ -1,8 +1,10 @@
-// Parses numbers with units, such as "5s" or "64 MB", for numeric settings. Pure.
+// Parses numbers with units, such as "5s" or "64 MB", for numeric settings, and formats sizes.
+// Pure.
 #pragma once
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace azimuth {
@@ -14,5 +16,9 @@ namespace azimuth {
 std::optional<std::uint64_t> count_of(std::string_view key, std::string_view text);
 // Like count_of(), but returns nothing unless `text` has a unit.
 std::optional<std::uint64_t> count_with_unit(std::string_view key, std::string_view text);
+
+// Formats a size for people, such as "250 B", "1.25 KiB" or "64 MiB". The result is rounded, and
+// has at most eight characters.
+std::string size_text(std::uint64_t bytes);
 
 }  // namespace azimuth

@@ -9,6 +9,7 @@
 #include "conf/endpoint.h"
 #include "conf/limits.h"
 #include "conf/names.h"
+#include "conf/units.h"
 #include "health/base/received_text.h"
 #include "health/config/redis_conf.h"
 #include "health/leadership/choice.h"
@@ -47,8 +48,6 @@ bool is_named(const std::string& address) {
   return !address.starts_with('[') &&
          address.find_first_not_of("0123456789.:") != std::string::npos;
 }
-
-std::string mebibytes(std::uint64_t bytes) { return std::to_string(bytes / kMiB) + " MiB"; }
 
 std::optional<Finding> advertise_finding(const NetworkSight& sight) {
   const auto wrong = [&](const std::string& why, const char* more = "") {
@@ -123,12 +122,12 @@ Finding persistence_finding(const RedisSight& sight) {
 
 Finding memory_finding(const RedisSight& sight) {
   const RedisState& state = sight.state;
-  const std::string uses = "Redis at " + sight.address + " uses " + mebibytes(state.memory_used);
-  const std::string limited = uses + " of its maxmemory of " + mebibytes(state.memory_max);
+  const std::string uses = "Redis at " + sight.address + " uses " + size_text(state.memory_used);
+  const std::string limited = uses + " of its maxmemory of " + size_text(state.memory_max);
   const bool too_high = sight.machine_bytes != 0 && state.memory_max > sight.machine_bytes;
   if (state.memory_max != 0 && !too_high) return fine("memory", sight.address, limited);
   return warning_of("memory", sight.address,
-                    too_high ? limited + ", but its machine has " + mebibytes(sight.machine_bytes)
+                    too_high ? limited + ", but its machine has " + size_text(sight.machine_bytes)
                              : uses + " and has no maxmemory",
                     "set maxmemory to about 60 % of the memory, or the kernel may kill Redis");
 }

@@ -7,6 +7,7 @@
 
 #include "conf/limits.h"
 #include "conf/names.h"
+#include "conf/units.h"
 
 namespace azimuth {
 namespace {
@@ -49,11 +50,6 @@ constexpr Duration kQuietBeforeNews = seconds(2);
 
 double toward(double from, double to, double most) {
   return from + std::clamp(to - from, -most, most);
-}
-
-std::string size_in_words(std::uint64_t bytes) {
-  if (bytes < kMiB) return std::to_string(bytes / kKiB) + " KiB";
-  return std::to_string((bytes + kMiB / 2) / kMiB) + " MiB";
 }
 
 // Adds the primary's offset `own` to `lacks`, and removes the offsets up to `applied`. Returns the
@@ -223,7 +219,7 @@ void BackPressure::give_up_or_take_back(Instant now, std::string_view id, Replic
   if (!replica.hopeless && replica.strain.ms >= ramp_.give_up_ms) {
     replica.hopeless = true;
     event("replica_hopeless", id,
-          "counts as out of sync: " + size_in_words(replica.lag_bytes) +
+          "counts as out of sync: " + size_text(replica.lag_bytes) +
               " behind, and no better after " + std::to_string(replica.strain.ms / 1000) +
               " s; writes do not wait for it any more",
           LogLevel::kWarn);
@@ -264,7 +260,7 @@ void BackPressure::tell_slowness(Instant now) {
         replicas_, {}, [](const auto& each) { return each.second.weight * each.second.position; });
     if (worst == replicas_.end()) return;
     event("writes_slowed", worst->first,
-          size_in_words(worst->second.lag_bytes) + " behind, which is " +
+          size_text(worst->second.lag_bytes) + " behind, which is " +
               std::to_string(worst->second.behind.ms) + " ms of writing",
           LogLevel::kWarn);
   } else if (slow_told_ && now >= quick_since_ + kQuietBeforeNews) {

@@ -1,8 +1,6 @@
 #include "proxy/backup/conversation.h"
 
 #include <algorithm>
-#include <array>
-#include <cstdio>
 #include <utility>
 
 #include "proxy/base/clock.h"
@@ -68,17 +66,6 @@ bool Conversation::is_report_due() const { return clock_now() - reported_ >= kRe
 void Conversation::say_alone(const Command& message) {
   say(message);
   if (is_spoken_to()) throw Failure("the client spoke out of turn");
-}
-
-std::string size_text(std::uint64_t bytes) {
-  if (bytes < kKiB) return std::to_string(bytes) + " bytes";
-  constexpr std::array<const char*, 4> kUnits = {"KiB", "MiB", "GiB", "TiB"};
-  double size = static_cast<double>(bytes) / 1024;
-  std::size_t unit = 0;
-  for (; size >= 1024 && unit + 1 < kUnits.size(); ++unit) size /= 1024;
-  std::array<char, 32> text{};
-  std::snprintf(text.data(), text.size(), "%.1f %s", size, kUnits[unit]);
-  return text.data();
 }
 
 }  // namespace azimuth::backup

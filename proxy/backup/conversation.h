@@ -53,7 +53,4 @@ class Conversation {
   Instant reported_{};
 };
 
-// Formats a size for people, such as "1.5 GiB".
-std::string size_text(std::uint64_t bytes);
-
 }  // namespace azimuth::backup

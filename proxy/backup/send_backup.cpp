@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/units.h"
 #include "proxy/backup/jobs.h"
 #include "proxy/base/clock.h"
 #include "proxy/merge/redis.h"

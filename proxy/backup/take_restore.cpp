@@ -23,6 +23,7 @@
 #include <utility>
 
 #include "conf/endpoint.h"
+#include "conf/units.h"
 #include "health/leadership/choice.h"
 #include "health/redis/server_release.h"
 #include "proxy/backup/draft_file.h"

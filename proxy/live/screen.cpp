@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "conf/units.h"
 #include "proxy/group/status/report.h"
 
 namespace azimuth::live {
@@ -42,19 +43,19 @@ std::string tamed(std::string text) {
 }
 std::string text_at(const json& item, const char* key) { return tamed(item.value(key, "")); }
 
-std::string scaled(double value, double base, const std::array<const char*, 4>& units) {
+std::string scaled(double value, const std::array<const char*, 4>& units) {
   size_t unit = 0;
-  for (; value >= 999.5 && unit + 1 < units.size(); ++unit) value /= base;
+  for (; value >= 999.5 && unit + 1 < units.size(); ++unit) value /= 1000;
   const int decimals = value < 9.95 && value != std::floor(value) ? 1 : 0;
   std::array<char, 32> text{};
   std::snprintf(text.data(), text.size(), "%.*f", decimals, value);
   return std::string(text.data()) + units[unit];
 }
-std::string as_count(double value) { return scaled(value, 1000, {"", "k", "M", "G"}); }
-std::string as_bytes(double value) { return scaled(value, 1024, {" B", " KiB", " MiB", " GiB"}); }
-std::string as_time(double us) {
-  return us > 0 ? scaled(us, 1000, {" us", " ms", " s", " ks"}) : "-";
+std::string as_count(double value) { return scaled(value, {"", "k", "M", "G"}); }
+std::string as_bytes(double value) {
+  return size_text(static_cast<uint64_t>(std::clamp(value, 0.0, 1e18)));
 }
+std::string as_time(double us) { return us > 0 ? scaled(us, {" us", " ms", " s", " ks"}) : "-"; }
 
 std::string time_of_day(double unix_ms) {
   const auto time = static_cast<std::time_t>(std::clamp(unix_ms / 1000, 0.0, 1e11));

@@ -6,6 +6,7 @@
 #include <system_error>
 
 #include "conf/letters.h"
+#include "conf/units.h"
 #include "health/base/numbers.h"
 #include "proxy/base/clock.h"
 #include "session/checkpoint.h"
@@ -87,8 +88,7 @@ void cannot(const char* verb, const std::filesystem::path& file) {
 
 void check_size(std::size_t bytes) {
   if (bytes <= kMessageBytesMax) return;
-  throw LastingFailure("the values to be read at once exceed " +
-                       std::to_string(kMessageBytesMax / kMiB) + " MiB");
+  throw LastingFailure("the values to be read at once exceed " + size_text(kMessageBytesMax));
 }
 
 std::int64_t unix_ms() { return (clock_now() + clock_day()).ms; }

@@ -4,6 +4,7 @@
 #include <system_error>
 #include <utility>
 
+#include "conf/units.h"
 #include "health/merge/command.h"
 
 namespace azimuth::merge {
@@ -74,7 +75,7 @@ void TailWriter::add(std::string_view records) {
   compress(records, ZSTD_e_continue);
   if (file_.size() <= kTailFileBytesMax) return;
   throw LastingFailure("the values of the unreplicated writes take more than " +
-                       std::to_string(kTailFileBytesMax / kMiB) + " MiB on disk");
+                       size_text(kTailFileBytesMax) + " on disk");
 }
 
 void TailWriter::commit() {

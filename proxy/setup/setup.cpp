@@ -11,6 +11,7 @@
 #include "conf/outside_values.h"
 #include "conf/quoted.h"
 #include "conf/text.h"
+#include "conf/units.h"
 #include "health/base/lookup.h"
 #include "health/leadership/group_state.h"
 #include "health/operations/takeover.h"
@@ -203,8 +204,7 @@ std::string copy_progress(const Json& status) {
     return "Waiting to copy the data: " + text_of(sync, "reason");
   if (says(sync, "state", CatchUpState::kLoading)) return "Loading the data";
   if (!says(sync, "state", CatchUpState::kCopying)) return {};
-  return "Copying the data: " +
-         std::to_string(static_cast<std::int64_t>(number_of(sync, "bytes") / 1e6)) + " MB";
+  return "Copying the data: " + size_text(static_cast<std::uint64_t>(number_of(sync, "bytes")));
 }
 
 // Whether the node has learned who the cluster's voters are. From then on its files may hold

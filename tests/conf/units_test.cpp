@@ -51,6 +51,16 @@ TEST_CASE("settings take units with and without quotes, and in overrides") {
   }
 }
 
+TEST_CASE("a size is rounded to three digits of the largest unit that fits") {
+  CHECK(size_text(0) == "0 B");
+  CHECK(size_text(1023) == "1023 B");
+  CHECK(size_text(1280) == "1.25 KiB");
+  CHECK(size_text(102'399) == "100 KiB");
+  CHECK(size_text(1'048'575) == "1 MiB");
+  CHECK(size_text(16'750'000'000) == "15.6 GiB");
+  CHECK(size_text(UINT64_MAX) == "16 EiB");
+}
+
 TEST_CASE("what cannot be told is not guessed") {
   for (const std::string text : {"", "many", "nan", "-5", "5 apples", "5MB", "1.5", "1,5", "5s5"}) {
     CHECK_FALSE(count_of("clients_max", text));

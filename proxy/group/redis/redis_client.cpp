@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/units.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -132,8 +133,7 @@ void RedisClient::on_bytes(std::string_view bytes) {
   if (!connected()) return;
   reply_bytes_ += bytes.size();
   if (reply_bytes_ > reply_bytes_max_) {
-    return lost("a reply of more than " + std::to_string(reply_bytes_max_ / kMiB) + " MiB",
-                kUnreadable);
+    return lost("a reply of more than " + size_text(reply_bytes_max_), kUnreadable);
   }
   parser_ ? parse(bytes) : frame(bytes);
   if (hooks_.after_bytes) hooks_.after_bytes();
