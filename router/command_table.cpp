@@ -19,8 +19,18 @@ constexpr bool is_sub_of(std::string_view name, std::string_view container) {
 
 constexpr std::array<CommandRow, kCommandCount> make_rows() {
   std::array<CommandRow, kCommandCount> rows = {{
-#define ROW(ident, name, arity, first, last, step, place, handling, ...) \
-  {name, __VA_ARGS__, arity, first, last, step, 0, 0, Place::place, Handling::handling, false},
+#define ROW(ident, text, argc, first, last, step, where, how, bits, ...) \
+  {.name = (text),                                                       \
+   .flags = (bits),                                                      \
+   .arity = (argc),                                                      \
+   .first_key = (first),                                                 \
+   .last_key = (last),                                                   \
+   .key_step = (step),                                                   \
+   .id = 0,                                                              \
+   .container = 0,                                                       \
+   .place = Place::where,                                                \
+   .handling = Handling::how,                                            \
+   __VA_ARGS__},
 #include "router/commands.inc"
 #undef ROW
   }};

@@ -86,6 +86,14 @@ enum class Handling : std::uint8_t {
   kRefused,    // would take control of replication away from azimuth
 };
 
+// The index of each row, by name: CommandId::kGet, CommandId::kClientList.
+enum class CommandId : std::uint16_t {
+#define ROW(ident, ...) k##ident,
+#include "router/commands.inc"
+#undef ROW
+  kCount
+};
+
 struct KeySpecs;
 
 struct CommandRow {
@@ -100,15 +108,16 @@ struct CommandRow {
   Place place;
   Handling handling;
   bool has_subcommands = false;
+  // The index of a blocking command's timeout in seconds. A negative index counts from the end. It
+  // is 0 for XREAD, WAIT and the like, whose timeouts are in milliseconds and have their own code.
+  std::int8_t timeout_at = 0;
+  // The index of the argument that counts the keys after it, such as EVAL's numkeys; 0: none.
+  std::uint8_t key_count_at = 0;
+  std::uint8_t counted_key_step = 1;  // the distance from one counted key to the next
+  // The non-blocking command that is sent for each key if the keys are in different slots of a
+  // Redis Cluster, such as LPOP for BLPOP (proxy/shards/waiter.h); kCount: none.
+  CommandId polls_with = CommandId::kCount;
   const KeySpecs* key_specs = nullptr;  // of kExtra, in place of first_key (extra_commands.h)
-};
-
-// The index of each row, by name: CommandId::kGet, CommandId::kClientList.
-enum class CommandId : std::uint16_t {
-#define ROW(ident, ...) k##ident,
-#include "router/commands.inc"
-#undef ROW
-  kCount
 };
 
 inline constexpr std::size_t kCommandCount = static_cast<std::size_t>(CommandId::kCount);
@@ -139,6 +148,13 @@ const CommandRow* find_subcommand(const CommandRow& container, std::string_view 
 constexpr bool arity_ok(const CommandRow& row, std::size_t argc) noexcept {
   return row.arity >= 0 ? argc == static_cast<std::size_t>(row.arity)
                         : argc >= static_cast<std::size_t>(-row.arity);
+}
+
+// Returns the index of the timeout in seconds among `argc` arguments, of which the name is the
+// first. The result is `argc` or more if the row names no timeout, or the request is too short.
+constexpr std::size_t timeout_index(const CommandRow& row, std::size_t argc) noexcept {
+  return row.timeout_at > 0 ? static_cast<std::size_t>(row.timeout_at)
+                            : argc - static_cast<std::size_t>(-row.timeout_at);
 }
 
 // Whether these arguments (the name first) ask Redis to block. `args` may be only the beginning of

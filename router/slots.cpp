@@ -94,14 +94,8 @@ void add_geo_destination(KeyArgs args, FoundKeys& keys) {
 // Adds nothing for SORT_RO, and for a module's command.
 void add_movable_keys(const CommandRow& row, KeyArgs args, FoundKeys& keys) {
   using enum CommandId;
-  if (is_any(row, kEval, kEvalRo, kEvalsha, kEvalshaRo, kFcall, kFcallRo, kBlmpop, kBzmpop,
-             kZdiffstore, kZinterstore, kZunionstore)) {
-    add_counted_keys(args, 2, 1, keys);
-  } else if (is_any(row, kLmpop, kSdiffcard, kSintercard, kSunioncard, kZdiff, kZinter, kZintercard,
-                    kZmpop, kZunion)) {
-    add_counted_keys(args, 1, 1, keys);
-  } else if (is(row, kMsetex)) {
-    add_counted_keys(args, 1, 2, keys);
+  if (row.key_count_at != 0) {
+    add_counted_keys(args, row.key_count_at, row.counted_key_step, keys);
   } else if (is(row, kSort)) {
     add_sort_destination(args, keys);
   } else if (is_any(row, kGeoradius, kGeoradiusbymember)) {

@@ -30,12 +30,6 @@ size_t index_after(std::span<const std::string_view> args, std::string_view opti
   return args.size();
 }
 
-size_t timeout_index(const Entry& entry, std::span<const std::string_view> args) {
-  if (reads_streams(entry)) return index_after(args, "block");
-  if (entry.is(CommandId::kBlmpop) || entry.is(CommandId::kBzmpop)) return 1;
-  return entry.is(CommandId::kBlmovem) ? 5 : args.size() - 1;
-}
-
 // Calls visit(key, id) for each stream that an XREAD reads from `$`.
 template <class Visit>
 void for_each_dollar(std::span<std::string_view> args, Visit visit) {
@@ -77,7 +71,8 @@ std::string BlockedCommand::rest_of(const Entry& entry, std::string_view request
                   [&](std::string_view, std::string_view& id) {
                     if (known < last_ids_.size()) id = last_ids_[known++];
                   });
-  const size_t at = timeout_index(entry, args);
+  const size_t at =
+      reads_streams(entry) ? index_after(args, "block") : timeout_index(*entry.row(), args.size());
   double timeout = 0;
   std::string rest;
   const bool parsed =

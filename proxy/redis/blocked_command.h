@@ -37,6 +37,7 @@ class BlockedCommand {
   bool knows_start() const { return std::ranges::count(last_ids_, "$") == 0; }
   // Returns `request` rewritten for resending, with the remaining timeout and an id for each `$`.
   // If the command moves again, pass the rewritten request to the next call.
+  // can_go_on(entry) must be true.
   std::string rest_of(const Entry& entry, std::string_view request, uint64_t now_ms);
 
  private:

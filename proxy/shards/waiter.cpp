@@ -22,14 +22,6 @@ using Words = std::span<const std::string_view>;
 
 constexpr double kTimeoutSecondsMax = 9e15;
 
-// The command that does the same without blocking; empty if `row` is no search.
-std::string_view prompt_name(const CommandRow& row) {
-  using enum CommandId;
-  if (is_any(row, kBlpop, kBrpop, kBzpopmin, kBzpopmax, kBlmpop, kBzmpop))
-    return row.name.substr(1);
-  return is_any(row, kLmpop, kZmpop, kXread, kXreadgroup) ? row.name : std::string_view();
-}
-
 Error bad_timeout(const std::string& how) {
   return {ErrorCode::kInvalid, Fault::kClient, error_line("timeout is " + how)};
 }
@@ -253,27 +245,26 @@ void KeyNotifier::on_invalidation(const Account& account, std::string_view frame
 
 // --- searches -----------------------------------------------------------------------------------
 
-bool is_search(const CommandRow& row) { return !prompt_name(row).empty(); }
+bool is_search(const CommandRow& row) { return row.polls_with != CommandId::kCount; }
 
 Result<Search> Search::parse(const CommandRow& row, Words args, Words keys) {
   Search search;
   search.keys.assign(keys.begin(), keys.end());
-  search.before.emplace_back(prompt_name(row));
+  search.before.emplace_back(command_row(row.polls_with).name);
   if (row.handling == Handling::kBlockingIfAsked) {
     const Words ids = args.last(keys.size());
     search.ids.assign(ids.begin(), ids.end());
     return with_stream_options(std::move(search),
                                args.subspan(1, args.size() - 1 - 2 * ids.size()));
   }
-  if (!has_flag(row, kMovableKeys)) {
-    search.names_key = false;
-    return with_timeout(std::move(search), args.back());
+  search.names_key = row.key_count_at != 0;
+  if (row.key_count_at != 0) {
+    const Words after = args.subspan(keys.size() + row.key_count_at + 1);
+    search.before.emplace_back("1");
+    search.after.assign(after.begin(), after.end());
   }
-  const bool blocks = row.handling == Handling::kBlocking;
-  const Words after = args.subspan((blocks ? 3 : 2) + keys.size());
-  search.before.emplace_back("1");
-  search.after.assign(after.begin(), after.end());
-  if (blocks) return with_timeout(std::move(search), args[1]);
+  const size_t at = timeout_index(row, args.size());
+  if (at < args.size()) return with_timeout(std::move(search), args[at]);
   return search;
 }
 

@@ -16,7 +16,7 @@ from harness import needs, test
 
 TABLE = pathlib.Path(__file__).resolve().parents[2] / "router" / "commands.inc"
 ROW = re.compile(r'^ROW\((\w+),\s*"([^"]+)",\s*(-?\d+),\s*(-?\d+),\s*(-?\d+),\s*(-?\d+),\s*'
-                 r"(\w+),\s*(\w+),\s*([\w|]+)\)$")
+                 r"(\w+),\s*(\w+),\s*([\w|]+)(?:, \.\w+ = [-\w:]+)*\)$")
 GROUP = re.compile(r"^// group: ([\w-]+)")
 EXACTLY = ("redis", (7, 0))
 
