@@ -88,7 +88,7 @@ void check_vacant(const Home& home) {
                     " holds settings of yours: move it away, and stop the azimuth that uses it");
     }
   }
-  for (const std::string& path : {paths.key(), paths.password()}) {
+  for (const std::string& path : {paths.key(), paths.password(), paths.source_password()}) {
     if (is_there(path)) throw Refusal(printable(path) + " is there already: move it away");
   }
   if (!data_in(paths.data_dir).empty()) {
