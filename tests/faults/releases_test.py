@@ -83,7 +83,7 @@ def restart(node: ClusterNode, binary: str) -> None:
 
 
 def prepare_downgrade(cluster: Cluster, previous: str) -> None:
-    """As "Before a downgrade" in the changelog says. The way back to 0.4.0 or later needs no such steps."""
+    """As "Before a downgrade" in the release notes says. The way back to 0.4.0 or later needs no such steps."""
     primary = wait_settled(cluster)
     if version_of(previous) >= (0, 4):
         return
