@@ -8,7 +8,7 @@
 namespace azimuth::login_test {
 namespace {
 
-// The only error of a node with this listener; empty if it has none.
+// Returns the only settings error of a node with this listener, or "" if there is no error.
 std::string fault(const std::string& listener, const std::string& redis = "") {
   const SettingsResult result = parse_settings(
       "[redis]\naddress = \"10.0.0.1:6379\"\n" + redis + "\n[[listen]]\n" + listener, "file");

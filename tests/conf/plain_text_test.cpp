@@ -37,7 +37,8 @@ TEST_CASE("a text is read in the encodings that editors write") {
 
 TEST_CASE("what is no text stays what it is, or has its place marked") {
   CHECK(utf8_text("caf\xE9") == "caf\xE9");
-  const std::string half = utf16(u"a", true) + std::string("\x3D\xD8", 2);  // half of a pair
+  // The text ends with the first half of a surrogate pair.
+  const std::string half = utf16(u"a", true) + std::string("\x3D\xD8", 2);
   CHECK(utf8_text(half) == "a\uFFFD");
   CHECK(utf8_text(half + "x") == "a\uFFFD");
 }

@@ -14,7 +14,8 @@ SettingsDocument document_of(const std::string& text) {
   return read_document(text, {}, no_advice);
 }
 
-// toml++ decides by blocks of 1,018 code points from U+00A0 on: these are both ends of each.
+// toml++ classifies characters in blocks of 1,018 code points, starting at U+00A0. Returns a
+// character from each end of each block.
 std::vector<std::string> letters_of_every_block() {
   std::vector<std::string> letters;
   for (std::uint32_t first = 0xA0; first < 0x10400; first += 1018) {

@@ -1,4 +1,4 @@
-// URLs and passwords from outside the file, as the settings take them.
+// Tests how the settings accept URLs and passwords that are given outside the settings file.
 #include "conf/url.h"
 
 #include <map>

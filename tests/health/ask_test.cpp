@@ -1,4 +1,5 @@
-// Leadership::ask(): the node that asked gets the answer, and the true reason.
+// Tests that a node which calls Leadership::ask() gets the answer, with the true reason if the
+// request fails.
 #include <string>
 
 #include "tests/catch.h"

@@ -1,5 +1,6 @@
-// choose() over all states of three members. a1 led last. A state says what is true, and the
-// promises show only a part of it; so one set of promises stands for many states.
+// Tests choose(), which picks an election's winner, over all states of three members. a1 was the
+// last leader. A state says what each member really holds. An election sees only the members'
+// promises (a Sight), so one Sight can result from many states.
 #include <algorithm>
 #include <array>
 #include <map>
@@ -12,7 +13,8 @@ namespace azimuth::choice_states_test {
 namespace {
 
 constexpr std::uint64_t kEpoch = 5;
-constexpr int kShownMax = 2;  // offsets in promises; what is true goes one further
+// The highest offset in a promise. A member's real offset can be one higher.
+constexpr int kShownMax = 2;
 constexpr int kNone = -1;
 const std::array<std::string, 3> kNames{"a1", "b2", "c3"};
 
@@ -21,8 +23,9 @@ enum class Kind : std::uint8_t { kAway, kRedisDown, kIntact, kLost, kSnapshot, k
 // What an election can see of a member.
 struct Shown {
   Kind kind = Kind::kAway;
-  int known = kNone;       // its position, or its checkpoint
-  int counted_to = kNone;  // the leader has saved that it counts this follower no further
+  int known = kNone;  // its position, or its checkpoint
+  // The leader has saved that no `quorum` write beyond this offset relies on this follower.
+  int counted_to = kNone;
 
   bool answers() const { return kind > Kind::kRedisDown; }
   friend bool operator<(const Shown& a, const Shown& b) {
@@ -32,8 +35,9 @@ struct Shown {
 
 struct Member {
   Shown shown;
-  int had = 0;  // before the trouble
-  int has = 0;  // an AOF counts up to its last checkpoint, as an acknowledgement does
+  int had = 0;  // the member's offset before the failure
+  // The member's offset now. Like an acknowledgement, an AOF counts only up to its last checkpoint.
+  int has = 0;
 };
 
 std::vector<Member> states_of(bool leader) {
@@ -93,7 +97,8 @@ int chosen(const Sight& sight) {
   return winner.empty() ? kNone : winner[0] - 'a';
 }
 
-// The index of the member that the advice to force names first. 3 is d4, which has no vote.
+// Returns the index of the first member that the operator is advised to elect by force. Index 3 is
+// d4, which has no vote.
 int advised(const Sight& sight, const Shown& d4) {
   const bool is_aof = d4.kind == Kind::kAof;
   const Holding holding{is_aof ? Position{} : at(d4.known), is_aof, d4.kind != Kind::kIntact,
@@ -102,10 +107,12 @@ int advised(const Sight& sight, const Shown& d4) {
   return why.candidates.empty() ? kNone : why.candidates.front().at(0) - 'a';
 }
 
-// Of all the states behind one sight.
+// A summary of all the states that produce the same Sight.
 struct Truth {
-  bool absent_alone_holds = false;  // in one of them, a `quorum` write
-  std::array<bool, 3> may_lack{};   // ... that member lacks a write that it should have
+  // True if, in some state, only an absent member holds a `quorum` write.
+  bool absent_alone_holds = false;
+  // For each member, true if in some state it lacks a write that the winner must have.
+  std::array<bool, 3> may_lack{};
 };
 
 std::map<Sight, Truth> all_sights() {
@@ -118,10 +125,12 @@ std::map<Sight, Truth> all_sights() {
         const int acknowledged = std::max(b.had, c.had);
         const int left = std::min(acknowledged, std::max({a.has, b.has, c.has}));
         Sight sight{a.shown, b.shown, c.shown};
-        // Only a Redis that has kept running may go on without the primary's `async` writes.
+        // An election may lose the primary's `async` writes only if some Redis has kept running.
         const bool is_failover = std::ranges::count(sight, Kind::kIntact, &Shown::kind) > 0;
         const int wanted = is_failover ? left : std::max(left, a.has);
-        for (Shown& shown : sight) {  // only the leader and that follower can tell
+        // Only the leader and the follower itself know `counted_to`, so it is unknown if both are
+        // away.
+        for (Shown& shown : sight) {
           if (a.shown.kind == Kind::kAway && shown.kind == Kind::kAway) shown.counted_to = kNone;
         }
         Truth& truth = sights[sight];

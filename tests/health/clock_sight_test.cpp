@@ -15,7 +15,7 @@ TEST_CASE("a clock is known by the quickest answer of late") {
   CHECK(answer(0, 80, 1'000'000 + 10 + 500) == std::pair<std::int64_t, std::int64_t>(470, 40));
   CHECK(answer(1000, 10, 1'001'000 + 5 + 500) == std::pair<std::int64_t, std::int64_t>(500, 5));
   CHECK(answer(2000, 100, 1'002'000 + 99 + 500) == std::pair<std::int64_t, std::int64_t>(500, 5));
-  // It may have been set since.
+  // A much later sample wins although it is less precise, because the clock may have been set.
   CHECK(answer(20'000, 100, 1'020'000 + 50) == std::pair<std::int64_t, std::int64_t>(0, 50));
 }
 
@@ -26,7 +26,8 @@ TEST_CASE("a clock is hasty beyond doubt, and until it agrees again") {
   };
   CHECK_FALSE(ahead(100, 0));
   CHECK_FALSE(ahead(150, 60));
-  CHECK_FALSE(ahead(-5000, 0));  // keys expire late here, as the primary's word comes
+  // A clock that is behind is harmless, because keys still expire when the primary deletes them.
+  CHECK_FALSE(ahead(-5000, 0));
   CHECK(ahead(150, 40));
   CHECK(ahead(60, 5));
   CHECK_FALSE(ahead(55, 5));

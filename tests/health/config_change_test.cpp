@@ -21,7 +21,7 @@ std::string managed(std::string_view name) {
 
 std::string hashed(std::string_view password) { return "h-" + std::string(password); }
 
-// Of `ACL SETUSER azimuth RULES`, as the leader judges it.
+// Returns why `ACL SETUSER azimuth RULES` would lock azimuth out, or "" if it would not.
 std::string locked_out(const std::string& rules,
                        const std::string& user = "on\n#h-old\n~*\n+@all") {
   const Words words = config::split("ACL SETUSER azimuth " + rules, ' ');
@@ -63,7 +63,8 @@ TEST_CASE("CONFIG SET requirepass is a change of the default user") {
         "nopass");
 }
 
-TEST_CASE("protected mode forbids the step that lets everybody in, and the claim that it does not") {
+TEST_CASE(
+    "protected mode forbids the step that lets everybody in, and the claim that it does not") {
   const auto defeats = [](const std::string& line, config::Protection now) {
     const Words words = config::split(line, ' ');
     const std::vector<std::string_view> args(words.begin(), words.end());
@@ -136,7 +137,7 @@ TEST_CASE("rules that leave azimuth its login and its commands are allowed") {
     INFO(rules);
     CHECK(locked_out(rules).empty());
   }
-  // A right that the user never had is not missed.
+  // Removing a right that the user never had does not count as a lock-out.
   CHECK(locked_out("-acl", "on\n#h-old\n-@all\n+info\n+config").empty());
 }
 

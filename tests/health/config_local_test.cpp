@@ -1,4 +1,5 @@
-// What the leader reads at its Redis after an ACL LOAD, and what Redis has after a restart.
+// Tests which users the leader reads from its Redis after an ACL LOAD, and which users and settings
+// Redis has after a restart.
 #include <memory>
 
 #include "health/config/local_config.h"
@@ -13,7 +14,7 @@ using config::Command;
 using config::LocalConfig;
 using config::Reply;
 
-using Users = std::map<std::string, std::string>;  // each with its one flag
+using Users = std::map<std::string, std::string>;  // maps a user's name to its only flag
 using Results = std::map<std::string, config::Value>;
 
 Reply text_reply(std::string text) {
@@ -34,7 +35,7 @@ class Primary {
   Users file = {{"default", "on"}, {"changed", "on"}, {"dropped", "on"}};
   Users users = file;
   std::string version = "7.0.15";
-  std::vector<std::string> set_users;  // by ACL SETUSER
+  std::vector<std::string> set_users;  // the users that ACL SETUSER was sent for
   int direct_changes = 0;
 
   Primary() { restart_azimuth(); }
@@ -85,7 +86,7 @@ class Primary {
 
   bool has_users() const { return local_->has_users(run_id_); }
 
-  // Lets a survey become due, and answers until nothing is asked.
+  // Advances time so that LocalConfig polls Redis, and answers its commands until it sends no more.
   void work(Duration after = seconds(3)) {
     now_ = now_ + after;
     for (auto batch = local_->take_commands(now_); !batch.empty();
@@ -94,7 +95,7 @@ class Primary {
     }
   }
 
-  // The leader's reading before or after a client's ACL LOAD.
+  // Returns what the leader reads from Redis before a client's ACL LOAD, or after it if `has_run`.
   Results read(bool has_run) {
     config::Change change;
     change.all_users = true;
@@ -106,7 +107,7 @@ class Primary {
     return results;
   }
 
-  // The leader's reading after a client's CONFIG SET, which Redis does not count.
+  // Makes the leader read a setting after a client's CONFIG SET that Redis's counters do not show.
   void read_setting() {
     config::Change change;
     change.names = {{config::Kind::kSetting, "hz"}};

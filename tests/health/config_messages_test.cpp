@@ -57,8 +57,9 @@ bool same(const Note& one, const Note& other) {
   return one.kind == other.kind && one.text == other.text;
 }
 
-// No prefix is taken for the message, appended fields are skipped, and whatever is read from
-// altered bytes can be written and read again. Older releases lack the last `added_bytes`.
+// Checks that a truncated message is rejected, that appended fields are skipped, and that any
+// message decoded from damaged bytes can be encoded and decoded again. Older releases do not send
+// the last `added_bytes` bytes.
 template <class Decode>
 void try_bytes(const std::string& bytes, Decode decode,
                const std::set<std::size_t>& added_bytes = {}) {
@@ -74,7 +75,8 @@ void try_bytes(const std::string& bytes, Decode decode,
     for (unsigned left = 1 + random() % 3; left > 0; --left) {
       const std::size_t at = random() % altered.size(), removed = random() % 2;
       const auto byte = static_cast<char>(random());
-      altered.replace(at, removed, random() % 8 == 0 ? 9 : 1, byte);  // nine make a huge number
+      // A run of nine bytes can encode a huge number.
+      altered.replace(at, removed, random() % 8 == 0 ? 9 : 1, byte);
     }
     const auto decoded = decode(altered);
     if (!decoded) continue;

@@ -1,4 +1,4 @@
-// What Redis says of its users and files.
+// Tests the parsing of Redis's replies about its users and files.
 #include <algorithm>
 
 #include "health/config/redis_replies.h"
@@ -25,7 +25,7 @@ Reply fields(const std::vector<std::pair<std::string, Reply>>& named) {
   return reply;
 }
 
-// With a comma between two rules.
+// Returns the user's rules, separated by commas.
 std::string rules_of(const std::vector<std::pair<std::string, Reply>>& named) {
   std::string rules = config::user_of(fields(named)).value();
   std::ranges::replace(rules, '\n', ',');

@@ -30,7 +30,8 @@ std::string bytes_of(const Record& record) {
   return out.take();
 }
 
-// Turns each byte by the key, and opens only what begins with the key.
+// Returns a toy cipher that XORs each byte with `key` and prepends `key`. Decryption fails if the
+// first byte is not `key`.
 config::Cipher cipher(char key) {
   const auto turned = [key](std::string_view text) {
     std::string bytes(text);
@@ -158,7 +159,8 @@ TEST_CASE("a torn frame ends the file, and the next save does not append behind 
   put(store.record, user("bob"), "on");
   REQUIRE(file.save(store));
   for (std::size_t size = first; size < file.bytes.size(); ++size) {
-    // A file system may also have made room for the frame and written only a part.
+    // After a crash, the file may also have its full length, with zeros for the frame's unwritten
+    // part.
     for (const std::size_t zeros : {std::size_t{0}, file.bytes.size() - size}) {
       File torn{file.bytes.substr(0, size) + std::string(zeros, '\0'), {}};
       Store again = loaded(torn.bytes);
@@ -251,7 +253,8 @@ TEST_CASE("azimuth's passwords are sealed in the file, and left out under anothe
   CHECK(other.passwords.empty());
   CHECK(other.record.find(user("ann")) != nullptr);
   CHECK(other.record.version() == store.record.version());
-  CHECK(other.record.digest() != store.record.digest());  // so the node fetches the record again
+  // The different digest makes the node fetch the record again.
+  CHECK(other.record.digest() != store.record.digest());
 
   store.rewrite();
   REQUIRE(file.save(store, 'x'));

@@ -1,4 +1,4 @@
-// What the files of cluster.users_dir say, and which changes of them count.
+// Tests how the files in cluster.users_dir are read, and which changes to them are applied.
 #include "health/config/user_files.h"
 #include "tests/catch.h"
 

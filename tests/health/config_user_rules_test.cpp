@@ -1,4 +1,5 @@
-// A user's rules in the record: how the given ones are kept, and what each server gets.
+// Tests how a user's ACL rules are stored in the cluster's configuration record, and which rules
+// each server version is sent.
 #include <algorithm>
 
 #include "conf/text.h"
@@ -13,7 +14,7 @@ namespace {
 using config::Given;
 using config::Rules;
 
-// Texts here have a comma between two rules.
+// The tests separate rules by commas. This turns such a text into one rule per line.
 std::string lines(std::string text) {
   std::ranges::replace(text, ',', '\n');
   return text;

@@ -1,4 +1,4 @@
-// How often a replica that cannot take a copy asks for one.
+// Tests how often a replica retries a full resync (a "copy") that keeps failing.
 #include "health/replication/copy_retry.h"
 
 #include "tests/catch.h"
@@ -7,7 +7,7 @@ namespace azimuth::copy_retry_test {
 
 namespace {
 
-// Copies that fail at once, for so long.
+// Returns how many full resyncs start within `span` if each fails after 50 ms.
 int copies_within(CopyRetry& retry, Instant& now, Duration span) {
   const Instant end = now + span;
   int copies = 0;
@@ -15,7 +15,7 @@ int copies_within(CopyRetry& retry, Instant& now, Duration span) {
     ++copies;
     retry.on_copy();
     now = now + milliseconds(50);
-    retry.on_end(now, 0);  // the shortest pauses
+    retry.on_end(now, 0);  // 0 selects the shortest random pause
   }
   return copies;
 }
@@ -27,10 +27,11 @@ TEST_CASE("copies that come to nothing are repeated once at once, then ever more
   Instant now{1000};
   CHECK(copies_within(retry, now, seconds(20)) <= 5);
   copies_within(retry, now, seconds(600));
-  CHECK(copies_within(retry, now, seconds(600)) <= 20);  // a minute at most, half of it random
+  // A pause lasts at most a minute, of which half is random.
+  CHECK(copies_within(retry, now, seconds(600)) <= 20);
   CHECK(retry.next_at() <= now + seconds(60));
 
-  // One that is taken over ends the row.
+  // A successful full resync resets the back-off.
   retry.on_copy();
   retry.on_taken();
   retry.on_end(now, 0);

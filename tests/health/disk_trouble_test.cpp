@@ -1,4 +1,4 @@
-// A primary whose Redis takes no writes for want of a disk.
+// Tests a primary whose Redis refuses writes because it cannot write to its disk.
 #include <string>
 
 #include "tests/catch.h"
@@ -43,7 +43,8 @@ TEST_CASE("where all disks fail the primary stays who it is, until one works aga
     world.run(50'000);
     CHECK(world.leader() == led);
   }
-  CHECK(world.epoch() <= epoch + 1);  // one election, before it has heard of the others' trouble
+  // One election may happen before the primary learns that the other members' disks fail too.
+  CHECK(world.epoch() <= epoch + 1);
   const std::string next = led == "b2" ? "c3" : "b2";
   world.node(next).redis.disk_trouble.clear();
   CHECK(world.run_until([&] { return world.leader() == next; }, 70'000));
@@ -56,7 +57,8 @@ TEST_CASE("a primary with two causes to move has one back-off for both") {
   world.node("a1").redis.disk_trouble = kFull;
   world.node("a1").redis.priority_zero = true;
   world.run(70'000);
-  CHECK(world.count("hand_over") == 4);  // at once, and after 5, 10 and 20 s more
+  // The first attempt starts at once, and the others follow after pauses of 5, 10 and 20 s.
+  CHECK(world.count("hand_over") == 4);
 }
 
 }  // namespace azimuth::disk_trouble_test

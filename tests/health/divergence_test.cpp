@@ -23,7 +23,7 @@ struct Watched {
               {"repl_backlog_first_byte_offset", "1"},
               {"unexpected_error_replies", "0"}};
 
-  // Whether it is found after INFO has changed so.
+  // Applies `changes` to the INFO fields, and returns whether the replica now counts as diverged.
   bool after(const Lines& changes) {
     for (const auto& [key, value] : changes) lines[key] = value;
     std::string text;
@@ -43,7 +43,7 @@ struct Watched {
 TEST_CASE("I15: only errors that a replica adds count") {
   Watched w;
   CHECK_FALSE(w.after({{"loading", "1"}}));
-  CHECK_FALSE(w.after_errors(2));  // of its AOF
+  CHECK_FALSE(w.after_errors(2));  // these errors come from loading the AOF
   CHECK_FALSE(w.after({{"loading", "0"}, {"unexpected_error_replies", "3"}}));
   CHECK_FALSE(w.after({{"role", "master"}, {"unexpected_error_replies", "4"}}));
   CHECK_FALSE(w.after({{"role", "slave"}}));
@@ -71,7 +71,8 @@ TEST_CASE("I15: a module's own error is no evidence, and a missing command is") 
   Watched w;
   CHECK_FALSE(w.after({{"module", "name=bf,ver=1"}}));
   CHECK(w.divergence.question().back() == "all");
-  CHECK_FALSE(w.after_errors(1));  // not judged without the commands
+  // The error is not judged until INFO includes the command statistics.
+  CHECK_FALSE(w.after_errors(1));
   CHECK_FALSE(w.after({{"cmdstat_info", "calls=1"}, {"cmdstat_bf.add", "calls=1,failed_calls=1"}}));
   CHECK(w.after_errors(2));
 }
@@ -85,7 +86,8 @@ TEST_CASE("I15: without a full copy a replica stays diverged") {
   CHECK(w.after({{"repl_backlog_first_byte_offset", "2000"}, {"repl_backlog_size", "5000"}}));
   w.divergence = Divergence(w.divergence.to_save());
   CHECK(w.after({}));
-  CHECK(w.after({{"loading", "1"}, {"master_sync_in_progress", "1"}}));  // and dies of it
+  // Redis starts to load a full copy, and dies during the load.
+  CHECK(w.after({{"loading", "1"}, {"master_sync_in_progress", "1"}}));
   CHECK(w.after({{"run_id", "two"}, {"master_replid", "C"}, {"master_sync_in_progress", "0"}}));
   CHECK(w.after({{"loading", "0"},
                  {"master_replid", "B"},

@@ -1,4 +1,5 @@
-// The judgements that real processes cannot easily be made to show.
+// Tests the findings of `azimuth doctor` and `azimuth status` that are hard to provoke with real
+// processes.
 #include "health/operations/findings.h"
 
 #include <string>

@@ -1,5 +1,6 @@
-// Random lives of a followed group: restarts, resets, new and reused addresses. The judges know
-// what has really happened, and check that azimuth never moves to older or foreign data by itself.
+// Tests follow mode with random sequences of restarts, resets, and new or reused addresses. The
+// checks know what has really happened, and verify that azimuth never moves by itself to older data
+// or to another group's data.
 #include <algorithm>
 #include <map>
 #include <random>
@@ -38,14 +39,16 @@ std::string list_of(const std::map<int, int>& ids) {
 struct Site {
   struct History {
     int id = 0, parent = 0;
-    std::set<int> promoted_from = {};  // all histories from which promotions lead to this one
+    // All earlier histories that this history descends from through promotions.
+    std::set<int> promoted_from = {};
   };
   struct Server {
     bool up = true;
     int process = 0, source = kNone;
     History history = {};
     std::set<int> replicated = {};  // the histories that this process has received
-    std::set<int> taken_from = {};  // those that it had received before its last REPLICAOF
+    // The histories that this process had received before its last REPLICAOF.
+    std::set<int> taken_from = {};
   };
   struct Sentinel {
     int id = 0;
@@ -74,7 +77,7 @@ struct Site {
     servers[port].source = source;
     servers[port].taken_from = servers[port].replicated;
   }
-  // The primary at the end of this server's chain of links.
+  // Returns the port of the primary that this server replicates from, directly or through others.
   int root_of(int port) {
     for (int hops = 0; hops <= kServers && servers[port].up; ++hops) {
       if (servers[port].source == kNone) return port;
@@ -149,8 +152,9 @@ struct Site {
   Instant now{100'000};
   int serial = 100;
   std::map<int, Server> servers;
-  std::map<int, Sentinel> sentinels;  // those that run
-  int named = 1, epoch = 0;           // by our Sentinels
+  std::map<int, Sentinel> sentinels;  // the running Sentinels
+  // The primary's port and the epoch, as our Sentinels report them.
+  int named = 1, epoch = 0;
   bool tell_ids = true;
   bool hidden = false;  // the first three Sentinels answer only through NAT
   bool outage = false;  // none of our Sentinels answers
@@ -164,7 +168,8 @@ void disturb_a_server(Site& site) {
   Site::Server& server = site.servers[port];
   const int event = site.below(4);
   if (!server.up) {
-    // Without a snapshot, the server may as well be a stranger that has got the address.
+    // A server that restarts without a snapshot also models an unrelated server that reuses the
+    // address.
     site.start(port, event == 0 ? other : kNone, event != 1);
   } else if (event == 0) {
     server.up = false;
@@ -205,8 +210,8 @@ void reset_sentinels(Site& site) {
   for (auto& [port, each] : site.sentinels) each = {each.id, each.foreign};
 }
 
-// One Sentinel gets a new address, and perhaps a new id. Another group may get its old address,
-// but only one of the three in the settings.
+// Gives one Sentinel a new address, and perhaps a new id. Another group may reuse the old address,
+// but that happens to at most one of the three addresses in the settings.
 void move_a_sentinel(Site& site) {
   std::vector<int> ours;
   for (const auto& [port, each] : site.sentinels) {
@@ -232,7 +237,7 @@ Site watched_site(unsigned seed) {
   return site;
 }
 
-// After each random event in the lives of the Sentinels, `probe` tries the group.
+// Applies random events to the Sentinels, and calls `probe` after each event to check the group.
 void live_with_sentinels(const std::function<void(Site&)>& probe) {
   for (unsigned seed = 1; seed <= cases(120); ++seed) {
     Site site = watched_site(seed);
@@ -260,8 +265,8 @@ TEST_CASE(
   for (unsigned seed = 1; seed <= cases(1000); ++seed) {
     Site site(seed, settings);
     int last = 1;
-    // Null once the last primary has ended or was demoted. Then it has no claim, even if chosen
-    // again.
+    // The last chosen primary, which azimuth may leave only if may_leave() allows it. The pointer
+    // is null once that server has stopped or been demoted, even if it is chosen again.
     const Site::Server* claimant = &site.servers[last];
     for (int step = 0; step < 40; ++step) {
       CAPTURE(seed, step);
@@ -277,7 +282,7 @@ TEST_CASE(
       });
       disturb_a_server(site);
     }
-    // The advice that `status` gives must end every doubt.
+    // Once the operator follows the advice of `azimuth status`, azimuth must find the primary.
     const int right = 1 + site.below(kServers);
     for (int port = 1; port <= kServers; ++port) {
       if (!site.servers[port].up) site.start(port, kNone, true);
@@ -358,7 +363,8 @@ TEST_CASE("follower: a Sentinel that is cut off from the others does not undo th
 TEST_CASE("follower: one listed Sentinel leads to a rebuilt group once the old ones are silent") {
   FollowSettings settings;
   settings.sentinels = {at_port(kFirstSentinel)};
-  Site site = watched_site(GENERATE(3U, 12U));  // with ids and without
+  // The Sentinels report their ids with one of these seeds, and not with the other.
+  Site site = watched_site(GENERATE(3U, 12U));
   site.follower = Follower(settings);
   site.look(seconds(1), [] {});
   site.sentinels[kFirstSentinel] = {++site.serial, true};

@@ -203,7 +203,8 @@ TEST_CASE("follower: with Sentinels") {
     CHECK(group.look(seconds(60)) == 0);
     group.promote(1);
     CHECK(group.look() == 1);
-    group.servers[1].contact = Contact::kDown;  // only a Sentinel's word leads back
+    // Azimuth returns to a replaced primary only if a Sentinel names it.
+    group.servers[1].contact = Contact::kDown;
     CHECK(group.look() == kNobody);
     group.sentinels[0].up = true;
     CHECK(group.look() == 0);
@@ -429,7 +430,7 @@ TEST_CASE("follower: I4, no loss goes unnoticed, and a group at rest is found") 
     std::mt19937 random(seed);
     const auto below = [&](unsigned count) { return static_cast<int>(random() % count); };
     ModelGroup group(seed % 2 == 0);
-    std::map<int, Position> floors;  // by write
+    std::map<int, Position> floors;  // the position of each write
     std::uint64_t epoch = 0;
     for (int step = 0; step < 200; ++step) {
       const int at = below(3), other = (at + 1 + below(2)) % 3, event = below(20);
@@ -518,7 +519,8 @@ TEST_CASE("a server that names no role is the primary only if it is the only one
     Follower lone(follow);
     CHECK(!hear(lone, reply).empty());
   }
-  // Workers could not check a history that only the whole INFO names.
+  // Workers read only INFO replication, so they could not check a history that is identified only
+  // by other sections of INFO.
   Follower lone(follow);
   const std::string whole = "$1\r\nrole:master\r\nmaster_replid:1\r\nrun_id:";
   hear(lone, whole + "a\r\n");

@@ -12,7 +12,8 @@ bool comes_to_lead(World& world, const std::string& id, std::int64_t within_ms =
   return world.run_until([&] { return world.leader() == id; }, within_ms);
 }
 
-// The World counts offsets in words. This makes the replicas of a1 report a lag of `lag` bytes.
+// The World's offsets count written words, not bytes. This function makes the replicas of a1 report
+// a lag of `lag` bytes.
 void report_lag(World& world, const std::uint64_t& lag) {
   for (const char* id : {"a1", "b2", "c3"}) world.node(id).redis.offset_before = 100'000'000;
   world.rewrite = [&lag](GroupMessage& message) {
@@ -141,7 +142,8 @@ TEST_CASE("I17: a few failed connections of a member that loses packets move no 
   };
   complain_for(12);
   CHECK(world.leader() == "a1");
-  complain_for(12);  // so long a row is a firewall's doing
+  // Failures that last this long point to a firewall rather than to packet loss.
+  complain_for(12);
   CHECK(world.leader() != "a1");
 }
 

@@ -116,7 +116,8 @@ class World {
     return true;
   }
 
-  // Once the primary has decided, nobody else is free to elect, now or after a restart.
+  // Checks that once the primary has decided to leave, no other member can hold an election, even
+  // after a restart.
   void check_invariants() const {
     if (!nodes_[0].machine->has_left()) return;
     for (const Node& node : {std::cref(nodes_[1]), std::cref(nodes_[2])}) {

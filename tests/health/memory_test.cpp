@@ -108,7 +108,8 @@ TEST_CASE("I5: a founder that is put back to when it was alone follows the other
       world.run_until([&] { return world.machine("c3").view().electorate.voters.size() == 3; }));
   write_everywhere(world, "late");
   world.run(1000);
-  // All stop, so that the founder's lease lives alone, and it begins as many epochs as it likes.
+  // Stop all nodes, so that the founder holds the only lease when it restarts from its old disk,
+  // and can begin any number of epochs.
   for (const char* id : {"a1", "b2", "c3"}) world.kill(id);
   world.forgive();
   world.node("a1").disk = copy;

@@ -1,4 +1,5 @@
-// What real servers seldom show: odd lineages, streams without a SELECT, and races (I5, I10).
+// Tests the merge of a former primary's unreplicated writes (its tail) in cases that real servers
+// seldom produce: unusual replication histories, streams without a SELECT, and races (I5, I10).
 #include <initializer_list>
 #include <optional>
 #include <string>
@@ -21,7 +22,7 @@ namespace {
 using Stream = std::initializer_list<Words>;
 using Commands = std::vector<Command>;
 
-// Of the key "k" in database 0.
+// Returns the summary of what `stream` does to the key "k" in database 0.
 Touch touch_of(Touches touches, Stream stream, Timestamp timestamp) {
   touches.track(0, "k");
   for (const Words& words : stream) touches.add(words, 1, timestamp);
@@ -66,7 +67,8 @@ TEST_CASE("merge: only a former primary past the fork has a split") {
   CHECK(id_of(master("restarted", 900, "a", 151), forks[0]) == "a-100");
   CHECK(id_of(master("restarted", 900, "a", 101), forks[0]) == "none");
   CHECK(id_of(master("restarted", 900, "a", 151), {}) == "none");
-  // Epoch 2 was dropped. What it inherited beyond the fork is for epoch 1's primary to merge.
+  // Epoch 2 is not in the cluster's history. The unreplicated writes that it inherited from epoch 1
+  // are left for epoch 1's primary to merge.
   CHECK(id_of(master("b", 900, "a", 121), {2, "b", 120}) == "b-120");
 }
 
@@ -102,8 +104,9 @@ LocalRedis from_snapshot(const char* replid, std::uint64_t checkpoint, std::uint
   return redis;
 }
 
-// "nothing", "all", "tail", or the offsets at which the copied writes begin and end, and its own
-// end.
+// Returns which data the member saves before it follows: "nothing", "all" or "tail". If it holds
+// writes copied from another primary, returns three offsets instead: the start and the end of those
+// writes, and the end of its own stream.
 std::string kept(const std::vector<Fork>& forks, const LocalRedis& redis, const Past& past,
                  const Reign& reign = {}, Position checkpoints_from = {1, 0}) {
   GroupState state;
@@ -122,11 +125,13 @@ TEST_CASE("merge: a member keeps what it is known to hold beyond the fork") {
   const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 100}};
   const Past past{{{1, "a", 0}, {2, "b", 90}}, {}, {}};
   CHECK(kept(forks, replica("a", 100), past) == "nothing");
-  CHECK(kept(forks, replica("a", 114), past) == "nothing");  // a ping
+  // The 14 extra bytes are only a PING.
+  CHECK(kept(forks, replica("a", 114), past) == "nothing");
   CHECK(kept(forks, replica("c", 900), past) == "nothing");
   CHECK(kept(forks, replica("a", 150), past) == "100 150 150");
   CHECK(kept(forks, master("promoted", 150, "a", 151), past) == "100 150 150");
-  CHECK(kept(forks, replica("b", 150), past) == "90 150 150");  // its epoch was dropped
+  // The epoch of history "b" is not in the cluster's history.
+  CHECK(kept(forks, replica("b", 150), past) == "90 150 150");
   CHECK(kept(forks, master("restarted", 80, "a", 81), past) == "nothing");
   CHECK(kept(forks, master("written", 200, "a", 81), past) == "80 80 200");
   CHECK(kept(forks, master("written", 200, "c", 151), {}) == "150 150 200");
@@ -157,7 +162,8 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   const std::vector<Fork> forks = {{5, "new", 0}};
   Past past{{{1, "a", 0}, {2, "b", 90}}, {}, {}};
   const Reign reign{past.history, 2};
-  CHECK(kept(forks, replica("b", 900), past) == "nothing");  // it has missed many elections
+  // This replica has missed many elections.
+  CHECK(kept(forks, replica("b", 900), past) == "nothing");
   CHECK(kept(forks, master("b", 900), past, reign) == "all");
 
   const LocalRedis winner = from_aof("b", 200);
@@ -174,7 +180,7 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   CHECK(kept(forks, from_aof("b", 100), past, reign) == "nothing");
   CHECK(kept(forks, from_aof("b", 200), past, reign) == "all");
   CHECK(kept(forks, from_aof("", 0), past, reign) == "all");
-  // Stale checkpoints set no bound.
+  // A stale checkpoint does not limit how much the file may hold, so all data is saved.
   CHECK(kept(forks, from_aof("b", 100), past, reign, {5, 0}) == "all");
   CHECK(kept(forks, from_aof("b", 100), past, {}, {5, 0}) == "all");
   CHECK(kept(forks, from_snapshot("b", 200, 900), past, {}, {5, 0}) == "all");
@@ -190,7 +196,8 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   state.members.checkpoints_from = {1, 0};
   past.origin = origin_of(5, past.history, winner, state);
   CHECK(kept(forks, from_aof("", 0), past, {}, {5, 0}) == "nothing");
-  CHECK(kept(forks, from_aof("b", 300), past) == "all");  // the rested file was an older one
+  // The winner's file came from an orderly stop, but was older than this file.
+  CHECK(kept(forks, from_aof("b", 300), past) == "all");
 
   state.restoring = true;
   past.origin = origin_of(5, past.history, winner, state);
@@ -223,7 +230,8 @@ TEST_CASE("merge: checkpoints show where the writes of a former primary's AOF en
   CHECK(ends(as_library(id, 500).substr(9) + first, 1000, idle));
   CHECK(ends(first + write, 1000, written));
   CHECK_FALSE(ends(first + write, 1000, idle));
-  CHECK_FALSE(ends(first + write, 1000, written + 50));  // messages may hide a write
+  // Pub/sub messages advance the offset but are not in the AOF, so the write may be a later one.
+  CHECK_FALSE(ends(first + write, 1000, written + 50));
   CHECK(ends(first + write + as_library(id, written), written, written));
   // The second write has overtaken the checkpoint.
   CHECK_FALSE(ends(first + write + write + as_library(id, written), written, written));
@@ -356,7 +364,8 @@ TEST_CASE("merge: a restarted Redis is believed only if its file is known to be 
         .evidence;
   };
   CHECK(evidence(master("new", 0), checkpoint_at("a", 115)) == Evidence::kLog);
-  CHECK(evidence(master("new", 0), checkpoint_at("a", 114)) == Evidence::kNone);  // a ping
+  // The 14 extra bytes are only a PING.
+  CHECK(evidence(master("new", 0), checkpoint_at("a", 114)) == Evidence::kNone);
   CHECK(evidence(master("new", 0), checkpoint_at("a", 100)) == Evidence::kNone);
   CHECK(evidence(master("new", 0), checkpoint_at("older", 900)) == Evidence::kNone);
   CHECK(evidence(master("new", 0), std::nullopt) == Evidence::kNone);
@@ -440,7 +449,7 @@ TEST_CASE("merge: neither a mark nor a checkpoint calls for another mark") {
   CHECK(is_news(as_key("a", 400) + encode({"INCR", "n"})));
   CHECK(is_news(as_key("a", 500)));
   CHECK_FALSE(is_news(writer.take(1002)));
-  ++end;  // the tap has missed something
+  ++end;  // azimuth has missed a part of the replication stream
   CHECK(is_news(as_key("a", 600)));
 }
 

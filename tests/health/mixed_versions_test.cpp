@@ -14,7 +14,7 @@ namespace {
 
 const ServerRelease kOld = server_release("7.0.15", "", ""), kNew = server_release("8.0.2", "", "");
 
-// a1, b2 and c3; those named are upgraded.
+// Starts the members a1, b2 and c3. The members in `upgraded` run the newer Redis.
 void begin(World& world, const std::vector<std::string>& upgraded) {
   for (const char* const id : {"a1", "b2", "c3"}) {
     world.add(id);

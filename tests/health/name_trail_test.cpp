@@ -1,4 +1,5 @@
-// When a host name has left an address, and when it only seems so.
+// Tests how NameTrail tells a host name that has left an address from one that only rotates among
+// its addresses.
 #include "health/base/name_trail.h"
 
 #include <random>

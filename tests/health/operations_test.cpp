@@ -1,4 +1,5 @@
-// The loop that asks, retries and times out, each kind's test of "done", and the table of overlaps.
+// Tests operators' requests: how they are sent, retried and timed out, when each kind counts as
+// done, and which kinds may run at the same time.
 #include "health/operations/operations.h"
 
 #include <string>
@@ -31,7 +32,7 @@ struct Asked {
   std::string obstacle;
   std::vector<Wish> sent;
   Texts answers;
-  Ending ending = Ending::kDone;  // of the last answer
+  Ending ending = Ending::kDone;  // how the last answered operation ended
 
   void add(OperationKind kind, const Wish& wish) {
     const auto send = [this](const Wish& due) {

@@ -1,4 +1,5 @@
-// Answers that outlive the process that gave them. tests/restarts searches for more such cases.
+// Tests election messages that are used after their sender has restarted. tests/restarts searches
+// for more such cases.
 #include <string>
 #include <variant>
 

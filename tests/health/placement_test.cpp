@@ -1,4 +1,5 @@
-// cluster.prefer: ties in an election, the way back, and no flapping.
+// Tests that cluster.prefer breaks ties in an election, and moves the primary back to a preferred
+// member without flapping.
 #include "health/leadership/choice.h"
 #include "health/leadership/policies.h"
 #include "tests/catch.h"
@@ -160,7 +161,8 @@ TEST_CASE("a switchover that keeps failing is tried ever more rarely") {
   all_prefer(world, {"b2"});
   world.run(60'000);
   CHECK(world.leader() == "a1");
-  CHECK(world.count("hand_over_failed") == 4);  // after 2, 4, 8 and 16 s, and 5 s for each
+  // The attempts follow waits of 2, 4, 8 and 16 s, and each takes 5 s to fail.
+  CHECK(world.count("hand_over_failed") == 4);
 }
 
 }  // namespace azimuth::placement_test

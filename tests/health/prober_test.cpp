@@ -14,7 +14,7 @@ using impairment::Message;
 using Cause = Impairment::Cause;
 using Ids = std::set<std::string>;
 
-// A zone's line to all other zones, in each direction.
+// The network link between one zone and all other zones. Its values apply in each direction.
 struct Line {
   std::int64_t delay_ms = 0;
   unsigned loss_percent = 0;

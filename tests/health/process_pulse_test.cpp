@@ -34,7 +34,7 @@ TEST_CASE("a process that runs, now and then, or waits for its turn, or sleeps, 
   CHECK(looks_until_still(pulse, sight) == 0);
   sight.state = 'R';
   CHECK(looks_until_still(pulse, sight) == 0);
-  sight.state = 'D';  // a page from the swap here and there
+  sight.state = 'D';  // the process occasionally waits for a page from swap
   for (int look = 0; look < 100; ++look) {
     if (look % 4 == 0) sight.ran_ns += 20'000;
     CHECK_FALSE(pulse.on_look(sight));
@@ -55,7 +55,8 @@ TEST_CASE("only the process that answers is looked at") {
   other.name = "systemd";
   CHECK_FALSE(is_same_process(*claim, other));
   other = asleep();
-  other.cpu_ms += 200;  // another redis-server, of this number here
+  // A different redis-server has the same process id on this machine.
+  other.cpu_ms += 200;
   CHECK_FALSE(is_same_process(*claim, other));
 
   CHECK_FALSE(read_process_claim("process_id:4711\r\nexecutable:/usr/bin/redis-server\r\n"));

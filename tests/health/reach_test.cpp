@@ -1,4 +1,5 @@
-// A member that others cannot reach by TCP does not lead; force is advised only as the last resort.
+// Tests that a member does not lead if others cannot reach it by TCP, and that a forced election is
+// advised only as the last resort.
 #include "health/leadership/choice.h"
 #include "tests/catch.h"
 #include "tests/health/leadership_world.h"

@@ -13,7 +13,8 @@ using Stage = RestoreProgress::Stage;
 namespace {
 
 struct Restoring {
-  // Ties go to the lowest id, so the loader has that one and the primary the highest.
+  // The lowest id wins a tied election. So the replica that loads the backup gets the lowest id,
+  // and the primary gets the highest.
   explicit Restoring(bool witness = false) {
     for (const std::string id : {"a1", "b2", "c3"}) {
       world.add(id, !witness || id != "b2", witness ? 2 : 3).settings.force_after = seconds(5);
@@ -170,7 +171,7 @@ TEST_CASE("a restore is durable only once enough voters hold it, also after a sw
   redis.words = {"new"};
   world.run(100);
   loader.commit_restore(Instant{world.now()}, "backup");
-  // Three members obey each fence, and get no copy.
+  // Runs the cluster while three members obey every order to block writes, but get no full resync.
   const auto run_without_copies = [&](std::int64_t ms) {
     for (; ms > 0; --ms) {
       for (const char* id : {"c3", "d4", "e5"})

@@ -1,4 +1,4 @@
-// The round trip, the deadlines that follow it, and gossip over long lines.
+// Tests the round-trip estimate, the deadlines derived from it, and gossip over high-latency links.
 #include "health/base/round_trip.h"
 
 #include "tests/catch.h"
@@ -69,7 +69,8 @@ TEST_CASE("one quick answer undoes what stalls have made of the round trip") {
 
 TEST_CASE("gossip keeps nodes alive over 600 ms with loss, and still finds the dead") {
   Network network(31);
-  network.delay = milliseconds(300);  // and all claim to be in one region
+  // The delay is long although all nodes claim to be in one region.
+  network.delay = milliseconds(300);
   network.start_many(5);
   network.run(seconds(30));
   REQUIRE(network.alive_everywhere());

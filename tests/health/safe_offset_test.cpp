@@ -30,7 +30,7 @@ TEST_CASE("I3: only copies that count are heard, and only of this epoch") {
   safe.on_applied("reader", {kEpoch, 500});
   safe.on_applied("b", {kEpoch - 1, 500});
   CHECK(safe.get().offset == 0);
-  // What it had told before it counted is not taken over.
+  // An offset that a member reported before it became a voter is ignored.
   safe.set_rules(kEpoch, 2, {"a", "b", "reader"});
   CHECK(safe.get().offset == 0);
   safe.on_applied("reader", {kEpoch, 600});

@@ -42,7 +42,7 @@ Words due(std::uint32_t replicas, const PodLives& pods, const GroupView& view,
 
 ScaleAnswer refusal(std::int64_t ms) { return {at(ms), 0, "403", "give it a Role"}; }
 
-// The pod `ordinal`, which sees the first `alive` pods.
+// Returns the Scaling of the pod number `ordinal`, which sees the first `alive` pods as alive.
 Scaling seeing(std::uint32_t ordinal, std::uint32_t alive, GroupView view, ScaleAnswer answer) {
   Scaling scaling("o", ordinal, 3, at(0));
   view.leading = view.leader == pod(ordinal);
@@ -71,7 +71,8 @@ TEST_CASE("surplus pods go, the dead first and the primary last") {
   CHECK(due(3, living(5), view_of(6, "o-0")) == Words{"-o-5", "-o-3", "-o-4"});
   CHECK(due(3, living(5), view_of(5, "o-3")) == Words{"-o-4"});
   CHECK(due(3, living(5), view_of(4, "o-3", {"o-4"})) == Words{"-o-3"});
-  CHECK(due(3, living(4), view_of(3, "o-0")) == Words{"-o-3"});  // it would soon vote
+  // The surplus pod has no vote yet, but is removed because it would soon get one.
+  CHECK(due(3, living(4), view_of(3, "o-0")) == Words{"-o-3"});
 }
 
 TEST_CASE("a dead pod without a vote goes too, because a region move would wait for its vote") {
@@ -211,7 +212,8 @@ TEST_CASE("two pods hold the budget while dead surplus voters leave no vote to s
   CHECK(holders(3, 4, refusal(50)) == Words{"o-0", "o-2"});
   CHECK(holders(5, 9, refusal(50)) == Words{"o-3", "o-4"});
   CHECK(holders(5, 7, refusal(50)).empty());
-  CHECK(holders(3, 5, {at(50), 5}).empty());  // the budget misses those two by itself
+  // The two dead pods are not surplus, so the disruption budget already counts them as missing.
+  CHECK(holders(3, 5, {at(50), 5}).empty());
   CHECK(holders(2, 3, refusal(50)).empty());
 }
 

@@ -1,4 +1,5 @@
-// Which server it is, by what real ones say in INFO, and whose copies it loads.
+// Tests how a server's release is recognized from real INFO replies, and which releases can load
+// each other's RDB in a full resync.
 #include "health/redis/server_release.h"
 
 #include <string>
@@ -40,7 +41,7 @@ TEST_CASE("what azimuth does not work with is named, with what works") {
         std::string::npos);
 }
 
-// As they were tried with each other.
+// The expected results come from trying real servers with each other.
 TEST_CASE("an older server cannot load what a newer one copies, but for Valkey 9") {
   CHECK(copies(kRedis60, kRedis80));
   CHECK(copies(kRedis70, kValkey9));
@@ -52,7 +53,8 @@ TEST_CASE("an older server cannot load what a newer one copies, but for Valkey 9
   CHECK_FALSE(copies(kValkey9, kRedis70));
   CHECK_FALSE(copies(server_release("8.6.2", "", ""), kRedis80));
   CHECK_FALSE(copies(server_release("8.8.0", "", ""), server_release("8.6.2", "", "")));
-  CHECK(copies(server_release("12.0.0", "", ""), kRedis60));  // which nobody knows
+  // A release that azimuth does not know is assumed to be compatible.
+  CHECK(copies(server_release("12.0.0", "", ""), kRedis60));
 }
 
 TEST_CASE("Valkey 9.2 loads its own format, and writes for an older Valkey") {

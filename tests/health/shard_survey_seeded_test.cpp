@@ -31,8 +31,9 @@ std::string line_of(const std::string& id, unsigned host, const std::string& fla
 struct ModelServer {
   std::string id;
   unsigned host = 0;
-  unsigned own_host = 0;  // in its own line, which a restart does not correct
-  unsigned epoch = 0;     // 0: it is a replica
+  // The host that the server lists for itself in CLUSTER NODES. A restart does not update it.
+  unsigned own_host = 0;
+  unsigned epoch = 0;  // 0 for a replica
   bool up = true;
 };
 
@@ -217,10 +218,13 @@ class History {
   Instant now_{1'000'000};
   unsigned hosts_ = 0, epochs_ = 0;  // the highest so far
   std::vector<ModelServer> servers_;
-  std::map<std::string, std::string> late_views_;  // by the id of a server that has missed the news
-  std::map<std::string, std::string> strangers_;   // their views, by address
-  std::vector<std::string> strangers_seen_;        // in this round
-  std::map<unsigned, unsigned> believed_epochs_;   // by shard
+  // The outdated views of the servers that have missed a change, by server id.
+  std::map<std::string, std::string> late_views_;
+  // The views of other clusters' servers, by address.
+  std::map<std::string, std::string> strangers_;
+  // The servers of other clusters that were seen in this round.
+  std::vector<std::string> strangers_seen_;
+  std::map<unsigned, unsigned> believed_epochs_;  // by shard
 };
 
 void play_seeds(unsigned count, const std::vector<Change>& changes) {

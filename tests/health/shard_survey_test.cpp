@@ -66,7 +66,8 @@ struct Surveyed {
 
   ShardSurvey survey;
   std::string common = kBeforeFailover;
-  std::map<int, std::string> odd;  // what single servers say instead; empty: it is down
+  // Replies that replace `common` for single servers. An empty reply means that the server is down.
+  std::map<int, std::string> odd;
   Instant now{1'000'000};
   std::size_t most_asked = 0;
 };
@@ -143,7 +144,8 @@ TEST_CASE("shards: the home server is left at once, and returned to when it has 
   }
   site.run(3);
   CHECK(site.home() == 1);
-  site.odd[1] = "n9" + nodes_line(1, "").substr(2) + kOtherShards;  // its address was reused
+  // Another server has taken over the address of server 1.
+  site.odd[1] = "n9" + nodes_line(1, "").substr(2) + kOtherShards;
   site.run(1);
   CHECK(site.home() == 2);
   CHECK(site.first().primary.id == "n1");
@@ -161,7 +163,9 @@ TEST_CASE("shards: a new server with the first slot does not become the home ser
   site.common = late.common = nodes_line(5, "0", 7) + nodes_line(1, "1-99", 9) +
                               nodes_line(2, "100-199", 8) + nodes_line(3, "200-16383", 10);
   site.run(10);
-  CHECK(site.home() == 2);  // not even when all others have got higher epochs
+  // The newly joined server 5 does not become the home server, even though it now has the lowest
+  // epoch.
+  CHECK(site.home() == 2);
   site.run(3600);
   late.run(10);
   CHECK(site.home() == late.home());

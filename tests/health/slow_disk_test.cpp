@@ -1,4 +1,4 @@
-// A slow disk makes an election slow, not impossible, and costs no lease.
+// Tests that a slow disk only delays an election, and does not make the leader lose its lease.
 #include "health/leadership/save_barrier.h"
 #include "tests/catch.h"
 #include "tests/health/leadership_world.h"
@@ -24,7 +24,8 @@ GroupState accepted(std::uint64_t epoch) {
   return state;
 }
 
-// What leaves at once, if `message` is sent while `next` replaces `on_disk`.
+// Sends `message` while the state `next` is being saved over `on_disk`. Returns the message as it
+// passes the SaveBarrier, or nothing if it must wait for the save.
 template <class Message>
 std::optional<Message> passes(const GroupState& on_disk, const GroupState& next, Message message) {
   SaveBarrier barrier(on_disk);
@@ -157,7 +158,8 @@ TEST_CASE("no force is advised while a living voter's disk hangs") {
   voter.alive = true;
   const policy::Advice advice(core);
   const Why why{WhyCode::kOther, {}, {"waiting for b2"}, Remedy::kForce};
-  voter.slow_save = seconds(1);  // a merely slow disk is waited for, so it is not the obstacle
+  // An election waits for a disk that is merely slow, so the advice does not blame the disk.
+  voter.slow_save = seconds(1);
   CHECK(advice.with_safest_advice(why).text() == why.text());
   voter.slow_save = kSaveHangs;
   CHECK(advice.with_safest_advice(why).text() == "waiting for b2; the disk of b2 hangs: fix that");
@@ -165,7 +167,8 @@ TEST_CASE("no force is advised while a living voter's disk hangs") {
   CHECK(advice.with_safest_advice(why).text() == why.text());
 }
 
-// Otherwise a voter that has lost its disk could be readmitted while its old promise still counts.
+// Without this rule, a voter that has lost its disk could be readmitted while its old promise still
+// counts.
 TEST_CASE("I1: a promise counts only in the round in which it was asked for") {
   World world;
   three_with_a_write(world, {"c3"}, 2400);
@@ -173,7 +176,8 @@ TEST_CASE("I1: a promise counts only in the round in which it was asked for") {
     if (auto* const promise = std::get_if<Promise>(&message)) promise->round = 0;
   };
   world.filter = [](auto& from, auto&, const GroupMessage& message) {
-    return from != "c3" || !std::holds_alternative<Probe>(message);  // so b2 coordinates
+    // Drop the probes of c3, so that b2 coordinates the election.
+    return from != "c3" || !std::holds_alternative<Probe>(message);
   };
   world.kill("a1");
   CHECK_FALSE(world.run_until([&] { return world.count("elected") > 1; }));

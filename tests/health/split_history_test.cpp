@@ -16,7 +16,7 @@ namespace {
 constexpr std::uint64_t kOneSide = next_split_epoch(5, 1);
 constexpr std::uint64_t kItsNext = next_split_epoch(kOneSide, 2);
 
-// Of a member that left epoch 5 at `base`.
+// Returns the promise of a member whose history branched off epoch 5 at the offset `base`.
 Promise from_side(std::uint64_t base, std::uint64_t apart) {
   Promise promise;
   promise.has_redis = promise.alive = promise.intact = promise.known = true;

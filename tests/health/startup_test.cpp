@@ -1,5 +1,5 @@
-// How two Redis servers differ in what they were started with. tests/faults/join_test.py asks real
-// ones.
+// Tests the comparison of two Redis servers' start-up options, such as databases and modules.
+// tests/faults/join_test.py does the same with real servers.
 #include "health/config/startup.h"
 
 #include <algorithm>

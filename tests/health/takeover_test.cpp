@@ -14,7 +14,8 @@ namespace azimuth::takeover_test {
 
 namespace {
 
-// Three members and their source. A member that does not hold writes to the source at each step.
+// Three members and the external Redis that they take over from (the source). At each step, every
+// member that has not paused its writes sends one write to the source.
 struct Trio {
   struct Node {
     std::string id;
@@ -180,7 +181,8 @@ TEST_CASE("source: a newer one and a replica are not copied", "[takeover]") {
   CHECK(why_not_copied(source, server_release("8.0.0", "", "")).empty());
   CHECK(why_not_copied(source, server_release("7.0.15", "", "")).find("upgrade") !=
         std::string::npos);
-  apply_info(source, "redis_version:12.0.0\r\n");  // newer than any table
+  // This version is newer than any that azimuth knows.
+  apply_info(source, "redis_version:12.0.0\r\n");
   CHECK(why_not_copied(source, server_release("12.0.0", "", "")).empty());
   CHECK(why_not_copied(source, server_release("8.8.0", "", "")).empty());
   CHECK_FALSE(why_not_copied(source, server_release("8.0.0", "", "")).empty());

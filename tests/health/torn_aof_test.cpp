@@ -20,7 +20,8 @@ std::string command(const Texts& words) {
 
 std::string zeros(std::size_t count) { return std::string().append(count, '\0'); }
 
-// A string with the byte that ends an RDB part, and a module's value.
+// Returns an RDB preamble that holds a module's value, and a string that contains RDB's end-of-file
+// byte.
 std::string preamble(const std::string& checksum) {
   return "REDIS0009\xfe\0\0\1k\2\xff\0\7\1m\x81moduleid\2\1\3four\4eight...\5\1s\0\xff"s + checksum;
 }

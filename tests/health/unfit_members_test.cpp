@@ -1,4 +1,5 @@
-// Members that vote and are not to lead: with replica-priority 0, or after a failed write (I15).
+// Tests voters that should not lead, because their Redis has replica-priority 0 or has failed to
+// apply a write (I15).
 #include <string>
 
 #include "tests/catch.h"
@@ -10,7 +11,7 @@ using namespace azimuth::test;
 
 namespace {
 
-// a1 leads, and b2 would succeed it by its name.
+// a1 leads. b2 would normally succeed it, because the lower name wins a tie.
 struct Three {
   Three() {
     three(world);

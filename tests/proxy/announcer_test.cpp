@@ -50,12 +50,14 @@ TEST_CASE("an offset is announced to the region one tick late, and once") {
   leader.announcer.on_written("id", 100);
   leader.announcer.on_written("id", 200);
   CHECK(leader.tick() == Offsets{100});
-  leader.announcer.on_written("id", 214);  // the end of a write, though as long as a PING
+  // These 14 bytes are the end of a write, although a PING has the same length.
+  leader.announcer.on_written("id", 214);
   CHECK(leader.tick() == Offsets{200});
   CHECK(leader.tick() == Offsets{214});
   CHECK_FALSE(leader.timer_runs);
 
-  leader.announcer.on_written("id", 214);  // the tap has connected again
+  // The tap, azimuth's own replication connection, has reconnected and repeats the offset.
+  leader.announcer.on_written("id", 214);
   leader.announcer.on_written("id", 228);  // PING
   leader.announcer.on_written("id", 242);
   CHECK_FALSE(leader.timer_runs);

@@ -23,7 +23,7 @@ GroupView view_of_three() {
   return view;
 }
 
-// A node's end, and what it has sent.
+// One node's Copies object, and the messages that it has sent.
 struct End {
   Applied safe;
   std::vector<std::pair<std::string, GroupMessage>> sent;
@@ -45,7 +45,7 @@ TEST_CASE("A voter tells of its copy when it is asked, and for a while of each s
   CHECK(voter.sent[0].first == "a");
   CHECK(std::get<HasApplied>(voter.sent[0].second).position == Position{kEpoch, 100});
   CHECK(std::get<HasApplied>(voter.sent[1].second).position == Position{kEpoch, 200});
-  // It has nothing to say of an epoch that it does not follow.
+  // The voter reports no offset for an epoch that it does not follow.
   CHECK(voter.copies.on_message(kNow, "b", TellApplied{kEpoch + 1}));
   CHECK(voter.sent.size() == 2);
 }

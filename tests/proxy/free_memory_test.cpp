@@ -13,13 +13,13 @@
 namespace azimuth::free_memory_test {
 
 TEST_CASE("a trim has to be worth it") {
-  CHECK_FALSE(worth_trimming({10 * kMiB, 2 * kMiB}));     // the program itself
-  CHECK(worth_trimming({53 * kMiB, 4 * kMiB}));           // after a crowd has gone
-  CHECK_FALSE(worth_trimming({530 * kMiB, 450 * kMiB}));  // it is needed
+  CHECK_FALSE(worth_trimming({10 * kMiB, 2 * kMiB}));     // only the program's own overhead
+  CHECK(worth_trimming({53 * kMiB, 4 * kMiB}));           // many clients have disconnected
+  CHECK_FALSE(worth_trimming({530 * kMiB, 450 * kMiB}));  // most of the memory is in use
   CHECK(worth_trimming({530 * kMiB, 100 * kMiB}));
 }
 
-#ifndef AZIMUTH_SANITIZED  // which has an allocator of its own
+#ifndef AZIMUTH_SANITIZED  // sanitizers replace the allocator
 namespace {
 
 size_t resident_bytes() {
@@ -39,7 +39,7 @@ TEST_CASE("what small pieces at the end of the heap keep there goes back") {
   const size_t peak = resident_bytes();
   pieces.erase(pieces.begin(), pieces.end() - 1);
   FreeMemory memory;
-  memory.on_tick(1'000'000);  // it has worked since it began
+  memory.on_tick(1'000'000);  // the first tick still sees the process as busy
   memory.on_tick(2'000'000);
   CHECK(resident_bytes() + 100 * kMiB < peak);
 }

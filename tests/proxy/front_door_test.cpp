@@ -15,8 +15,8 @@ std::string door_ip(int subnet, int host) {
   return {10, 0, static_cast<char>(subnet), static_cast<char>(host)};
 }
 
-// Three zones, "Z.0" to "Z.2", with the subnets 10.0.0.0/24 to 10.0.2.0/24. This node is in the
-// last.
+// Returns three zones, "Z.0" to "Z.2", with the subnets 10.0.0.0/24 to 10.0.2.0/24. This node is in
+// "Z.2".
 Directory three_zones(int nodes_in_each) {
   Directory directory;
   for (int i = 0; i < 3 * nodes_in_each; ++i) {
@@ -56,7 +56,8 @@ TEST_CASE("DNS: the nodes of the asker's zone take turns at the head of the answ
     return found;
   };
   CHECK(heads(door_ip(1, 99)) == std::set{door_ip(1, 0), door_ip(1, 1)});
-  CHECK(heads(door_ip(100, 1)) == std::set{door_ip(2, 0), door_ip(2, 1)});  // far from all
+  // This client's address is in none of the zones' subnets.
+  CHECK(heads(door_ip(100, 1)) == std::set{door_ip(2, 0), door_ip(2, 1)});
 }
 
 TEST_CASE("DNS: names, and what exists under them") {
@@ -80,7 +81,8 @@ TEST_CASE("DNS: a response is marked as truncated only if answers are missing") 
     return (encode_dns_response(query, answer, transport)[2] & 2) != 0;
   };
   DnsQuery query = query_for("redis.test", DnsType::kSrv);
-  CHECK_FALSE(truncated(4, query, DnsTransport::kUdp));  // without some additional records
+  // The answer fits because some additional records are left out.
+  CHECK_FALSE(truncated(4, query, DnsTransport::kUdp));
   CHECK(truncated(8, query, DnsTransport::kUdp));
   CHECK_FALSE(truncated(8, query, DnsTransport::kTcp));
   query.udp_bytes_max = kDnsDatagramBytesMax;

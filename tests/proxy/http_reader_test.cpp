@@ -8,8 +8,8 @@ namespace {
 
 constexpr size_t kHeadBytes = 200;
 
-// "<TARGET>BODY;" for each request, then the status of a failure. Like a connection, this calls the
-// reader only while there is input.
+// Returns "<TARGET>BODY;" for each request, followed by the HTTP status if parsing fails. Like a
+// real connection, it calls the reader only while there is input.
 std::string events_in(std::string_view bytes, size_t piece) {
   using Event = HttpReader::Event;
   HttpReader reader(kHeadBytes);
@@ -92,8 +92,8 @@ TEST_CASE("HTTP: what is malformed, or could be read in two ways, is refused") {
         get("/", "Content-Length : 1\r\n"), get("/", "Content-Length: 1\r\nContent-Length: 1\r\n"),
         get("/", "Content-Length: 1\r\nTransfer-Encoding: chunked\r\n"),
         get("/", "Transfer-Encoding:\r\nContent-Length: 1\r\n"),
-        get("/", "Transfer-Encoding: \r\n"),
-        get("/", "Content-Length: 99999999999999999999\r\n"), get("/", "A: \x01\x01\r\n")}) {
+        get("/", "Transfer-Encoding: \r\n"), get("/", "Content-Length: 99999999999999999999\r\n"),
+        get("/", "A: \x01\x01\r\n")}) {
     CAPTURE(bytes);
     CHECK(events_of(bytes) == "400");
   }

@@ -1,4 +1,4 @@
-// Wires on a ring: their owners must see what they would see on epoll.
+// Tests that a Wire (a socket) behaves the same for its owner on io_uring as on epoll.
 #include "proxy/net/io_ring.h"
 
 #include <netinet/in.h>
@@ -70,7 +70,8 @@ struct End {
   }
 };
 
-// Runs steps on a ring. Each is repeated once a turn until it returns true.
+// Runs a test's steps on an io_uring. Each step is called once per loop iteration until it returns
+// true.
 class Script {
  public:
   std::deque<End> ends;
@@ -87,7 +88,7 @@ class Script {
   void then(const std::function<void()>& step) {
     until([step] { return step(), true; });
   }
-  // Sends small messages until the ring receives for every wire.
+  // Sends small messages until every Wire receives through io_uring.
   void warm_up() {
     for (size_t round = 1; round <= 9; ++round) {
       then([this] { std::ranges::for_each(ends, [](End& end) { end.say("w"); }); });

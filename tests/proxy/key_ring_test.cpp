@@ -37,7 +37,7 @@ struct Ring {
   }
 };
 
-// Byte by byte, so that the first message arrives in pieces.
+// Runs the handshake byte by byte, so that the first message arrives in pieces.
 bool shake(SecureChannel& opener, SecureChannel& acceptor) {
   const auto pass = [](SecureChannel& from, SecureChannel& to) {
     const std::string wire(from.wire());
@@ -82,7 +82,8 @@ TEST_CASE("the old key stays for a voter that is away and on a node that is cut 
   stage.gets_new(stage.nodes[0]);
   stage.nodes[1].alive = false;
   CHECK_FALSE(stage.retires_within(100));
-  CHECK(stage.ring.key_for("c:1").empty());  // it may come back with either
+  // The absent voter may return with either key, so no single key is chosen for it.
+  CHECK(stage.ring.key_for("c:1").empty());
   stage.nodes.clear();
   CHECK_FALSE(stage.retires_within(100));
   CHECK(stage.retires_within(1, seconds(200)));

@@ -1,4 +1,4 @@
-// When a link is given up, on short lines and on long ones; in virtual time.
+// Tests when a link between nodes times out, with short and long round trips, in virtual time.
 #include "proxy/peer/link_timeouts.h"
 
 #include "tests/catch.h"
@@ -8,8 +8,9 @@ namespace {
 
 using Due = LinkTimeouts::Due;
 
-// A link whose peer has answered every PING for a minute, and whose TCP is silent from then on.
-// Returns how long that lasts. Gossip's pings are answered for `vouched_ms` of it.
+// Simulates a link whose peer answers every PING for a minute, and then falls silent on TCP.
+// Returns the milliseconds of silence until the link is given up. The peer still answers gossip's
+// pings for the first `vouched_ms` of them.
 std::uint64_t silence_borne_ms(std::uint64_t round_trip_ms, std::uint64_t vouched_ms) {
   constexpr std::uint64_t kSilentFromMs = 60'000;
   LinkTimeouts timeouts;
@@ -53,7 +54,7 @@ TEST_CASE("a peer is silent 20 ms and three round trips after the first bytes th
 TEST_CASE("a slow command costs one PING, whose answer ends the doubt") {
   SilenceProbe probe;
   probe.on_sent({}, 1000);
-  probe.on_due({}, 5000);  // this process has stood still
+  probe.on_due({}, 5000);  // this process was itself paused
   CHECK(probe.pings());
   CHECK(!probe.on_heard());
   CHECK(probe.on_due({}, 9000) == 0);

@@ -29,7 +29,8 @@ Event event_named(const std::string& name, const std::string& title, Instant at 
   return {0, at, Tone::kPlain, name, title, ""};
 }
 
-// A viewer with 10 writes a second and another member with 100, whose clock is ahead by `skew`.
+// Two members. The one that shows the status page (the viewer) has 10 writes a second. The other
+// has 100, and its clock is ahead by `skew`.
 struct TwoNodes {
   Instant now = kMorning;
   Duration skew;

@@ -17,7 +17,8 @@ TEST_CASE("a command that began a large burst begins bulk, until a small one fol
   CHECK_FALSE(load.begins_bulk({0, 0, kSet, 1'000}));
   CHECK_FALSE(load.begins_bulk({100, 1'000'000, kIncr, 20}));
   CHECK(load.begins_bulk({101, 1'000'030, kSet, 20}));
-  CHECK(load.begins_bulk({101, 1'000'030, kSet, 20}));  // it has waited, and comes again
+  // The same request is dispatched again after a wait, and gets the same answer.
+  CHECK(load.begins_bulk({101, 1'000'030, kSet, 20}));
   CHECK_FALSE(load.begins_bulk({102, 1'000'060, kSet, 20}));
 }
 

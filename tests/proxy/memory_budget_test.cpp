@@ -84,7 +84,7 @@ TEST_CASE_METHOD(TwoWorkers, "the worker that finds the excess leaves it to the 
 
 TEST_CASE_METHOD(TwoWorkers, "a stalled crowd goes before a client that is busy with more") {
   for (uint32_t i = 1; i <= 60; ++i) one.hold(i, kMiB, true);
-  one.hold(0, 2 * kMiB);  // idle, with many channels
+  one.hold(0, 2 * kMiB);  // models an idle client with many subscriptions
   one.enforce(1000);
   one.hold(99, 8 * kMiB, true);
   one.enforce(1000 + kStandsStillMs);

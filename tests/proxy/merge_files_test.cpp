@@ -141,7 +141,7 @@ TEST_CASE("merge: files are taken in the order in which they were saved") {
   CHECK(pending_tails(folder.path) == paths);
 }
 
-// --- with a Redis that is played -----------------------------------------------------------------
+// --- with a fake Redis
 
 // Answers each command with the bytes that `answer` gives, a few at a time.
 class PlayedRedis final : public Channel {
@@ -169,7 +169,8 @@ class PlayedRedis final : public Channel {
   std::string unread_;
 };
 
-// Of a primary of the lineage "b", whose backlog holds all up to `offset`.
+// Returns the INFO reply of a primary with the replication id "b", whose backlog holds the whole
+// stream up to `offset`.
 std::string info_reply(std::uint64_t offset) {
   const std::string text =
       "run_id:process\r\nrole:master\r\nmaster_replid:b\r\nrepl_backlog_active:1\r\n"

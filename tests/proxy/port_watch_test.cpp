@@ -1,4 +1,5 @@
-// Which nodes count as unreached, on real sockets and with a loop that gets no time to run.
+// Tests which nodes count as unreachable by TCP. It uses real sockets, and also stalls the event
+// loop.
 #include "proxy/group/network/port_watch.h"
 
 #include <poll.h>
@@ -14,7 +15,7 @@ namespace azimuth::port_watch_test {
 
 namespace {
 
-// A TCP port on loopback, and a watch over the node that has it.
+// A TCP port on loopback, and a PortWatch that checks the node at that port.
 struct Stage {
   explicit Stage(bool votes) {
     REQUIRE(uv_loop_init(&loop) == 0);

@@ -1,4 +1,5 @@
-// Stamps: which answer may stand in for which HELLO.
+// A user who may not run ROLE sends HELLO instead, and azimuth runs ROLE on another connection.
+// These tests check which ROLE reply (a Stamp) may replace which HELLO reply.
 #include "proxy/redis/position_stamps.h"
 
 #include <string>

@@ -1,4 +1,5 @@
-// Who causes the load: sampling, rankings and their way between nodes, and MONITOR's log of reads.
+// Tests the ranking of the busiest clients and keys: sampling, and sending rankings between nodes.
+// Also tests the log of replica reads for MONITOR.
 #include "proxy/live/ranking.h"
 
 #include <algorithm>

@@ -21,7 +21,8 @@ Handshake handshake_for(int32_t db, std::optional<RedisProof> proof = std::nullo
   return {{2, false, "", "", db}, std::move(proof)};
 }
 
-// Feeds pieces of `step` bytes until something happens. What was taken is removed from `bytes`.
+// Feeds pieces of `step` bytes until the handshake reports an event. Consumed bytes are removed
+// from `bytes`.
 Progress feed(Handshake& handshake, std::string& bytes, size_t step = SIZE_MAX) {
   Progress progress = Progress::kNeedMore;
   while (progress == Progress::kNeedMore && !bytes.empty()) {
@@ -42,7 +43,7 @@ TEST_CASE("Handshake sends the proof, HELLO, the login and SELECT, as far as the
   const std::string login = "*5\r\n" + bulk("hellO") + bulk("3") + bulk("AUTH") + bulk("app") +
                             bulk("secret") + "*2\r\n" + bulk("selecT") + bulk("5");
   CHECK(Handshake(terms, std::nullopt).request() == login);
-  // A login waits for the answer to the proof.
+  // The login is not sent until Redis has answered the check of its run_id (RedisProof).
   CHECK(Handshake(terms, proof).request() == proof.request());
   CHECK(Handshake(terms, proof).after_proof() == login);
 }
@@ -155,7 +156,7 @@ TEST_CASE("Connector gives up once in an outage, and forgets the outage when it 
   Connector connector;
   CHECK_FALSE(connector.gives_up(900, 500));
   connector.count_outage_from(1000);
-  connector.count_outage_from(900);  // never backwards
+  connector.count_outage_from(900);  // an earlier start time is ignored
   CHECK_FALSE(connector.gives_up(1499, 500));
   CHECK(connector.gives_up(1500, 500));
   CHECK_FALSE(connector.gives_up(1501, 500));
@@ -238,7 +239,7 @@ bool is_blank(const ReplyIntake& intake) {
          intake.kept_bytes() == 0 && intake.body_left() == 0 && !intake.partly_delivered();
 }
 
-// A subscribed connection whose replies all have one fate.
+// A subscribed connection that handles all its replies in the same way.
 struct Subscriber {
   struct Seen {
     Frame frame;

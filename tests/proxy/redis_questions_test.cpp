@@ -1,5 +1,6 @@
-// The parts that put questions or a fence among a connection's requests: QuorumHold, HandOverHold,
-// PositionTags, ReadGates and ClientWait.
+// Tests the classes that insert azimuth's own commands ("questions") among a connection's requests,
+// or stop sending at a byte offset (a "fence"): QuorumHold, HandOverHold, PositionTags, ReadGates
+// and ClientWait.
 #include <string>
 #include <vector>
 
@@ -194,7 +195,9 @@ TEST_CASE_METHOD(Holds, "QuorumHold counts and frees the replies of each client"
 
 TEST_CASE("HandOverHold stops at the next clean place, wherever sending has got to") {
   const size_t role = kRole.size();
-  const size_t clean[] = {0, 4, 23 + role, 27 + role};  // EXEC needs the question behind the SET
+  // The offsets at which sending may stop. After EXEC, it must go on to the ROLE after the next
+  // SET.
+  const size_t clean[] = {0, 4, 23 + role, 27 + role};
   for (size_t sent = 0, next = 0; sent <= clean[3]; ++sent) {
     CAPTURE(sent);
     if (sent > clean[next]) ++next;
@@ -412,7 +415,7 @@ struct Waiting : Queued {
   const Entry request = command(CommandId::kWait, Topic::kBlocking, 7);
   bool tapped = false;
 
-  // The client sends `args` at 1000 ms, and may not publish.
+  // At 1000 ms, a client without the right to PUBLISH sends `args`.
   void begin(const std::vector<std::string_view>& args, const std::string& version = "7.2.4") {
     wait.prepare(args, 3, 1000, tapped, true);
     wait.on_version("%2\r\n" + bulk("server") + bulk("redis") + bulk("version") + bulk(version));

@@ -1,4 +1,4 @@
-// What is shown of a node that was taken out.
+// Tests how the status shows a member that an operator has removed.
 #include <string>
 #include <vector>
 

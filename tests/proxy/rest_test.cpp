@@ -1,4 +1,4 @@
-// proxy/rest. Every example is translated whole, and byte by byte.
+// Tests the translators of proxy/rest. Every example is translated both whole and byte by byte.
 #include <string>
 #include <vector>
 
@@ -16,7 +16,8 @@ using Words = std::vector<std::string_view>;
 
 std::string resp(const Words& words) { return encode_request(words); }
 
-// The request's commands, or the status of its failure. Each piece is moved out of memory.
+// Returns the request's commands, or the HTTP status if it fails. The commands are moved out of
+// memory after each `piece` bytes, as for a large request.
 std::string translate_in(std::string_view request, size_t piece) {
   using Event = HttpReader::Event;
   Scripts scripts;
@@ -211,7 +212,7 @@ TEST_CASE("REST: 10,000 guesses a second cost 100 logins, and accepted tokens go
     logins.forget_unused(i / 10);
     ++asked;
   }
-  CHECK(asked == 1100);  // ten seconds, and the first burst
+  CHECK(asked == 1100);  // the budget of ten seconds, plus the initial burst
   CHECK(logins.check("new", 9999, 0, false) == Logins::Verdict::kOverBudget);
   CHECK(logins.check("good", 9999, 0, false) == Logins::Verdict::kAsk);
 }

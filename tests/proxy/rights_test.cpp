@@ -1,4 +1,4 @@
-// The replies are those of real servers.
+// Tests the comparison of a user's rights at two servers, with replies recorded from real servers.
 #include "proxy/redis/rights.h"
 
 #include <string>

@@ -252,7 +252,8 @@ TEST_CASE("I6: salvage neither repeats nor denies a write that may have run") {
   for (unsigned seed = 1; seed <= 2000; ++seed) {
     Pipeline line(seed);
     std::string received = line.send(line.below(line.queue.end() + 1));
-    if (line.below(3) == 0) {  // a far node passed on less than it was sent
+    // A remote node has passed only a part of the sent bytes on to Redis.
+    if (line.below(3) == 0) {
       received.resize(line.below(received.size() + 1));
       line.queue.sent_only_to(received.size());
     }
@@ -298,7 +299,7 @@ TEST_CASE("first_to_resend repeats refused requests in order, and no write that 
   CHECK(resent({refused, wrote}) == 0);
   CHECK(resent({refused, wrote, refused}) == 1);
   CHECK(resent({refused, read_uncopied}) == 0);
-  // A transaction goes whole or not at all.
+  // A transaction is sent again whole or not at all.
   CHECK(resent({wrote, multi, queued, unqueued, aborted, read}) == 5);
   CHECK(resent({multi, unqueued, queued}) == 3);
   CHECK(resent({refused, multi, queued}) == 3);

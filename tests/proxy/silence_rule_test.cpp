@@ -9,7 +9,7 @@ TEST_CASE("a connection is dead only after the limit, and after several unanswer
   CHECK(rule.is_dead({.heard_ms = 4900, .probes = 9}));
   CHECK(rule.is_dead({.heard_ms = 4900, .sent_ms = 700, .retransmits = 8}));
   CHECK_FALSE(rule.is_dead({.heard_ms = 4000, .probes = 9}));
-  // A window that stays full is probed ever more rarely.
+  // TCP probes a full receive window at growing intervals, so a long silence is normal then.
   CHECK_FALSE(rule.is_dead({.heard_ms = 100'000, .sent_ms = 200'000, .probes = 1}));
 }
 

@@ -1,4 +1,4 @@
-// The rules of a stream's window, played on a line in simulated milliseconds.
+// Tests a stream's flow-control window on a simulated network link, in steps of a millisecond.
 #include "proxy/peer/stream_window.h"
 
 #include <deque>
@@ -25,13 +25,14 @@ struct Flow {
   std::int64_t now_ms = 0;
   std::deque<Piece> data, credits;
   std::size_t sent_lately = 0, taken = 0;
-  std::size_t kept = 0, kept_most = 0;  // for the user
+  // The bytes that the receiver has buffered for its consumer, now and at the peak.
+  std::size_t kept = 0, kept_most = 0;
 
   explicit Flow(Taker taker, std::size_t first = kStreamWindowBytes)
       : window(first, taker), credit(first) {}
 
   std::size_t size() const { return window.first() + window.grown(); }
-  // The rate at which the user has taken bytes in that time.
+  // Runs for `ms` milliseconds, and returns the consumer's rate in bytes per millisecond.
   std::size_t run(std::size_t ms) {
     const std::size_t before = taken;
     for (std::size_t i = 0; i < ms; ++i, ++now_ms) {

@@ -17,7 +17,7 @@
 namespace azimuth::stage::tls_wire_test {
 namespace {
 
-// Both sides of a self-signed certificate for the name "node".
+// Returns client and server contexts that use a self-signed certificate for the name "node".
 TlsContexts self_signed_contexts() {
   const CertificateFiles files;
   const Signed own = sign({});
@@ -123,7 +123,7 @@ TEST_CASE("a session does not resume once its client certificate has expired") {
   const Signed client = sign({.until_s = until_s});
   SSL_CTX_use_certificate(contexts.redis->contents().openssl.get(), client.certificate.get());
   SSL_CTX_use_PrivateKey(contexts.redis->contents().openssl.get(), client.key.get());
-  // Full handshakes pass, as they did while it was valid.
+  // Accept the certificate in every full handshake, as if it were still valid at that time.
   SSL_CTX_set_verify(contexts.listener(0)->contents().openssl.get(), SSL_VERIFY_PEER,
                      [](int, X509_STORE_CTX*) { return 1; });
   CHECK_FALSE(resumes(contexts));
@@ -160,7 +160,7 @@ TEST_CASE("input inside a TLS session is reported, but only while it is watched"
   pair.server.bite = 1;
   pair.server.set_reading(false);
   REQUIRE(pair.client.socket->write("abcdef") == 6);
-  CHECK(pair.server.socket->has_input());  // which empties the socket
+  CHECK(pair.server.socket->has_input());  // this call drains the kernel's socket buffer
   pair.loop.turn();
   CHECK(pair.server.heard.empty());
   pair.server.set_reading(true);

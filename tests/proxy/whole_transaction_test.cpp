@@ -1,4 +1,5 @@
-// The replies to a transaction that travels as one request, and who may follow it.
+// Tests the replies to a transaction that is queued as one request, and when other requests may be
+// sent after it.
 #include "proxy/redis/whole_transaction.h"
 
 #include <string>

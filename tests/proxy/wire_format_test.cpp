@@ -44,7 +44,7 @@ struct Values {
   Electorate electorate() { return {n(), n(), {text(), text()}, {text()}, text()}; }
 };
 
-// Decodes the bytes, and encodes the result. Nothing if the decoder refuses the bytes.
+// Decodes the bytes and encodes the result again. Returns nothing if the decoder rejects them.
 using Recode = std::function<std::optional<std::string>(std::string_view)>;
 
 std::string hex(std::string_view bytes) {
@@ -56,7 +56,8 @@ std::string hex(std::string_view bytes) {
   return text;
 }
 
-// Each byte in turn becomes a number at a limit, or the length of a text that is at a limit.
+// Records how the decoder treats damaged samples. Each byte in turn is replaced by boundary
+// numbers, and each text is lengthened to boundary sizes.
 std::string answers_to_damage(const std::string& bytes, const Recode& recode) {
   std::string answers;
   const auto note = [&](const std::string& input) {
@@ -74,7 +75,8 @@ std::string answers_to_damage(const std::string& bytes, const Recode& recode) {
     for (const unsigned bits : {5U, 8U, 16U, 32U, 50U}) {
       for (const unsigned less : {0U, 1U}) replace((std::uint64_t{1} << bits) - less, 0);
     }
-    if (bytes[at] != 2) continue;  // the length of each text of a sample
+    // Every text in a sample has two bytes, so only a 2 can be the length of a text.
+    if (bytes[at] != 2) continue;
     for (const std::size_t most :
          std::initializer_list<std::size_t>{16, 40, kNameBytesMax, kReasonBytesMax / 2,
                                             kReasonBytesMax, kKiB, config::kChangeBytesMax, kMiB}) {
@@ -217,7 +219,7 @@ std::string first_payload(std::string_view file) {
   return std::string(WireReader(file.substr(kStoreHeader.size())).text(file.size()));
 }
 
-// A journal takes its content only from a running node, hence the casts.
+// The casts are needed because only a running node can normally fill a journal.
 std::string bytes_of(const live::Excerpt& excerpt) {
   live::Journal journal;
   const_cast<live::Vitals&>(journal.vitals()) = excerpt.vitals;
@@ -281,7 +283,7 @@ TEST_CASE("gossip keeps its bytes") {
                                  {{node_record(v), {v.text(), v.text()}}}});
   };
   pin("gossip", packet, recode_gossip);
-  // The record alone, so that the length of its block follows each change.
+  // Only the record is damaged, so that the length of the enclosing block can be kept correct.
   const std::string head("\x01\x01\x03\x01\x00\x00", 6);
   const auto record_in = [](std::string_view bytes) {
     WireReader in(bytes.substr(2));
@@ -402,7 +404,7 @@ TEST_CASE("the messages about users and settings keep their bytes") {
 
 TEST_CASE("the file cluster.config keeps its bytes") {
   pin("config.file", store_file, recode_store);
-  // The payload alone, so that the hash of its frame follows each change.
+  // Only the payload is damaged, so that the hash of the enclosing frame can be kept correct.
   pin(
       "config.frame", [](Values v) { return first_payload(store_file(v)); },
       [](std::string_view payload) {

@@ -1,4 +1,5 @@
-// What a listener claims to be. Real cluster clients try it in tests/e2e/shard_map_test.py.
+// Tests which kind of server a listener claims to be. tests/e2e/shard_map_test.py does the same
+// with real Redis Cluster clients.
 #include "router/emulated_mode.h"
 
 #include <string>

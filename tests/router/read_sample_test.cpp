@@ -43,7 +43,7 @@ TEST_CASE("the keys that a read names") {
   }
 }
 
-// What readers ask, and how often each key comes to the primary.
+// Simulates clients' reads, and counts how often the sample sends each key to the primary.
 struct Reading {
   explicit Reading(std::uint64_t seed = 7) : sample(seed) {}
 
@@ -107,7 +107,7 @@ TEST_CASE(
   const std::string long_key(1000, 'k');
   constexpr std::uint64_t kSeconds = 60;
   for (std::uint64_t ms = 0; ms < kSeconds * 1000; ms += 5) {
-    // In the same order each time.
+    // The keys are read in the same order each time.
     for (int i = 0; i < 160; ++i) reading.read({"GET", i % 8 != 0 ? "hot" : "warm"});
     reading.read({"GET", "cold"});
     reading.read({"GET", long_key});
@@ -135,12 +135,15 @@ TEST_CASE("a burst that fits a second's share is counted whole") {
 TEST_CASE("all parts of a pipeline are counted alike, within the share") {
   struct Load {
     const char* name;
-    std::size_t reads, reads_per_tick;  // of a pipeline; a tick is 5 ms
+    // The reads in one pipeline, and how many of them arrive in each tick of 5 ms.
+    std::size_t reads, reads_per_tick;
     std::size_t every_ms;
-    int spread_percent = 15;  // between the parts that are counted most and least
+    // The allowed difference between the most and the least sampled parts of the pipeline.
+    int spread_percent = 15;
     bool mget = false;
   };
-  // The start of a long burst also gets the periods that pass before its end has come.
+  // The start of a long burst is sampled more often, because some sampling periods pass before the
+  // burst's end arrives.
   const Load load =
       GENERATE(Load{"a page", 400, 400, 500}, Load{"rare bursts", 20'000, 20'000, 5000},
                Load{"bursts over several periods", 12'000, 100, 3000, 75},
@@ -168,7 +171,8 @@ TEST_CASE("all parts of a pipeline are counted alike, within the share") {
   CHECK(least >= 1000);
   CHECK(100 * (most - least) <= load.spread_percent * least);
   CHECK(reading.cost <= (kSeconds + 1) * kShare);
-  CHECK(reading.drawn <= 2 * kSeconds * kShare);  // each costs this node time
+  // The number of samples is bounded, because each one costs this node CPU time.
+  CHECK(reading.drawn <= 2 * kSeconds * kShare);
 }
 
 TEST_CASE("a user who reads little is counted beside one who reads much") {

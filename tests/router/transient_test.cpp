@@ -39,9 +39,11 @@ TEST_CASE("I14: the hold counts from the first refusal of an outage") {
     CHECK_FALSE(outage.outlasts(kHoldMs, now));
   }
   CHECK(outage.outlasts(kHoldMs, 15'000));
-  CHECK(outage.outlasts(kHoldMs, 19'000));  // a client that seldom asks
+  // It is still the same outage if a client asks only after a long pause.
+  CHECK(outage.outlasts(kHoldMs, 19'000));
   for (std::uint64_t now = 24'000; now < 60'000; now += 2000) {
-    CHECK_FALSE(outage.outlasts(kHoldMs, now));  // moments that do not add up
+    // Separate short refusals do not add up to one outage.
+    CHECK_FALSE(outage.outlasts(kHoldMs, now));
   }
 }
 

@@ -11,7 +11,7 @@ using azimuth::MonitorFilter;
 
 namespace {
 
-// What a client sees of `said` where it comes in pieces of `size` bytes.
+// Returns what a client sees of Redis's output `said`, if that arrives in pieces of `size` bytes.
 std::string seen(const std::string& said, size_t size) {
   MonitorFilter filter;
   std::string kept, out;
@@ -35,7 +35,8 @@ TEST_CASE("azimuth's own commands are spelled as nobody spells them") {
         "*3\r\n$4\r\nwaiT\r\n$1\r\n1\r\n$1\r\n0\r\n");
   CHECK(azimuth::is_own_name("scripT"));
   CHECK(azimuth::forwarded_name("scripT") == "script");
-  for (const char* name : {"ROLE", "role", "Role", "rOLE", "roLE", "E", "", "client|lisT", "flushalL"}) {
+  for (const char* name :
+       {"ROLE", "role", "Role", "rOLE", "roLE", "E", "", "client|lisT", "flushalL"}) {
     INFO(name);
     CHECK_FALSE(azimuth::is_own_name(name));
   }

@@ -58,7 +58,8 @@ TEST_CASE("only the answer of one who may is a yes") {
   CHECK(asked({"AZIMUTH", "STATUS"}) == "INFO");
   CHECK(says_yes(Args{"AZIMUTH", "STATUS"}, "-NOPERM this user has no permissions\r\n"));
   CHECK_FALSE(says_yes(Args{"AZIMUTH", "STATUS"}, "-NOAUTH Authentication required.\r\n"));
-  // Redis does not answer an empty question, and the next reply would be taken for the answer.
+  // The check must never be an empty command. Redis would not answer it, so the next reply would be
+  // mistaken for its answer.
   CHECK(asked({"AZIMUTH", "NOSUCH"}) == "AZIMUTH");
   CHECK_FALSE(says_yes(Args{"AZIMUTH", "NOSUCH"}, "+OK\r\n"));
 }

@@ -19,7 +19,8 @@ std::string sscan(const std::string& cursor) {
   return encode_request(std::vector<std::string_view>{"SSCAN", "key", cursor, "COUNT", "5"});
 }
 
-// The cursor that a client gets for `sent`, if `server` answers with `own`.
+// Returns the cursor that a client gets after sending the cursor `sent`, if `server` answers with
+// the cursor `own`.
 std::string next(const std::string& sent, CursorMark server, const std::string& own) {
   const std::uint32_t state = read_scan_request(sscan(sent), true).state;
   return std::to_string(
@@ -91,7 +92,7 @@ TEST_CASE("a scan goes on at its server, and starts again at another") {
   const std::string first = next("0", kOne, "12");
   CHECK(read_scan_request(sscan(first), true).bytes == sscan("12"));
   CHECK(next(first, kOne, "0") == "0");
-  CHECK(next(first, 0, "12") == first);  // the server has not told who it is
+  CHECK(next(first, 0, "12") == first);  // 0 means that the server's identity is unknown
   for (const char* own : {"0", "33"}) {
     const std::string again = next(first, kOther, own);
     CHECK(again != "0");
