@@ -46,6 +46,9 @@ AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium fonts-inter"
 AZIMUTH_CHECK_PACKAGES="ccache clang libclang-rt-dev clang-tidy python3-flake8 mypy shellcheck spin"
 # For tests/packaging: manifests, a bare root file system, the image, the manual page, systemd-analyze.
 AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_CPACK_PACKAGES python3-yaml debootstrap buildah groff-base systemd"
+# To push a release to a registry on loopback, and to pull it back.
+AZIMUTH_PUBLISH_TEST_PACKAGES="docker-registry skopeo busybox|busybox-static"
+AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_PUBLISH_TEST_PACKAGES"
 
 azimuth_say() { printf '== %s\n' "$*"; }
 azimuth_die() {
@@ -108,8 +111,8 @@ azimuth_runtime_packages() {
 }
 
 # Installs what is missing of the packages named; without apt, it lists them and leaves the check to the build.
-# The packages of Redis and HAProxy would start a server, now and at every boot: while they install, a policy-rc.d
-# lets no service start, and these two stay disabled. One that was installed before is left exactly as it is.
+# The packages of Redis, HAProxy and the registry would start a server, now and at every boot: while they install, a
+# policy-rc.d lets no service start, and these stay disabled. One that was installed before is left exactly as it is.
 azimuth_install() {
   if ! azimuth_has apt-get || ! azimuth_has dpkg-query; then
     azimuth_say "there is no apt-get here, so install these yourself (the names are Debian's): $(azimuth_in_words "$@")"
@@ -138,7 +141,7 @@ azimuth_install() {
     trap 'rm -f "$log"; [ -z "$own_policy" ] || $sudo rm -f "$policy"' EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM HUP
-    services=$(printf '%s\n' "$@" | grep -x -e redis-server -e redis-redisearch -e haproxy || true)
+    services=$(printf '%s\n' "$@" | grep -x -e redis-server -e redis-redisearch -e haproxy -e docker-registry || true)
     if [ -n "$services" ] && [ ! -e "$policy" ]; then
       own_policy=yes
       printf '#!/bin/sh\nexit 101\n' | $sudo sh -c "cat >$policy && chmod 755 $policy" || exit 1

@@ -1,5 +1,5 @@
-# Publishes the files of examples/packaging/release.sh as a GitHub release, for a tag such as v1.2.3, once the
-# tests have passed.
+# Runs for a tag such as v1.2.3. Once the tests have passed, it publishes the files of examples/packaging/release.sh as a
+# GitHub release, and pushes both images and the chart to the repository's registry. See examples/packaging/README.md.
 name: release
 
 on:
@@ -58,3 +58,35 @@ jobs:
         run: |
           sha256sum --check SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes azimuth* SHA256SUMS
+
+  push:
+    needs: [tests, build]
+    runs-on: ubuntu-24.04 # This runner comes with Helm.
+    timeout-minutes: 30
+    concurrency: push-${{ github.ref }}
+    permissions:
+      contents: read
+      packages: write
+    env:
+      REGISTRY_HOST: ${{ vars.REGISTRY_HOST }}
+    steps:
+      - name: Check that the registry is named
+        run: |
+          : "${REGISTRY_HOST:?set this repository variable to the host of the GitHub Container Registry, and rerun this job}"
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: dist
+          path: build/dist
+      - name: Install the image tools, and the emulator that builds for arm64
+        run: sudo apt-get update -qq && sudo apt-get install -y -qq skopeo buildah qemu-user-static
+      - name: Push the images and the chart
+        env:
+          REGISTRY_USER: ${{ github.actor }}
+          REGISTRY_PASSWORD: ${{ github.token }}
+        run: |
+          (cd build/dist && sha256sum --check SHA256SUMS)
+          unset XDG_CONFIG_HOME XDG_RUNTIME_DIR # Root's buildah must not use the folders of the runner's user.
+          sudo --preserve-env --set-home examples/packaging/publish.sh build/dist "$REGISTRY_HOST/$GITHUB_REPOSITORY"

@@ -225,6 +225,11 @@ def the_image_has_both_architectures_and_runs(stage: Stage) -> None:
 
 
 @test
+def the_images_and_the_chart_come_back_from_a_registry(stage: Stage) -> None:
+    passes("packaging/publish_test.py", "--azimuth", binary("amd64"), "--release", release)
+
+
+@test
 def the_arm64_binary_answers_like_redis(stage: Stage) -> None:
     emulated = wrapper(f"qemu-aarch64 {binary('arm64')}")
     passes("e2e/differential_test.py", "--azimuth", emulated, "--commands", 60000)
@@ -248,7 +253,8 @@ if __name__ == "__main__":
     release = pathlib.Path(harness.parse_options(__doc__, add_options).release).resolve()
     if os.geteuid() != 0 or subprocess.run(["unshare", "--net", "chroot", "/", "true"]).returncode != 0:
         skip("this takes root, and the right to chroot and to make a network namespace")
-    run("sh", "-c", '. tests/packages.sh; azimuth_install qemu-user skopeo', cwd=REPOSITORY)
+    run("sh", "-c", '. tests/packages.sh; azimuth_install qemu-user buildah $AZIMUTH_PUBLISH_TEST_PACKAGES',
+        cwd=REPOSITORY)
     if not (release / "SHA256SUMS").exists():
         subprocess.run([REPOSITORY / "examples/packaging/release.sh", release], check=True)
     if shutil.which("actionlint"):

@@ -2,6 +2,7 @@
 """GitHub's workflows: actionlint accepts them, and nothing is published before the tests have passed."""
 # load: 5 s, 25 % of a core
 # checks: release
+import re
 from typing import Any
 
 import yaml  # type: ignore[import]
@@ -26,7 +27,17 @@ def actionlint_finds_nothing(_: Stage) -> None:
 @test
 def a_release_waits_for_the_tests(_: Stage) -> None:
     jobs = jobs_of("release.yml")
-    assert "./.github/workflows/tests.yml" in [jobs[name].get("uses") for name in jobs["publish"]["needs"]]
+    writers = [name for name, job in jobs.items() if "write" in job.get("permissions", {}).values()]
+    assert writers == ["publish", "push"]
+    for writer in writers:
+        assert "./.github/workflows/tests.yml" in [jobs[name].get("uses") for name in jobs[writer]["needs"]]
+
+
+@test
+def no_secret_is_written_into_a_command(_: Stage) -> None:
+    for job in jobs_of("release.yml").values():
+        for step in job.get("steps", []):
+            assert not re.search(r"\$\{\{|\$\{?\w*(TOKEN|PASSWORD)", step.get("run", "")), step
 
 
 if __name__ == "__main__":

@@ -10,7 +10,8 @@ commonLabels: {}                        # of every object and pod
 # Whether global.imageRegistry, global.imagePullSecrets, global.storageClass and global.redis.password apply. The values below win.
 useGlobals:                             # empty: true, except in a release from before chart 0.3.0 that has global.imageRegistry
 
-# Azimuth's image: "NAME:TAG", or {registry, repository, tag, digest, pullPolicy}. Empty: azimuth:latest.
+# Azimuth's image: "NAME:TAG", or {registry, repository, tag, digest, pullPolicy}.
+# Empty: azimuth:latest. A chart from a registry uses the image that was published with it.
 image:
 imagePullSecrets: []                    # names, or [{name: NAME}]
 

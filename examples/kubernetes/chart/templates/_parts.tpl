@@ -159,7 +159,20 @@ image: {{ quote $image }}
 imagePullPolicy: {{ $policy }}
 {{- end }}
 
-{{- define "azimuth.ownImage" }}{{ include "azimuth.image" (list . .Values.image "azimuth" "latest") }}{{ end }}
+{{/*
+Azimuth's image. examples/packaging/publish.sh writes the default registry and tag into the Chart.yaml of a published chart.
+They are not in values.yaml, because `helm upgrade --reuse-values` would then keep the image of the previous chart.
+*/}}
+{{- define "azimuth.ownImage" }}
+{{- $image := .Values.image | default dict }}
+{{- if kindIs "map" $image }}
+{{- if not (or $image.registry $image.repository (include "azimuth.globals" . | fromYaml).registry) }}
+{{- $image = set (deepCopy $image) "registry" (index (.Chart.Annotations | default dict) "azimuth/registry") }}
+{{- end }}
+{{- end }}
+{{- include "azimuth.image" (list . $image "azimuth" (.Chart.AppVersion | default "latest")) }}
+{{- end }}
+
 {{- define "azimuth.redisImage" }}{{ include "azimuth.image" (list . .Values.redis.image "redis" "8.8") }}{{ end }}
 
 {{/* A scalar as text. Helm would write 1000000 from a values file as 1e+06. */}}

@@ -1,0 +1,123 @@
+#!/bin/bash
+# Pushes a release's two images and its Helm chart to a registry. README.md describes the names.
+set -euo pipefail
+shopt -s inherit_errexit
+umask 022
+
+usage() {
+  cat <<'TEXT'
+usage: examples/packaging/publish.sh [--server IMAGE] [--amd64-only] DIR PREFIX
+
+Pushes PREFIX/azimuth, PREFIX/azimuth-redis and the chart PREFIX/charts/azimuth, each tagged with this checkout's version.
+A tag that the registry already has is left as it is. Needs skopeo, buildah and helm.
+
+  DIR             the folder that release.sh has filled
+  PREFIX          a registry and a path, such as registry.example/team; it is changed to lower case
+  --server IMAGE  the stock image that azimuth-redis is built on; by default the Dockerfile's
+  --amd64-only    builds no azimuth-redis for arm64, which needs an emulator (the package qemu-user-static)
+
+Logs in as REGISTRY_USER with REGISTRY_PASSWORD, if these variables are set. Otherwise the tools' own logins apply.
+TEXT
+}
+
+checkout=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
+# shellcheck source=tests/packages.sh
+. "$checkout/tests/packages.sh"
+dockerfile=$checkout/examples/docker/Dockerfile
+version=$(sed -n 's/^project(azimuth VERSION \([^ ]*\).*/\1/p' "$checkout/CMakeLists.txt")
+server=$(sed -n 's/^ARG SERVER=//p' "$dockerfile")
+architectures=(amd64 arm64)
+
+while true; do
+  case $#:${1:-} in
+    *:-h | *:--help) usage; exit 0 ;;
+    [4-9]:--server) server=$2; shift 2 ;;
+    *:--amd64-only) architectures=(amd64); shift ;;
+    2:[!-]*) break ;;
+    *) usage >&2; exit 2 ;;
+  esac
+done
+archive=$1/azimuth-$version-image.tar
+prefix=${2,,}
+prefix=${prefix%/}
+host=${prefix%%/*}
+
+# The tools would take a first part without a dot or a port for an account on Docker Hub, and push there.
+[[ $host == *[.:]* && $prefix =~ ^[a-z0-9.-]+(:[0-9]+)?(/[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*)*$ ]] ||
+  azimuth_die "PREFIX must be a registry's host and a path, such as registry.example/team"
+[ -f "$archive" ] || azimuth_die "$archive is missing; run release.sh of this checkout first"
+for tool in skopeo buildah helm; do
+  azimuth_has $tool || azimuth_die "$tool is not on the PATH"
+done
+
+# The login and buildah's images are kept in a private folder, so that neither stays on the machine.
+scratch=$(mktemp -d)
+builder() { buildah --root "$scratch/storage" --runroot "$scratch/run" --storage-driver vfs "$@"; }
+clean_up() {
+  # Without root, the images' files belong to other user IDs, and only buildah can delete them.
+  [ ! -d "$scratch/storage" ] || builder rmi --all --force >/dev/null || true
+  rm -rf "$scratch"
+}
+trap clean_up EXIT
+
+log_in() {
+  [[ -n ${REGISTRY_USER:-} && -n ${REGISTRY_PASSWORD:-} ]] || azimuth_die "set both REGISTRY_USER and REGISTRY_PASSWORD"
+  export -n REGISTRY_PASSWORD
+  export REGISTRY_AUTH_FILE=$scratch/auth.json HELM_REGISTRY_CONFIG=$scratch/auth.json
+  printf %s "$REGISTRY_PASSWORD" | skopeo login --username "$REGISTRY_USER" --password-stdin "$host" ||
+    azimuth_die "cannot log in to $host as $REGISTRY_USER"
+}
+
+# load IMAGE ARCHITECTURE: copies one architecture of an image from its registry to buildah, and prints the image's ID.
+load() {
+  local folder=$scratch/download
+  skopeo --override-arch "$2" copy --quiet --retry-times 3 "docker://$1" "dir:$folder"
+  # An image that has only one architecture is copied whichever was asked for.
+  [ "$(skopeo inspect --format '{{.Architecture}}' "dir:$folder")" = "$2" ] || azimuth_die "$1 has no image for $2"
+  (cd "$scratch" && builder pull --quiet dir:download)
+}
+
+push_azimuth() { skopeo copy --quiet --retry-times 3 --all "oci-archive:$archive" "docker://$1"; }
+
+# The binary comes from the pushed image azimuth, so both images have the same one, even after a rerun from a new build.
+push_azimuth_redis() {
+  local arch azimuth_id server_id list=localhost/azimuth-redis
+  for arch in "${architectures[@]}"; do
+    azimuth_id=$(load "$prefix/azimuth:$version" "$arch")
+    server_id=$(load "$server" "$arch")
+    # Docker's format keeps the health check, which buildah drops from an OCI image.
+    builder bud --quiet --isolation chroot --format docker --pull-never --platform "linux/$arch" --manifest $list \
+      --file "$dockerfile" --ignorefile "$dockerfile.dockerignore" --target azimuth-redis \
+      --build-arg "AZIMUTH=$azimuth_id" --build-arg "SERVER=$server_id" "$checkout" ||
+      azimuth_die "cannot build azimuth-redis for $arch; after an \"exec format error\", install qemu-user-static"
+  done
+  builder manifest push --quiet --all --format v2s2 $list "docker://$1"
+}
+
+# The chart's template azimuth.ownImage makes the default image from the annotation and the appVersion.
+push_chart() {
+  cp -r "$checkout/examples/kubernetes/chart" "$scratch/chart"
+  echo "annotations: {azimuth/registry: \"$prefix\"}" >>"$scratch/chart/Chart.yaml"
+  helm package "$scratch/chart" --version "$version" --app-version "$version" --destination "$scratch" >/dev/null
+  helm push "$scratch/azimuth-$version.tgz" "oci://${1%/*}"
+}
+
+# publish NAME FUNCTION: calls FUNCTION with the full name and tag, unless the registry has that tag. A published version
+# must never change, and a second build would differ, for example because the stock image has been updated.
+publish() {
+  local target=$prefix/$1:$version error
+  if error=$(skopeo inspect --raw "docker://$target" 2>&1 >/dev/null); then
+    azimuth_say "$target exists, and is left as it is"
+    return
+  fi
+  # Some registries deny access to a name that does not exist yet. If access is really denied, the push fails too.
+  [[ ${error,,} =~ (manifest|name)\ unknown|not\ found|denied|forbidden ]] ||
+    azimuth_die "cannot tell whether $target exists: $error"
+  azimuth_say "pushing $target"
+  "$2" "$target"
+}
+
+[ -z "${REGISTRY_USER:-}${REGISTRY_PASSWORD:-}" ] || log_in
+publish azimuth push_azimuth
+publish azimuth-redis push_azimuth_redis
+publish charts/azimuth push_chart
