@@ -1,5 +1,5 @@
 """Host names with several addresses, both address families, and machines with a second address."""
-# load: 20 s, 30 % of a core
+# load: 20 s, 20 % of a core
 import json
 import os
 import re
@@ -73,7 +73,7 @@ def refusal_of(machine: Machine, *words: str) -> str:
 def findings_at(machine: Machine) -> dict[str, str]:
     doctor = machine.start("azimuth", "doctor", "--json")
     doctor.exit_code()
-    return {each["name"]: each["text"] for each in json.loads(doctor.output())["findings"]}
+    return {each["name"]: each["text"] for each in json.loads(doctor.output())}
 
 
 def assert_reaches(machine: Machine, address: str) -> None:
