@@ -132,7 +132,7 @@ Finding memory_finding(const RedisSight& sight) {
                     "set maxmemory to about 60 % of the memory, or the kernel may kill Redis");
 }
 
-std::string advice_for(const RedisTrouble& trouble) {
+std::string advice_or_log(const RedisTrouble& trouble) {
   return trouble.advice.empty() ? "see the log of that Redis" : trouble.advice;
 }
 
@@ -299,7 +299,7 @@ Finding secret_fails(const std::string& address, const std::string& fault) {
 Finding writes_fail(const std::string& address, const RedisTrouble& why) {
   return problem_of("writes_fail", address,
                     fmt::format("Redis at {} takes no writes: {}", address, why.fact),
-                    advice_for(why));
+                    advice_or_log(why));
 }
 
 Finding stray_redis(const std::string& address, std::uint64_t keys) {
@@ -335,7 +335,7 @@ Finding replica_diverged(const std::string& replica, const std::string& lack) {
 Finding command_refused(const RedisTrouble& refusal) {
   const std::string subject =
       refusal.command.empty() ? refusal.fact : "Redis refuses " + refusal.command;
-  return problem_of("rights", subject, refusal.fact, advice_for(refusal));
+  return problem_of("rights", subject, refusal.fact, advice_or_log(refusal));
 }
 
 Finding rights_finding(const std::string& address, Rights rights) {
