@@ -9,6 +9,7 @@
 #include <exception>
 
 #include "proxy/base/log.h"
+#include "proxy/control/system/file_limit.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/net/host_addresses.h"
 #include "proxy/net/socket.h"
@@ -234,11 +235,11 @@ Outcome HttpServer::listen(const Endpoint& endpoint) {
 }
 
 void HttpServer::on_accept(int fd) {
-  const bool full =
-      connections_.size() >= limits_.connections_max || !may_keep(fd, FileUse::kAdmin);
-  if (full && !connections_.empty()) {
+  while (!connections_.empty() &&
+         (connections_.size() >= limits_.connections_max || !may_keep(fd, FileUse::kAdmin))) {
     connections_.erase(std::ranges::min_element(
         connections_, {}, [](const auto& each) { return each->waiting_since(); }));
+    fd = lower_descriptor(fd);
   }
   connections_.push_back(std::make_unique<Connection>(*this, fd));
 }

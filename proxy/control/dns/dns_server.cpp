@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "proxy/control/system/file_limit.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/net/return_path.h"
 
@@ -79,8 +80,11 @@ bool DnsServer::answer_datagram() {
 
 void DnsServer::on_accept(int fd) {
   tune(fd, 0);
-  const bool full = connections_.size() == kDnsConnectionsMax || !may_keep(fd, FileUse::kShared);
-  if (full && !connections_.empty()) connections_.pop_front();
+  while (!connections_.empty() &&
+         (connections_.size() == kDnsConnectionsMax || !may_keep(fd, FileUse::kShared))) {
+    connections_.pop_front();
+    fd = lower_descriptor(fd);
+  }
   Connection& connection = connections_.emplace_back();
   connection.server = this;
   connection.sender = peer_address(fd);

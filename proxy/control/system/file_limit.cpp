@@ -35,6 +35,13 @@ void raise_open_files(const Settings& settings) {
   watch_open_files(settings);
 }
 
+int lower_descriptor(int fd) {
+  const int copy = ::fcntl(fd, F_DUPFD_CLOEXEC, 0);
+  if (copy < 0) return fd;
+  ::close(std::max(fd, copy));
+  return std::min(fd, copy);
+}
+
 void watch_open_files(const Settings& settings) {
   const int limit = read_open_files_limit(settings.node.workers);
   if (limit == 0) return;

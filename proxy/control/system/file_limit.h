@@ -12,4 +12,8 @@ void raise_open_files(const Settings& settings);
 // Adopts a limit that has changed, as by prlimit(1). Warns if it is too low for limits.clients_max.
 void watch_open_files(const Settings& settings);
 
+// Moves `fd` to the lowest free descriptor, if that is lower, and returns its number. A listener
+// that has closed an old connection for a new one thus stays below its ceiling.
+int lower_descriptor(int fd);
+
 }  // namespace azimuth
