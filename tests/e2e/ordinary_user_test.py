@@ -12,7 +12,7 @@ from typing import Any, Iterator
 import harness
 import sanitizer
 from harness import Stage, free_port, free_ports, only_azimuth, spawn, terminate, wait_until
-from resp import Client, RespError
+from resp import Client
 
 IS_ROOT = os.geteuid() == 0
 UID = 54321  # Like a container's arbitrary user, it has no entry in /etc/passwd.
@@ -67,8 +67,10 @@ def wrap(port: int) -> list[str]:
     return ["wrap", "--", "redis-server", "--port", str(port), "--dbfilename", f"{port}.rdb"]
 
 
-def ask(port: int, *command: str) -> Any:
+def ask(port: int, *command: str, password: str = "") -> Any:
     with Client(("127.0.0.1", port)) as client:
+        if password:
+            client.cmd("AUTH", password)
         return client.cmd(*command)
 
 
@@ -128,9 +130,11 @@ def init_and_join_make_a_cluster(stage: Stage) -> None:
         log = start("a", first, "init")
         token = wait_until(lambda: re.search(r"azimuth join (\S{40,})\s", log.read_text()), 60, "the token")[1]
         start("b", second, "join", token)
-        wait_until(lambda: not isinstance(ask(second, "SET", "k", "v"), RespError), 60, "a write")
-        assert ask(first, "GET", "k") == b"v"
+        password = (user.top / "a/.azimuth/redis.password").read_text().strip()
+        wait_until(lambda: ask(second, "SET", "k", "v", password=password) == "OK", 60, "a write")
+        assert ask(first, "GET", "k", password=password) == b"v"
         with Client(str(user.top / "b/.azimuth/data/redis/redis.sock")) as replica:
+            assert replica.cmd("AUTH", password) == "OK"
             wait_until(lambda: replica.cmd("GET", "k") == b"v", 60, "the copy")
 
 
