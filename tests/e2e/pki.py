@@ -10,13 +10,13 @@ EC = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
 RSA = ("rsa:2048",)
 
 
-def openssl(*words, given=b""):
+def openssl(*words: str, given: bytes = b"") -> bytes:
     done = subprocess.run(["openssl", *words], input=given, capture_output=True, timeout=60)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
-def validity(days):
+def validity(days: int) -> list[str]:
     """The options of `openssl x509` for a certificate that ends so many days from now."""
     if days > 0 or ssl.OPENSSL_VERSION_INFO < (3, 4):
         return ["-days", str(days)]
@@ -31,19 +31,19 @@ class Identity(NamedTuple):
     key: str
     ca: str
 
-    def listen_settings(self):
+    def listen_settings(self) -> list[str]:
         return [f'tls_cert_file="{self.cert}"', f'tls_key_file="{self.key}"']
 
-    def redis_settings(self):
+    def redis_settings(self) -> list[str]:
         return ["tls=true", f'tls_ca_file="{self.ca}"', *self.listen_settings()]
 
-    def server_options(self):
+    def server_options(self) -> list[str]:
         return ["--tls-cert-file", self.cert, "--tls-key-file", self.key, "--tls-ca-cert-file", self.ca]
 
-    def cli_options(self):
+    def cli_options(self) -> list[str]:
         return ["--tls", "--cacert", self.ca, "--cert", self.cert, "--key", self.key]
 
-    def client_context(self, anonymous=False):
+    def client_context(self, anonymous: bool = False) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=self.ca)
         if not anonymous:
             context.load_cert_chain(self.cert, self.key)
@@ -53,7 +53,7 @@ class Identity(NamedTuple):
 class Authority:
     """A CA with a new folder inside `directory`; a root, unless it has a `parent`."""
 
-    def __init__(self, directory, name="ca", parent=None):
+    def __init__(self, directory: str | os.PathLike[str], name: str = "ca", parent: "Authority | None" = None) -> None:
         self.dir = tempfile.mkdtemp(prefix=f"ca-{name}-", dir=directory)
         self.file, self.key = os.path.join(self.dir, "ca.crt"), os.path.join(self.dir, "ca.key")
         openssl("req", "-x509", "-newkey", *EC, "-nodes", "-subj", f"/CN={name}", "-days", "90", "-keyout", self.key,
@@ -70,8 +70,8 @@ class Authority:
         openssl("ca", "-batch", "-notext", "-config", conf.name, "-cert", self.file, "-keyfile", self.key,
                 "-startdate", start, "-days", str(days), "-in", "/dev/stdin", "-out", cert, given=request)
 
-    def issue(self, name="node", days=90, hosts="DNS:localhost,IP:127.0.0.1,IP:::1", usage="serverAuth,clientAuth",
-              kind=EC, age_days=0):
+    def issue(self, name: str = "node", days: int = 90, hosts: str = "DNS:localhost,IP:127.0.0.1,IP:::1",
+              usage: str = "serverAuth,clientAuth", kind: tuple[str, ...] = EC, age_days: int = 0) -> Identity:
         """Replaces the files of an earlier certificate of that name. With `days` -1 it has expired."""
         cert, key = (os.path.join(self.dir, name + ending) for ending in (".crt", ".key"))
         request = openssl("req", "-new", "-newkey", *kind, "-nodes", "-subj", f"/CN={name}", "-keyout", key,
