@@ -280,6 +280,9 @@ def a_server_is_trusted_by_its_fingerprint(stage: Stage) -> None:
     Front(stage, "", servers).wait_not_ready("comes from no trusted CA: see tls_ca_file" + seen)
     front = Front(stage, "", servers + f'tls_fingerprints = ["{wrong}"]')
     front.wait_not_ready("is none of those in tls_fingerprints" + seen)
+    assert "trust it by" in front.get("/status")[1]
+    doctor = [stage.binary, "doctor", "--redis", f"rediss://127.0.0.1:{port}"]
+    wait_until(lambda: b"trust it by" in subprocess.run(doctor, capture_output=True, timeout=60).stdout, 60, "advice")
     front.rest = front.rest.replace(f'"{wrong}"', f'"{wrong}", "{printed}"')
     front.write("")
     front.reload()

@@ -9,8 +9,8 @@ namespace {
 Reasons reasons_in(const Json& list) {
   Reasons reasons;
   for (const Json& each : list) {
-    std::string advice = text_of(each, "advice");
-    advice = advice == "-" ? "" : "; " + advice;
+    const std::string said = text_of(each, "advice");
+    const std::string advice = said == "-" ? "" : "; " + said;
     reasons.add({.code = reason_named(text_of(each, "code")).value_or(WhyCode::kOther),
                  .nodes = texts_of(each, "nodes"),
                  .written = Why::Written{text_of(each, "text"), advice, advice}});
