@@ -5,7 +5,7 @@ kind: Pod
 metadata:
   name: backup-reader
 spec:
-  securityContext:                      # the user that wrote the files
+  securityContext:                      # the pod runs as the user that wrote the backups
     runAsNonRoot: true
     runAsUser: 65532
     runAsGroup: 65532

@@ -1,4 +1,5 @@
-# One job is one cluster. Critical: clients are affected, or will be at a failover. Warning: look at it today.
+# The rules treat each Prometheus job as one cluster. A critical alert means that clients are affected, or will be at the
+# next failover. A warning should be looked at on the same day.
 groups:
   - name: azimuth
     rules:
@@ -71,7 +72,8 @@ groups:
           summary: "{{ $labels.job }} evicts keys, and most lookups miss"
           description: "Raise maxmemory, or cache less."
 
-      # The range keeps the time while the node that took the backup is down. Remove this rule if you need no backups.
+      # The query looks back over a range, so that it finds the last backup even while the node that took it is down. Remove
+      # this rule if you need no backups.
       # The chart's scheduled backups go through a node that is not scraped, so kube-state-metrics reports those.
       - alert: AzimuthBackupOld
         expr: >-

@@ -2,12 +2,17 @@
 # Where a value is empty, its comment says what you get.
 
 replicas: 3                             # 1, 3, 5, 7 or 9
-fullnameOverride: ""                    # NAME below, of up to 52 characters. Empty: the release's name. Set it in a subchart
-allowOutage: false                      # upgrade even if that would end the majority
-strictSelectors: false                  # for `helm template` only: true once all pods are from chart 0.3.0 or later
-commonLabels: {}                        # of every object and pod
+# The prefix of all objects' names, called NAME below. At most 52 characters. Empty: the release's name. Set it in a
+# subchart.
+fullnameOverride: ""
+# Allows an upgrade even if it takes down the majority of the pods for a while.
+allowOutage: false
+# For `helm template` only: selects pods by the label azimuth/member-of. Set it once all pods are from chart 0.3.0 or later.
+strictSelectors: false
+commonLabels: {}                        # added to every object and pod
 
-# Whether global.imageRegistry, global.imagePullSecrets, global.storageClass and global.redis.password apply. The values below win.
+# Whether global.imageRegistry, global.imagePullSecrets, global.storageClass and global.redis.password apply.
+# The chart's own values, such as storageClass, take precedence over them.
 useGlobals:                             # empty: true, except in a release from before chart 0.3.0 that has global.imageRegistry
 
 # Azimuth's image: "NAME:TAG", or {registry, repository, tag, digest, pullPolicy}.
@@ -31,14 +36,15 @@ redis:
   storage: ""                           # empty: twice the memory limit, and at least 4Gi
 
 storage: ""                             # azimuth's volume. Empty: enough for a merge or a restore
-storageClass: ""                        # of both volumes. Empty: the default class
+storageClass: ""                        # the class of both volumes. Empty: the default class
 
 auth:
   enabled:                              # empty: true at an install, and unchanged by an upgrade
   password: ""                          # empty: generated once, into the Secret NAME-auth
   existingSecret: ""
   existingSecretPasswordKey: ""         # empty: password
-  # Further users. Each takes the three keys above; a generated password is in the Secret NAME-auth-USER.
+  # Further users. Each takes password, existingSecret and existingSecretPasswordKey.
+  # A generated password is in the Secret NAME-auth-USER.
   users: {}
   #  billing:
   #    permissions: "~billing:* +@all -@dangerous"
@@ -48,13 +54,13 @@ keySecret: ""                           # the Secret with cluster.key. Empty: NA
 # TLS for clients. The traffic between pods is always encrypted.
 tls:
   enabled: false
-  existingSecret: ""                    # with tls.crt and tls.key
-  requireClientCertificate: false       # from a CA in that Secret's ca.crt
+  existingSecret: ""                    # a Secret with tls.crt and tls.key
+  requireClientCertificate: false       # clients need a certificate from a CA in that Secret's ca.crt
   certManager:
     issuerRef: {}                       # such as {kind: ClusterIssuer, name: internal}: cert-manager fills NAME-tls
-    dnsNames: []                        # beside the Service's names
+    dnsNames: []                        # names for the certificate in addition to the Service's
 
-ipv6: false                             # true where a pod's first address is one of IPv6
+ipv6: false                             # set it if the pods' primary addresses are IPv6
 service:
   type: ClusterIP                       # LoadBalancer and NodePort need a password, or auth.enabled=false
   port: 6379
@@ -62,15 +68,15 @@ service:
   loadBalancerSourceRanges: []          # such as [10.0.0.0/8]. Empty: any address
   annotations: {}
 
-# The Service NAME-sentinel, for clients that ask a Sentinel. It has TLS if the clients' port has.
+# The Service NAME-sentinel, for clients that ask a Sentinel. It uses TLS if tls.enabled is set.
 sentinel:
   enabled: false
   port: 26379
   masterSet: ""                         # the master name. Empty: both mymaster and NAME
-  # true: each pod names itself as the master. That keeps clients in their zone, but Redisson takes it for constant failovers.
-  # false: all pods name the same one to a client. null: false, but `helm upgrade` keeps what the release has.
+  # true: each pod reports itself as the master. That keeps clients in their zone, but Redisson sees constant failovers.
+  # false: all pods report the same master to a given client. null: false at an install, and unchanged by `helm upgrade`.
   namesItself: null
-  existingSecret: ""                    # with the Sentinel's password. Empty: anybody may list the pods
+  existingSecret: ""                    # a Secret with the Sentinel's password. Empty: anybody may list the pods
   existingSecretPasswordKey: ""         # empty: password
 
 # The admin port's password. The ServiceMonitor and `kubectl exec ... azimuth` log in with it.
@@ -88,10 +94,10 @@ bootstrap:
 
 backup:
   schedule: ""                          # as for cron, such as "0 3 * * *". Empty: no backups
-  keep: 7                               # files
+  keep: 7                               # how many backup files are kept
   existingClaim: ""                     # empty: NAME-backups, made once
-  storage: ""                           # of that claim. Empty: enough for the files that are kept
-  upload: {}                            # a container that runs afterwards; the new file is /backups/latest
+  storage: ""                           # the size of NAME-backups. Empty: enough for the files that are kept
+  upload: {}                            # a container that runs after each backup; the new file is /backups/latest
 
 serviceMonitor:                         # for the Prometheus Operator
   enabled: false
@@ -106,33 +112,34 @@ networkPolicy:
 podDisruptionBudget:
   enabled: true
 rbac:
-  create: true                          # lets the pods read their StatefulSet's replicas, so that voters follow them
+  # Lets the pods read their StatefulSet's number of replicas, so that scaling adds or removes voters.
+  create: true
 serviceAccount:
-  name: ""                              # an existing one. Empty: the chart makes NAME-member
+  name: ""                              # an existing ServiceAccount. Empty: the chart makes NAME-member
   annotations: {}
 
 # Kubernetes 1.35 gives each pod its node's zone and region. On older ones the pods have none, unless you write names here.
 zone: env:ZONE
 region: env:REGION
 zoneSpread: ScheduleAnyway              # DoNotSchedule: a pod waits until it can have a zone of its own
-topologySpreadConstraints: []           # in the place of zoneSpread
+topologySpreadConstraints: []           # if given, these replace zoneSpread
 affinity: {}                            # empty: the pods prefer different zones and nodes
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 runtimeClassName: ""                    # such as gvisor
 
-# Any of initialDelaySeconds, periodSeconds, timeoutSeconds, successThreshold and failureThreshold.
+# Each probe takes any of initialDelaySeconds, periodSeconds, timeoutSeconds, successThreshold and failureThreshold.
 readinessProbe: {}                      # empty: every second, and unready after 5 failures
 livenessProbe: {}                       # empty: every 5 s with a timeout of 5 s, and a restart after 3 failures
-terminationGracePeriodSeconds: 120      # for the hand-over, and then for Redis to save
+terminationGracePeriodSeconds: 120      # time for a primary to hand over, and then for Redis to save
 
 podLabels: {}
 podAnnotations: {}
 podSecurityContext: {}                  # empty: user and group 65532, at the restricted Pod Security level
-securityContext: {}                     # of each container. Empty: no capabilities, and a read-only root
-extraEnv: []                            # of azimuth and Redis
+securityContext: {}                     # applies to each container. Empty: no capabilities, and a read-only root
+extraEnv: []                            # added to the containers of azimuth and Redis
 extraVolumes: []
-extraVolumeMounts: []                   # of azimuth and Redis
+extraVolumeMounts: []                   # added to the containers of azimuth and Redis
 extraInitContainers: []
 extraContainers: []

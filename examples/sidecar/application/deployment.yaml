@@ -3,7 +3,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: shop-web
-  labels: {azimuth: sidecar}            # what has this label gets the sidecar
+  labels: {azimuth: sidecar}            # every workload with this label gets the sidecar
 spec:
   replicas: 3
   selector:

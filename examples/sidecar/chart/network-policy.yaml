@@ -1,4 +1,4 @@
-# Whoever reaches a sidecar's admin port can remove members of the cluster. The kubelet's probes pass anyway.
+# Restricts the sidecar's admin port, through which a caller could remove members. The kubelet's probes are not blocked.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -12,7 +12,8 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: PEER, value: "peer.address=$(POD_IP):7380"}    # IPv6: [$(POD_IP)]:7380
-            - {name: AZIMUTH_PROTECT_OPERATIONS, value: "true"}     # or the application could remove members
+            # Operations must need the cluster key. Otherwise the application could remove members through the admin port.
+            - {name: AZIMUTH_PROTECT_OPERATIONS, value: "true"}
       volumes:
         - name: azimuth-secret
           secret: {secretName: orders-cluster-key, optional: false}

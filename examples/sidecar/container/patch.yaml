@@ -8,11 +8,11 @@ spec:
     spec:
       initContainers:
         - name: azimuth
-          image: azimuth:latest               # where you pushed it
+          image: azimuth:latest               # change this to the image's name in your registry
           imagePullPolicy: IfNotPresent
           restartPolicy: Always               # a native sidecar: it starts before the application and ends after it
-          # YOUR CHOICE. For a database, /readyz: without a primary the pod is not ready, and gets no requests.
-          # For a cache, /healthz: the pod stays ready, and the application goes on without Redis.
+          # YOUR CHOICE. If Redis is a database, use /readyz: without a primary the pod is not ready, and gets no requests.
+          # If Redis is a cache, use /healthz: the pod stays ready, and the application goes on without Redis.
           readinessProbe:
             httpGet: {path: /readyz, port: 9380}
             periodSeconds: 2
@@ -45,7 +45,9 @@ spec:
             - {name: azimuth-admin, containerPort: 9380}
           resources:
             requests: {cpu: 50m, memory: 32Mi}
-            limits: {memory: 256Mi}           # buffered_bytes_max, and the sockets. A CPU limit would show as latency
+            # The memory limit covers buffered_bytes_max and the sockets' buffers. There is no CPU limit, since throttling
+            # adds latency.
+            limits: {memory: 256Mi}
           securityContext:
             runAsNonRoot: true
             allowPrivilegeEscalation: false

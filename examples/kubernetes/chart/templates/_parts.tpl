@@ -1,6 +1,7 @@
 {{/*
-Pieces that several templates share. After `helm upgrade --reuse-values`, values that an older chart lacked are absent. So the
-templates reach them as (.Values.tls).enabled, and repeat the defaults that are not empty.
+Helpers that several templates share. In their arguments, ROOT is the top-level context, `$`.
+After `helm upgrade --reuse-values`, a value that the previous chart did not have is absent. So the templates read nested
+values as (.Values.tls).enabled, and repeat each default of values.yaml that is not empty.
 */}}
 
 {{- define "azimuth.name" -}}
@@ -11,13 +12,13 @@ templates reach them as (.Values.tls).enabled, and repeat the defaults that are 
 {{ (.Values.serviceAccount).name | default (print (include "azimuth.name" .) "-member") | quote }}
 {{- end }}
 
-{{/* Kubernetes allows a CronJob 52 characters. The hash keeps apart two names that begin alike. */}}
+{{/* A CronJob's name has at most 52 characters. A longer name is cut, and gets a hash so that it stays unique. */}}
 {{- define "azimuth.cronJobName" -}}
 {{- $name := include "azimuth.name" . }}
 {{- if gt (len $name) 45 }}{{ trunc 38 $name }}-{{ sha256sum $name | trunc 6 }}{{ else }}{{ $name }}{{ end }}-backup
 {{- end }}
 
-{{/* The labels of everything. Argument: (list ROOT LABELS...), where later labels win. */}}
+{{/* The labels that every object gets, plus LABELS, of which later ones win. Argument: (list ROOT LABELS...). */}}
 {{- define "azimuth.labels" -}}
 {{- $standard := dict "app.kubernetes.io/name" "azimuth" "app.kubernetes.io/instance" (first .).Release.Name }}
 {{- $labels := dict }}
@@ -29,7 +30,8 @@ templates reach them as (.Values.tls).enabled, and repeat the defaults that are 
 
 {{/*
 An object's metadata. Argument: (list ROOT SUFFIX LABELS...).
-"default" is also what `helm template` assumes without --namespace. It is left out, so that `kubectl apply -n` can still choose.
+The namespace "default" is left out, because `helm template` also reports it when no namespace was given. The user can then
+still choose one with `kubectl apply -n`.
 */}}
 {{- define "azimuth.metadata" -}}
 {{- $root := first . -}}
@@ -41,8 +43,9 @@ labels: {{- include "azimuth.labels" (prepend (slice . 2) $root) | nindent 2 }}
 {{- end }}
 
 {{/*
-Not empty if selectors may use the label azimuth/member-of. Pods from charts before 0.3.0 lack it, and a Service that asked for it
-would have no endpoints until they are replaced. `helm template` cannot see the pods, so there a value decides.
+Not empty if selectors may use the label azimuth/member-of. Pods from charts before 0.3.0 lack that label, so a Service that
+required it would have no endpoints until they are replaced. `helm template` cannot see the pods, and uses the value
+strictSelectors instead.
 */}}
 {{- define "azimuth.podsHaveLabel" -}}
 {{- $name := include "azimuth.name" . }}
@@ -60,8 +63,8 @@ would have no endpoints until they are replaced. `helm template` cannot see the 
 {{- end }}
 
 {{/*
-A selector of the first pods by their names, which pods of every version of the chart have as a label. An application may have the
-label `app` too. Argument: (list NAME COUNT).
+Selects the pods NAME-0 to NAME-(COUNT-1) by name, which works for pods from every version of the chart. The label `app`
+alone is not enough, because an application's pods may have the same one. Argument: (list NAME COUNT).
 */}}
 {{- define "azimuth.podsByName" -}}
 {{- $name := first . -}}
@@ -73,8 +76,11 @@ matchExpressions:
 {{- end }}
 
 {{/*
-The values under `global` that are in force. Other charts may give these names other shapes, which are ignored. Charts before 0.3.0
-ignored them all, so a release from then that has a registry among them goes on as it is. The plan guards passwords and volumes.
+The values under `global` that apply to this release. A value of an unexpected type is meant for another chart, and is
+ignored.
+Charts before 0.3.0 ignored all global values. If a release from such a chart has global.imageRegistry, it keeps ignoring
+them, so that an upgrade does not change its images. _plan.tpl keeps global values from changing existing passwords and
+volumes.
 */}}
 {{- define "azimuth.globals" }}
 {{- $global := .Values.global | default dict }}
@@ -112,8 +118,9 @@ pullSecrets: {{ toJson $global.imagePullSecrets }}
 {{- end }}
 
 {{/*
-The metadata of an object that is made once and is then the user's. As a hook it is no part of the release, so no rollback or
-uninstall touches it. Helm deletes a hook's namesake: render it only if there is none to keep. Argument: (list ROOT SUFFIX).
+The metadata of an object that the chart creates once and then leaves to the user, such as a generated Secret. The object is
+a Helm hook, so no rollback or uninstall touches it. Before Helm creates a hook, it deletes any object of the same name, so
+render the object only if no existing one must be kept. Argument: (list ROOT SUFFIX).
 */}}
 {{- define "azimuth.madeOnce" -}}
 {{ include "azimuth.metadata" . }}
@@ -128,7 +135,7 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/* A quantity such as 1.5Gi in bytes; 0 for none. */}}
+{{/* Converts a quantity such as 1.5Gi to bytes. An empty value gives 0. */}}
 {{- define "azimuth.bytes" -}}
 {{- $text := toString (. | default 0) }}
 {{- $unit := regexFind "[kKMGT]i?$" $text }}
@@ -151,7 +158,7 @@ annotations:
 {{- $policy = $image.pullPolicy | default $policy }}
 {{- $image = print $repository (empty $image.digest | ternary (print ":" (include "azimuth.text" $tag)) (print "@" $image.digest)) }}
 {{- end }}
-{{- /* An image that names a registry keeps it. */}}
+{{- /* global.imageRegistry applies only to an image whose name does not begin with a registry. */}}
 {{- with and (not (regexMatch "^(localhost|[^/]*[.:][^/]*)/" $image)) (include "azimuth.globals" (first .) | fromYaml).registry }}
 {{- $image = print (trimSuffix "/" .) "/" $image }}
 {{- end -}}
@@ -178,7 +185,7 @@ They are not in values.yaml, because `helm upgrade --reuse-values` would then ke
 {{/* A scalar as text. Helm would write 1000000 from a values file as 1e+06. */}}
 {{- define "azimuth.text" }}{{ kindIs "string" . | ternary . (toJson .) }}{{ end }}
 
-{{/* Resources whose memory request is not above the limit, which the API would refuse. */}}
+{{/* A container's resources. A memory request above the limit is lowered to it, since Kubernetes would refuse it. */}}
 {{- define "azimuth.resources" -}}
 {{- $resources := deepCopy (. | default dict) }}
 {{- with ($resources.limits).memory }}
@@ -189,7 +196,7 @@ They are not in values.yaml, because `helm upgrade --reuse-values` would then ke
 resources: {{ toJson $resources }}
 {{- end }}
 
-{{/* What every container of the chart has. */}}
+{{/* The fields that all containers of the chart share. */}}
 {{- define "azimuth.container" -}}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
@@ -201,7 +208,7 @@ securityContext:
   {{- end }}
 {{- end }}
 
-{{/* What every pod of the chart has. */}}
+{{/* The fields that all pods of the chart share. */}}
 {{- define "azimuth.pod" -}}
 securityContext:
   {{- with .Values.podSecurityContext }} {{ toJson . }}
@@ -236,7 +243,10 @@ imagePullSecrets: {{ toJson . }}
 - --set=node.id=$(POD_NAME)
 - --set=peer.advertise={{ include "azimuth.podHost" . }}:7380
 {{- range $key := list "zone" "region" }}
-{{- /* Kubernetes expands $(ZONE), to nothing on a node without the label. env:ZONE would be an error there. */}}
+{{- /*
+env:ZONE is rewritten to $(ZONE). If the pod has no zone label, Kubernetes expands $(ZONE) to an empty text, whereas azimuth
+would refuse env:ZONE. The same holds for REGION.
+*/}}
 - {{ regexReplaceAll "^env:(ZONE|REGION)$" (toString (get $.Values $key)) "$$($1)" | printf "--set=node.%s=%s" $key | quote }}
 {{- end }}
 {{- end }}

@@ -1,8 +1,10 @@
 {{/*
-The plan: all that depends on what is in the Kubernetes cluster already. Other templates read it with `fromYaml`.
+The plan holds the decisions that depend on objects already in the Kubernetes cluster. Other templates read it with
+`fromYaml`.
 
-Generated secrets and sized volumes are for a new install. An upgrade keeps what the release has. `helm template` sees no
-cluster, and cannot tell the two apart or keep a secret, so it generates nothing and gives the volumes fixed sizes.
+A new install generates secrets, and sizes the volumes by Redis's memory limit. An upgrade keeps the release's secrets and
+sizes. `helm template` cannot look at the cluster (`connected` is false), so it cannot tell an install from an upgrade. It
+therefore generates no secret, and gives the volumes fixed sizes.
 */}}
 {{- define "azimuth.plan" }}
 {{- $name := include "azimuth.name" . }}
@@ -22,7 +24,10 @@ broken: {{ not (empty $broken) }}
 restored: {{ hasKey $noted "azimuth/restored" }}
 hasVolumes: {{ not (empty $oldClaim) }}
 
-{{- /* A Secret that an earlier revision named stays in use while it exists, so that a forgotten value changes no secret. */}}
+{{- /*
+A Secret that an earlier revision used stays in use while it exists. An upgrade that omits keySecret or auth.existingSecret
+by mistake therefore changes neither the cluster key nor the password.
+*/}}
 {{- $former := dict }}
 {{- range $use := list "key" "password" }}
 {{- with get $noted (print "azimuth/" $use) }}
@@ -31,9 +36,12 @@ hasVolumes: {{ not (empty $oldClaim) }}
 {{- end }}
 keySecret: {{ .Values.keySecret | default (dir ($former.key | default (print $name "-cluster-key/"))) | quote }}
 
-{{- /* Logins. The first is the default user's. */}}
+{{- /* `logins` lists Redis's users and their Secrets, beginning with the default user. */}}
 {{- $auth := deepCopy (.Values.auth | default dict) }}
-{{- /* The global password neither replaces one that the release has, nor closes a running Redis unasked. */}}
+{{- /*
+global.redis.password never replaces a password that came from another source. A running release without a password gets the
+global one only with auth.enabled=true, because its clients would be locked out.
+*/}}
 {{- if and $global.password (not (or $auth.password $auth.existingSecret)) (or (not $before) $auth.enabled (hasKey $noted "azimuth/password")) }}
 {{- $own := print $name "-auth" }}
 {{- $secret := lookup "v1" "Secret" .Release.Namespace $own }}
@@ -58,17 +66,24 @@ logins:
     existing: {{ not (empty $login.existingSecret) }}
     password: {{ $login.password | default "" | toJson }}
     permissions: {{ $login.permissions | default "" | toJson }}
-    {{- /* A pod that still mounts another Secret must not pair that password with the new rules. */}}
+    {{- /*
+    The key includes a hash of the Secret's name. Otherwise a pod that still mounts the user's previous Secret would grant
+    the new permissions to the old password.
+    */}}
     rulesKey: {{ $user }}-{{ list $login.existingSecret $login.existingSecretPasswordKey | compact | join "/" | sha256sum | trunc 8 }}.rules
   {{- end }}
 {{- end }}
 
-{{- /* Whether operations at the admin port need the cluster key. Only an install begins that: `helm template` may be an upgrade. */}}
+{{- /*
+Whether operations at the admin port need the cluster key. Only `helm install` turns this on. `helm template` does not,
+because its output may upgrade a release whose scripts send no key.
+*/}}
 protected: {{ or $new (hasKey $noted "azimuth/protected") }}
 
 {{- /*
-Memory. Redis itself takes up to 32 MiB. Of the rest, the data gets 45 %, a fork may copy as much again, and 10 % are for what a
-replica has not read yet. A release that began without a maxmemory may hold more already, so its data gets 75 %.
+Divides Redis's memory limit. The server itself takes up to 32 MiB. Of the remainder, 45 % is for the data, 45 % for the
+pages that a fork may copy, and 10 % for a replica's output buffer. A release that was installed without a maxmemory may
+already hold more data than that, so its data gets 75 %.
 */}}
 {{- $limit := include "azimuth.bytes" ((.Values.redis.resources).limits).memory | int64 }}
 {{- $room := max 0 (sub $limit 33554432) }}
@@ -81,8 +96,9 @@ maxmemory: "{{ $maxmemory }}"
 replicaBuffer: "{{ div $room 10 }}"
 
 {{- /*
-Volumes. Redis writes a new snapshot beside the old one. Azimuth needs twice the data for a merge's snapshot or a restore, and
-1.25 GiB for a merge's spool and the files of losers.
+Sizes the volumes. Redis needs twice the data's size, because it writes a new snapshot beside the old one. Azimuth needs
+twice the data's size for a restore, or for the snapshot with which it merges two sides after a partition. A merge needs
+another 1.25 GiB for its spool file and for the values that lost a conflict.
 */}}
 {{- $redis := max 4294967296 (mul 2 (max $limit $maxmemory)) }}
 {{- $azimuth := add 1342177280 ($maxmemory | default (div $redis 4) | mul 2) }}
@@ -92,7 +108,7 @@ Volumes. Redis writes a new snapshot beside the old one. Azimuth needs twice the
 {{- if $sized }}
 {{- $sizes = dict "azimuth-data" (include "azimuth.gibibytes" $azimuth) "redis-data" (include "azimuth.gibibytes" $redis) }}
 {{- end }}
-{{- /* The global class is for a release that has no volumes of another class. */}}
+{{- /* global.storageClass applies only if the release has no volume of another class. */}}
 {{- $globalClass := and (or (not ($oldClaim.spec).volumeName) (eq ($oldClaim.spec.storageClassName | default "") ($global.class | default ""))) $global.class }}
 sized: {{ $sized }}
 claims:
@@ -109,7 +125,10 @@ claims:
     {{- end }}
 {{- end }}
 
-{{- /* Images from before the key could be read from a Secret's volume need the container that copies it. */}}
+{{- /*
+Early images cannot read the cluster key from a Secret's volume, so an init container named `key` copied it for them. An
+upgrade keeps that container for as long as the image stays the same.
+*/}}
 {{- $pod := (($live.spec).template).spec | default dict }}
 {{- range $pod.initContainers }}
 {{- if and (eq .name "key") (eq .image (include "azimuth.ownImage" $ | fromYaml).image) }}
@@ -117,7 +136,10 @@ keyCopier: {{ toJson . }}
 {{- end }}
 {{- end }}
 
-{{- /* Whether each Sentinel names its own pod. Older charts did that by default, and left no note of it. */}}
+{{- /*
+Whether each pod's Sentinel port reports that same pod as the master. Older charts did so by default without recording it in
+an annotation, so the running pods' arguments are checked too.
+*/}}
 {{- $lastSet := regexFindAll "--set=sentinel[.]names_itself=[a-z]*" (toJson $pod.containers) -1 | last | default "" }}
 {{- $namedItself := get $noted "azimuth/names-itself" | default (hasSuffix "=true" $lastSet) }}
 {{- $namesItself := (.Values.sentinel).namesItself }}

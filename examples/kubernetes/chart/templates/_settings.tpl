@@ -1,4 +1,4 @@
-{{/* A member's settings beside those of its ConfigMap, as a list in which later ones win. */}}
+{{/* The settings that each pod gets in addition to the ConfigMap, as a list of KEY=VALUE. Later entries win. */}}
 {{- define "azimuth.settings" }}
 {{- $plan := include "azimuth.plan" . | fromYaml }}
 {{- $sentinel := .Values.sentinel | default dict }}
@@ -49,7 +49,7 @@
 {{- end }}
 {{- end }}
 
-{{/* Argument: (list ROOT INDEX PORT). */}}
+{{/* The settings of the listener listen.INDEX. Argument: (list ROOT INDEX PORT). */}}
 {{- define "azimuth.listener" }}
 {{- $listen := print "listen." (index . 1) }}
 {{- $tls := (first .).Values.tls | default dict }}

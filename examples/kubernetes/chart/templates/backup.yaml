@@ -34,7 +34,8 @@ spec:
           {{- end }}
           restartPolicy: Never
           initContainers:
-            # A sidecar of the cluster. Through it the backup needs no access to a member's admin port.
+            # This azimuth joins the cluster without a Redis. The backup goes through it, and so needs no access to a
+            # member's admin port.
             - name: azimuth
               {{- include "azimuth.ownImage" $ | nindent 14 }}
               restartPolicy: Always

@@ -11,12 +11,13 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
 spec:
-  minAvailable: 66%                     # rounded up, a majority of any number of replicas
+  # Kubernetes rounds this up, which gives a majority for any number of replicas.
+  minAvailable: 66%
   selector: {{- $pods | nindent 4 }}
 {{- end }}
 {{- if dig "networkPolicy" "enabled" true .Values.AsMap }}
 ---
-# Whoever reaches the admin port can move the primary. The kubelet's probes pass anyway.
+# Restricts the admin port, through which a caller could move the primary. The policy does not block the kubelet's probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
@@ -28,7 +29,8 @@ spec:
       {{- with (.Values.networkPolicy).clientsFrom }}
       from: {{ toJson . }}
       {{- end }}
-    - ports: [{port: 7380}, {port: 7380, protocol: UDP}]      # these need the cluster key
+    # The ports between nodes are open to all, because their traffic is authenticated by the cluster key.
+    - ports: [{port: 7380}, {port: 7380, protocol: UDP}]
     - from:
         - namespaceSelector:
             matchLabels: {kubernetes.io/metadata.name: {{ quote .Values.monitoringNamespace }}}
@@ -49,7 +51,7 @@ metadata:
 {{- end }}
 {{- if dig "rbac" "create" true .Values.AsMap }}
 ---
-# Azimuth reads the number of replicas, so that the voters follow it.
+# Azimuth reads the StatefulSet's number of replicas, so that it can add or remove voters when you scale.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {{- include "azimuth.metadata" (list . "-member") | nindent 2 }}

@@ -1,4 +1,4 @@
-{{- /* What the schema cannot see. This file makes no object. */}}
+{{- /* Refuses the mistakes that values.schema.json cannot detect. This file creates no object. */}}
 {{- $plan := include "azimuth.plan" . | fromYaml }}
 {{- $replicas := int .Values.replicas }}
 {{- $had := int ((lookup "apps/v1" "StatefulSet" .Release.Namespace $plan.name).spec).replicas }}
@@ -7,7 +7,10 @@
 {{- $backup := ((.Values.bootstrap).backup).claim }}
 {{- $source := ((.Values.bootstrap).redis).address }}
 
-{{- /* A pod's label holds the name and a hash of up to 10 characters. A longer name that is in use already stays. */}}
+{{- /*
+Kubernetes labels each pod with the StatefulSet's name and a hash, which leaves 52 characters for the name. An existing
+release may keep a longer name.
+*/}}
 {{- if and (gt (len $plan.name) 52) (not $plan.hasVolumes) ($plan.connected | ternary $plan.new (not .Release.IsUpgrade)) }}
 {{- fail (printf "the name %s has %d characters, and Kubernetes allows a StatefulSet 52: take a shorter release name, or set fullnameOverride" $plan.name (len $plan.name)) }}
 {{- end }}
@@ -27,7 +30,10 @@
 {{- fail "redis.maxmemory must be below redis.resources.limits.memory, or all copies are killed when they fill" }}
 {{- end }}
 
-{{- /* A rolling update begins at the last pod, whatever the state of those before it, and no disruption budget stops it. */}}
+{{- /*
+Refuses an upgrade that would take down the majority. A rolling update replaces the last pod first, even while an earlier pod
+is down, and it ignores the PodDisruptionBudget.
+*/}}
 {{- if and .Release.IsUpgrade (not $plan.broken) (not .Values.allowOutage) }}
 {{- $down := list }}
 {{- $exposed := false }}
@@ -44,7 +50,11 @@
 {{- end }}
 {{- end }}
 
-{{- /* Without a primary, surplus pods cannot give up their votes. A last pod that never had a volume has none. */}}
+{{- /*
+Refuses to remove half of the pods or more while none is ready. Without a primary, the removed pods would stay voters, and
+the remaining pods would have no majority. If the last pod never had a volume, it never became a voter, so the check is
+skipped.
+*/}}
 {{- if and $plan.broken (not .Values.allowOutage) (le (mul 2 $replicas) $had) }}
 {{- if include "azimuth.claimToKeep" (list . (printf "azimuth-data-%s-%d" $plan.name (sub $had 1))) }}
 {{- fail (printf "no pod is ready, and %d of %d would be no majority: mend the release first, and lower replicas then. If it has never run, set allowOutage=true" $replicas $had) }}

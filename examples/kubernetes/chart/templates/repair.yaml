@@ -1,14 +1,18 @@
 {{- /*
-A rolling update replaces one pod and waits until it is ready, which takes a majority. So it cannot mend a release that has no
-ready pod. Helm deletes the namesake of a hook, and these hooks have no other purpose: the upgrade then makes the StatefulSet
-and all its pods anew. Volumes stay, except for claims that never got one.
+Lets `helm upgrade` repair a release that has no ready pod. A rolling update cannot do that: it replaces one pod and waits
+until that pod is ready, which needs a working majority.
+
+Before Helm creates a hook, it deletes any object of the same name. The hooks below exist only to delete the StatefulSet in
+that way, so that the upgrade recreates all pods at once. They also delete the claims that never got a volume. All volumes
+stay.
 */}}
 {{- define "azimuth.deleted" -}}
 {{ include "azimuth.metadata" (list (first .) "") | fromYaml | merge (dict "name" (index . 1)) | toYaml }}
 annotations:
   helm.sh/hook: pre-upgrade
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-  helm.sh/hook-weight: "{{ last . }}"     # after the hooks of other charts, which may fail
+  # The high weight delays the deletion until the hooks of other charts have succeeded.
+  helm.sh/hook-weight: "{{ last . }}"
 {{- end }}
 
 {{- $plan := include "azimuth.plan" . | fromYaml }}

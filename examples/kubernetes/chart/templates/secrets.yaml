@@ -16,9 +16,11 @@ kind: Secret
 metadata:
   {{- include "azimuth.metadata" (list $ (trimPrefix $plan.name .secret)) | nindent 2 }}
   annotations:
-    helm.sh/resource-policy: keep       # the password stays when the value is taken away
+    # The password stays in use if a later upgrade omits it from the values.
+    helm.sh/resource-policy: keep
     {{- if and $plan.globalPassword (eq .user "default") }}
-    azimuth/global: "true"              # so a change of global.redis.password changes it
+    # Records that the password came from global.redis.password, so that it follows later changes of that value.
+    azimuth/global: "true"
     {{- end }}
 data:
   {{ quote .key }}: {{ b64enc .password }}

@@ -1,7 +1,10 @@
 {{- $name := include "azimuth.name" . -}}
 {{- $service := .Values.service | default dict -}}
 {{- $near := semverCompare ">=1.31.0-0" .Capabilities.KubeVersion.Version -}}
-{{- /* The target ports have names, so without the second label only a pod with a port of that name gets traffic. */ -}}
+{{- /*
+Pods from older charts can be selected only by the label `app`, which an application's pods may share. The target ports are
+given by name, so such a pod gets no traffic unless it has a port of the same name.
+*/ -}}
 {{- $pods := printf "{app: %q}" $name -}}
 {{- if include "azimuth.podsHaveLabel" . }}{{ $pods = printf "{app: %q, azimuth/member-of: %q}" $name $name }}{{ end -}}
 # Where clients connect. Any pod will do, and the nearest is best.
@@ -38,7 +41,7 @@ spec:
     - {name: sentinel, port: {{ .Values.sentinel.port | default 26379 }}, targetPort: sentinel}
 {{- end }}
 ---
-# A name for each pod, ready or not.
+# Gives each pod a DNS name, even while the pod is not ready.
 apiVersion: v1
 kind: Service
 metadata: {{- include "azimuth.metadata" (list . "-nodes" (dict "app.kubernetes.io/component" "nodes")) | nindent 2 }}
@@ -52,7 +55,8 @@ spec:
     - {name: admin, port: 9380, protocol: TCP, targetPort: admin}
 {{- range until 3 }}
 ---
-# A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
+# A seed is an address at which nodes find the cluster. This Service keeps its address when the pod is replaced, whereas the
+# pod's own DNS name could stay cached with the old address.
 apiVersion: v1
 kind: Service
 metadata: {{- include "azimuth.metadata" (list $ (print "-seed-" .)) | nindent 2 }}

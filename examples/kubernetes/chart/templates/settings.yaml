@@ -1,6 +1,7 @@
 {{- /*
-Running pods see this file change, and read it at their next start. So it holds only what no value can break and what is to
-restart nothing; the rest is in the pods' arguments. The annotations carry the plan from one upgrade to the next.
+A change of this ConfigMap reaches all pods at once, without a rolling update, and each pod reads it at its next start. So it
+holds only settings that a wrong value cannot break, and those whose change must not restart the pods. The other settings are
+in the pods' arguments. The annotations record the decisions of _plan.tpl for the next upgrade.
 */}}
 {{- $plan := include "azimuth.plan" . | fromYaml -}}
 apiVersion: v1

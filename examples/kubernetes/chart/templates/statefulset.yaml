@@ -4,7 +4,9 @@
 {{- $sentinel := .Values.sentinel | default dict }}
 {{- $maxmemory := int64 $plan.maxmemory }}
 {{- $settings := include "azimuth.settings" . | fromYamlArray }}
-{{- /* A fixed count, so that scaling replaces no pod. */}}
+{{- /*
+The selector always lists nine pods. If it followed `replicas`, scaling would change the pod template and restart every pod.
+*/}}
 {{- $members := include "azimuth.podsByName" (list $name 9) | fromYaml | toJson -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -12,7 +14,8 @@ metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ int .Values.replicas }}
-  podManagementPolicy: Parallel         # the first primary is elected when all are there
+  # The pods start together, because the first election waits for all of them.
+  podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
     matchLabels: {app: {{ quote $name }}}
@@ -27,7 +30,8 @@ spec:
     spec:
       {{- include "azimuth.pod" . | nindent 6 }}
       serviceAccountName: {{ include "azimuth.account" . }}
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 120 }}    # the hook, the hand-over and the drain; then Redis saves
+      # This time covers the preStop hook, the primary's hand-over, the draining of clients and Redis's last save.
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 120 }}
       topologySpreadConstraints:
         {{- with .Values.topologySpreadConstraints }} {{ toJson . }}
         {{- else }}
@@ -54,7 +58,9 @@ spec:
         - {{ toJson . }}
         {{- end }}
         {{- if regexMatch "(?i)--appendonly yes" (join " " .Values.redis.args) }}
-        # With appendonly, Redis ignores dump.rdb, and would start empty or from an old AOF. An AOF may begin with an RDB file.
+        # With appendonly, Redis ignores dump.rdb, and would start empty or from an old AOF. If dump.rdb is over five minutes
+        # newer than the AOF, this container makes a copy of it the AOF. That works because an AOF may begin with an RDB
+        # file.
         - name: aof-from-snapshot
           {{- include "azimuth.ownImage" . | nindent 10 }}
           workingDir: /data
@@ -75,8 +81,9 @@ spec:
           volumeMounts:
             - {name: redis-data, mountPath: /data}
         {{- end }}
-        # A native sidecar: it starts before azimuth and stops after it, so that a primary can hand over first.
-        # It has no probe, since loading may take long and azimuth watches it. Redis 6 needs each word as an argument of its own.
+        # As a native sidecar, Redis starts before azimuth and stops after it, so that a primary can hand over first.
+        # Redis has no probe, since loading its data may take long and azimuth watches it. Each word is a separate argument,
+        # because Redis 6 requires that.
         - name: redis
           {{- include "azimuth.redisImage" . | nindent 10 }}
           restartPolicy: Always
@@ -131,14 +138,19 @@ spec:
             - name: SENTINEL_PASSWORD
               valueFrom: {secretKeyRef: {name: {{ quote . }}, key: {{ $sentinel.existingSecretPasswordKey | default "password" | quote }}}}
             {{- end }}
-            {{- /* A setting may use one of these variables as $(NAME). One that replaces or extends AZIMUTH_SET must come after it. */}}
+            {{- /*
+            Kubernetes expands $(NAME) only for variables that are defined earlier. So extraEnv comes before AZIMUTH_SET,
+            whose settings may use those variables. From the first entry that replaces or extends AZIMUTH_SET on, the entries
+            come after it.
+            */}}
             {{- $late := list }}
             {{- range .Values.extraEnv }}
             {{- if or $late (contains "AZIMUTH_SET" (toJson .)) }}{{ $late = append $late . }}{{ else }}
             - {{ toJson . }}
             {{- end }}
             {{- end }}
-            # An older image would refuse the first two as arguments. The others are for `kubectl exec ... azimuth doctor`.
+            # The first two settings are not arguments, because an older image would refuse them there. The others repeat the
+            # arguments, so that `kubectl exec ... azimuth doctor` sees them too.
             - name: AZIMUTH_SET
               value: |
                 cluster.stateful_set={{ $name }}
@@ -161,7 +173,7 @@ spec:
             {{- if $sentinel.enabled }}
             - {name: sentinel, containerPort: 26379}
             {{- end }}
-          # Ready when its Redis is the primary or a full copy. Evictions and rolling updates wait for that.
+          # The pod is ready when its Redis is the primary or a synced replica. Evictions and rolling updates wait for that.
           readinessProbe:
             httpGet: {path: /readyz/synced, port: admin}
             {{- mergeOverwrite (dict "periodSeconds" 1 "failureThreshold" 5) (.Values.readinessProbe | default dict) | toYaml | nindent 12 }}
@@ -171,7 +183,8 @@ spec:
             {{- mergeOverwrite (dict "periodSeconds" 5 "timeoutSeconds" 5 "failureThreshold" 3) (.Values.livenessProbe | default dict) | toYaml | nindent 12 }}
           lifecycle:
             preStop:
-              exec: {command: ["sleep", "5"]}     # until the Service sends nobody here any more
+              # The pause gives the Service time to stop sending new clients to this pod.
+              exec: {command: ["sleep", "5"]}
           {{- include "azimuth.resources" .Values.resources | nindent 10 }}
           {{- include "azimuth.container" . | nindent 10 }}
           volumeMounts:
@@ -214,7 +227,8 @@ spec:
               - configMap:
                   name: {{ $name }}-cluster
                   items: [{key: {{ .rulesKey }}, path: {{ .user }}.rules}]
-                  optional: true        # the key goes with its user, before this pod is replaced
+                  # Removing a user deletes this key from the ConfigMap while the old pods still mount it.
+                  optional: true
               {{- end }}
               {{- end }}
         {{- if $tls.enabled }}

@@ -5,5 +5,5 @@ resources:
   - statefulset.yaml                    # for other values than the chart's defaults, see ../../generate.sh
 images:
   - name: azimuth
-    newName: azimuth                    # where you pushed it
+    newName: azimuth                    # change this to the image's name in your registry
     newTag: latest

@@ -1,6 +1,6 @@
 # Generated from the chart by examples/kubernetes/generate.sh: do not edit.
 ---
-# Whoever reaches the admin port can move the primary. The kubelet's probes pass anyway.
+# Restricts the admin port, through which a caller could move the primary. The policy does not block the kubelet's probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -18,7 +18,8 @@ spec:
   policyTypes: ["Ingress"]
   ingress:
     - ports: [{"port":6380}]
-    - ports: [{port: 7380}, {port: 7380, protocol: UDP}]      # these need the cluster key
+    # The ports between nodes are open to all, because their traffic is authenticated by the cluster key.
+    - ports: [{port: 7380}, {port: 7380, protocol: UDP}]
     - from:
         - namespaceSelector:
             matchLabels: {kubernetes.io/metadata.name: "monitoring"}
@@ -32,7 +33,8 @@ metadata:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
 spec:
-  minAvailable: 66%                     # rounded up, a majority of any number of replicas
+  # Kubernetes rounds this up, which gives a majority for any number of replicas.
+  minAvailable: 66%
   selector:
     matchLabels: {app: "orders"}
     matchExpressions:
@@ -72,7 +74,7 @@ data:
     [limits]
     drain_timeout_ms = 10000
 ---
-# Azimuth reads the number of replicas, so that the voters follow it.
+# Azimuth reads the StatefulSet's number of replicas, so that it can add or remove voters when you scale.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -109,7 +111,7 @@ spec:
   ports:
     - {name: redis, port: 6379, targetPort: clients}
 ---
-# A name for each pod, ready or not.
+# Gives each pod a DNS name, even while the pod is not ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -127,7 +129,8 @@ spec:
     - {name: gossip, port: 7380, protocol: UDP, targetPort: gossip}
     - {name: admin, port: 9380, protocol: TCP, targetPort: admin}
 ---
-# A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
+# A seed is an address at which nodes find the cluster. This Service keeps its address when the pod is replaced, whereas the
+# pod's own DNS name could stay cached with the old address.
 apiVersion: v1
 kind: Service
 metadata:
@@ -142,7 +145,8 @@ spec:
     - {name: links, port: 7380, protocol: TCP}
     - {name: gossip, port: 7380, protocol: UDP}
 ---
-# A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
+# A seed is an address at which nodes find the cluster. This Service keeps its address when the pod is replaced, whereas the
+# pod's own DNS name could stay cached with the old address.
 apiVersion: v1
 kind: Service
 metadata:
@@ -157,7 +161,8 @@ spec:
     - {name: links, port: 7380, protocol: TCP}
     - {name: gossip, port: 7380, protocol: UDP}
 ---
-# A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
+# A seed is an address at which nodes find the cluster. This Service keeps its address when the pod is replaced, whereas the
+# pod's own DNS name could stay cached with the old address.
 apiVersion: v1
 kind: Service
 metadata:
@@ -182,7 +187,8 @@ metadata:
 spec:
   serviceName: orders-nodes
   replicas: 3
-  podManagementPolicy: Parallel         # the first primary is elected when all are there
+  # The pods start together, because the first election waits for all of them.
+  podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
     matchLabels: {app: "orders"}
@@ -205,7 +211,8 @@ spec:
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
       serviceAccountName: "orders-member"
-      terminationGracePeriodSeconds: 120    # the hook, the hand-over and the drain; then Redis saves
+      # This time covers the preStop hook, the primary's hand-over, the draining of clients and Redis's last save.
+      terminationGracePeriodSeconds: 120
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
@@ -219,8 +226,9 @@ spec:
             - weight: 100
               podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {"matchExpressions":[{"key":"statefulset.kubernetes.io/pod-name","operator":"In","values":["orders-0","orders-1","orders-2","orders-3","orders-4","orders-5","orders-6","orders-7","orders-8"]}],"matchLabels":{"app":"orders"}}}
       initContainers:
-        # A native sidecar: it starts before azimuth and stops after it, so that a primary can hand over first.
-        # It has no probe, since loading may take long and azimuth watches it. Redis 6 needs each word as an argument of its own.
+        # As a native sidecar, Redis starts before azimuth and stops after it, so that a primary can hand over first.
+        # Redis has no probe, since loading its data may take long and azimuth watches it. Each word is a separate argument,
+        # because Redis 6 requires that.
         - name: redis
           image: "redis:8.8"
           imagePullPolicy: IfNotPresent
@@ -259,7 +267,8 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             - {name: REGION, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}}}
-            # An older image would refuse the first two as arguments. The others are for `kubectl exec ... azimuth doctor`.
+            # The first two settings are not arguments, because an older image would refuse them there. The others repeat the
+            # arguments, so that `kubectl exec ... azimuth doctor` sees them too.
             - name: AZIMUTH_SET
               value: |
                 cluster.stateful_set=orders
@@ -273,7 +282,7 @@ spec:
             - {name: links, containerPort: 7380}
             - {name: gossip, containerPort: 7380, protocol: UDP}
             - {name: admin, containerPort: 9380}
-          # Ready when its Redis is the primary or a full copy. Evictions and rolling updates wait for that.
+          # The pod is ready when its Redis is the primary or a synced replica. Evictions and rolling updates wait for that.
           readinessProbe:
             httpGet: {path: /readyz/synced, port: admin}
             failureThreshold: 5
@@ -286,7 +295,8 @@ spec:
             timeoutSeconds: 5
           lifecycle:
             preStop:
-              exec: {command: ["sleep", "5"]}     # until the Service sends nobody here any more
+              # The pause gives the Service time to stop sending new clients to this pod.
+              exec: {command: ["sleep", "5"]}
           resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"64Mi"}}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

@@ -5,5 +5,5 @@ resources:
   - ../../../sidecar/chart
 images:
   - name: azimuth
-    newName: azimuth                    # where you pushed it
+    newName: azimuth                    # change this to the image's name in your registry
     newTag: latest
