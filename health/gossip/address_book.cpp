@@ -2,22 +2,32 @@
 
 #include <algorithm>
 #include <set>
-#include <sstream>
 #include <utility>
 
 #include "conf/endpoint.h"
 #include "conf/limits.h"
 
 namespace azimuth {
+namespace {
+
+// Returns the text in front of the first `end`, and removes both from `rest`.
+std::string_view take_book_field(std::string_view& rest, char end) {
+  const std::string_view field = rest.substr(0, rest.find(end));
+  rest.remove_prefix(std::min(field.size() + 1, rest.size()));
+  return field;
+}
+
+}  // namespace
 
 AddressBook::AddressBook(std::vector<std::string> seeds, std::string_view saved)
     : seeds_(std::move(seeds)) {
   std::set<std::string> saved_seeds;
-  std::istringstream lines{std::string(saved)};
   // A last line without its line break is torn, and might name a wrong port.
-  for (std::string line; std::getline(lines, line) && !lines.eof();) {
-    std::string kind, name, address;
-    std::istringstream(line) >> kind >> name >> address;
+  while (saved.find('\n') != std::string_view::npos) {
+    std::string_view line = take_book_field(saved, '\n');
+    const std::string_view kind = take_book_field(line, ' ');
+    const std::string name(take_book_field(line, ' '));
+    const std::string address(take_book_field(line, ' '));
     if (kind == "founding") founding_ = name;
     if (kind == "seed") saved_seeds.insert(name);
     if (kind == "node" && parse_endpoint(address).ok()) note(name, {address, false});
@@ -64,11 +74,10 @@ std::vector<std::string> AddressBook::missing() const {
 
 std::string AddressBook::text() const {
   if (nodes_.empty()) return "";
-  std::ostringstream out;
-  out << "founding " << founding_ << '\n';
-  for (const std::string& seed : seeds_) out << "seed " << seed << '\n';
-  for (const auto& [id, entry] : nodes_) out << "node " << id << ' ' << entry.address << '\n';
-  return out.str();
+  std::string out = "founding " + founding_ + "\n";
+  for (const std::string& seed : seeds_) out += "seed " + seed + "\n";
+  for (const auto& [id, entry] : nodes_) out += "node " + id + " " + entry.address + "\n";
+  return out;
 }
 
 }  // namespace azimuth

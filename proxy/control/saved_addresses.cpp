@@ -12,6 +12,7 @@ namespace {
 constexpr Duration kSeedsHeadStart = seconds(3);
 // A member without a vote may be switched off for good without being removed.
 constexpr Duration kMissingReaderKept = seconds(86'400);
+constexpr const char* kAddressesNotSavedEvent = "addresses_not_saved";
 
 std::vector<std::string> seeds_as_written(const ClusterSettings& cluster) {
   std::vector<std::string> seeds;
@@ -24,7 +25,7 @@ std::vector<std::string> seeds_as_written(const ClusterSettings& cluster) {
 
 SavedAddresses::SavedAddresses(Group& group, const ClusterSettings& cluster)
     : group_(group),
-      file_(group.data_dir(), saved::kAddresses, "addresses_not_saved"),
+      file_(group.data_dir(), saved::kAddresses, kAddressesNotSavedEvent),
       text_(group.data_dir().read(saved::kAddresses)),
       book_(seeds_as_written(cluster), text_),
       use_from_(clock_now() + (cluster.seeds.empty() ? Duration{} : kSeedsHeadStart)) {}
