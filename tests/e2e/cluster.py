@@ -8,6 +8,7 @@ import tempfile
 import time
 
 import harness
+import networks
 import sanitizer
 from harness import RedisServer, free_port, in_time, promptly, server_has, spawn, terminate, wait_until
 from holding import GIVEN_UP, refused
@@ -61,13 +62,14 @@ class ClusterNode:
 
     def write(self):
         seeds = self.seeds if self.seeds is not None else self.cluster.seeds()
+        network = self.cluster.network
         lines = [f'[node]\nid = "{self.id}"\nzone = "{self.zone}"\nregion = "{self.region}"\n'
                  f'workers = {self.workers}\ndata_dir = "{self.data_dir}"']
         if self.redis:
             lines.append(f'[redis]\naddress = "{self.redis.endpoint}"\n{self.redis_text}')
         lines += [f'[[listen]]\naddress = "127.0.0.1:{self.listen_port}"\n{self.cluster.listen}',
-                  f'[peer]\naddress = "127.0.0.1:{self.peer_port}"\n'
-                  f'advertise = "127.0.0.1:{self.advertise_port or self.peer_port}"\n{self.peer_text}',
+                  f'[peer]\naddress = "{network.bound}:{self.peer_port}"\n'
+                  f'advertise = "{network.host}:{self.advertise_port or self.peer_port}"\n{self.peer_text}',
                   f'[admin]\naddress = "127.0.0.1:{self.admin_port}"\n{self.admin_text}',
                   f'[cluster]\nname = "{self.cluster.name}"\nkey_file = "{self.key}"\n'
                   f'bootstrap_expect = {self.bootstrap or self.cluster.bootstrap}\n'
@@ -83,8 +85,8 @@ class ClusterNode:
         tls = harness.tls_options(self.redis, self.listen_port)
         for _ in range(200):  # the kernel may still hold the ports of one that was killed
             with open(self.log_name, "ab") as log:
-                self.process = spawn([self.binary, "run", "--config", self.file, *tls], log,
-                                     stdout=subprocess.PIPE)
+                self.process = spawn([*self.cluster.network.prefix, self.binary, "run", "--config", self.file, *tls],
+                                     log, stdout=subprocess.PIPE)
             if not wait:
                 return self
             line = self.process.stdout.readline()
@@ -159,10 +161,11 @@ class ClusterNode:
 
 class Cluster:
     def __init__(self, stage, members=3, witnesses=0, sidecars=0, workers=1, text="", redis=(), start=True,
-                 name="orders", listen="", unix=False, errors=False, regions=False):
+                 name="orders", listen="", unix=False, errors=False, regions=False, network=networks.IPV4):
         """`errors`: `on_loss = "error"`, for tests of the errors that replace a disconnect. `regions`: each node
         is in a region of its own, where it reads a replica that lags unless its own clients have seen more."""
         self.regions = regions
+        self.network = network
         self.stage = stage
         self.name = name
         self.workers = workers
@@ -191,7 +194,7 @@ class Cluster:
         return path
 
     def seeds(self):
-        return [f"127.0.0.1:{node.peer_port}" for node in self.nodes if node.member]
+        return [f"{self.network.host}:{node.peer_port}" for node in self.nodes if node.member]
 
     def members(self):
         return [node for node in self.nodes if node.member]

@@ -14,6 +14,7 @@ import subprocess
 import time
 
 import harness
+import networks
 from cluster import Cluster, ClusterNode
 from harness import RedisServer, in_time, only_azimuth, server_has, wait_until
 from holding import within_hold
@@ -82,7 +83,7 @@ def two_members_of_three_elect_nobody_at_first(stage):
 
 @only_azimuth
 def all_restarted_they_are_the_same_group(stage):
-    with Cluster(stage) as cluster:
+    with Cluster(stage, network=networks.names()) as cluster:
         primary = cluster.wait_whole()
         cluster.write(primary, "k", "v")
         cluster.wait_same_data()
@@ -143,7 +144,7 @@ def an_empty_primary_that_is_back_at_once_erases_nobody(stage):
 
 @only_azimuth
 def a_killed_node_is_replaced_and_rejoins(stage):
-    with Cluster(stage) as cluster:
+    with Cluster(stage, network=networks.ipv6()) as cluster:
         primary = cluster.wait_whole()
         cluster.write(primary, "k", "v")
         cluster.wait_same_data()
@@ -319,7 +320,7 @@ def a_user_who_may_not_fail_over_may_not_switch_over(stage):
 
 @only_azimuth
 def two_members_and_a_witness_survive_each_single_loss(stage):
-    with Cluster(stage, members=2, witnesses=1) as cluster:
+    with Cluster(stage, members=2, witnesses=1, network=networks.ipv6()) as cluster:
         witness = cluster.by_id("w1")
         primary = cluster.wait_whole()
         status = witness.status()
@@ -343,7 +344,7 @@ def two_members_and_a_witness_survive_each_single_loss(stage):
 
 @only_azimuth
 def a_sidecar_follows_without_a_vote(stage):
-    with Cluster(stage, sidecars=1) as cluster:
+    with Cluster(stage, sidecars=1, network=networks.names()) as cluster:
         primary = cluster.wait_whole()
         sidecar = cluster.by_id("s1")
         wait_until(lambda: sidecar.status()["primary"] == primary.id, what="the sidecar knows")

@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 import harness
+import networks
 from cluster import Cluster
 from harness import held, only_azimuth, staged, wait_until
 from resp import RespError
@@ -101,7 +102,7 @@ def from_one_to_three_zones_to_a_second_region_and_back_to_one_under_clients(sta
 
 @only_azimuth
 def a_dead_voter_is_taken_out_and_the_loss_of_another_is_survived(stage):
-    with Cluster(stage, members=4) as cluster:
+    with Cluster(stage, members=4, network=networks.names()) as cluster:
         primary = cluster.wait_whole()
         wait_until(lambda: len(voters(primary)) == 4, what="four voters")
         dead, lost = [node for node in cluster.nodes if node is not primary][:2]
@@ -139,7 +140,7 @@ def a_dead_voter_is_taken_out_and_the_loss_of_another_is_survived(stage):
 
 @only_azimuth
 def the_primary_switches_over_before_it_is_taken_out(stage):
-    with Cluster(stage) as cluster:
+    with Cluster(stage, network=networks.ipv6()) as cluster:
         primary = cluster.wait_whole()
         epoch = primary.status()["epoch"]
         cluster.write(primary, "k", "v")

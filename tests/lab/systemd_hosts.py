@@ -12,11 +12,13 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import cgroups
-from box import HERE, START_SECONDS_MAX, joining, swept_afterwards, wait_patiently
+from box import HERE, START_SECONDS_MAX, Address, joining, swept_afterwards, wait_patiently
 from common import provided_by, skip
 import harness
+from resp import Client
 
 sys.path.append(str(HERE.parent / "faults"))
 import netns  # noqa: E402
@@ -30,6 +32,7 @@ class SystemdHost:
         self.name, self.base = name, hosts.base
         self.place = netns.Place(hosts.hub, number)
         self.address: str = self.place.address
+        self.address6 = ""  # until renumber()
         self.folder, self.group = hosts.folder / str(number), hosts.group / str(number)
         self.folder.mkdir()
         self.pid = 0  # The pid of systemd while the host is on.
@@ -54,6 +57,15 @@ class SystemdHost:
             self.holder.wait(START_SECONDS_MAX)
             cgroups.remove([self.group])
             self.pid = 0
+
+    def renumber(self, number: int) -> None:
+        """Replaces the host's addresses by one of each family that ends in `number`."""
+        self.address = self.place.address = f"{netns.SUBNET}.{number}"
+        self.address6 = f"fd77::{number}"
+        with self.place.net.inside():
+            netns.ip("address", "flush", "dev", "eth", "scope", "global")
+            netns.ip("address", "add", f"{self.address}/24", "dev", "eth")
+            netns.ip("address", "add", f"{self.address6}/64", "dev", "eth", "nodad")
 
     def attempt(self, script: str) -> subprocess.CompletedProcess[str]:
         """Runs shell commands as root in /root. Their errors are part of `stdout`."""
@@ -80,6 +92,8 @@ class SystemdHosts:
     def __init__(self, base: Path, folder: Path, group: Path) -> None:
         self.base, self.folder, self.group = base, folder, group
         self.hub = netns.new_hub()
+        with self.hub.inside():
+            netns.ip("address", "add", f"{netns.SUBNET}.254/24", "dev", "bridge")
         self.all: list[SystemdHost] = []
 
     def add(self, name: str) -> SystemdHost:
@@ -87,6 +101,21 @@ class SystemdHosts:
         self.all.append(host := SystemdHost(self, name, len(self.all)))
         host.power_on()
         return host
+
+    def publish_names(self) -> None:
+        """Gives each host's name its present addresses. Hosts that boot after the first call share this /etc/hosts."""
+        lines = [f"{ip} {host.name}\n" for host in self.all for ip in (host.address6, host.address) if ip]
+        (self.folder / "hosts").write_text("127.0.0.1 localhost\n::1 localhost\n" + "".join(lines))
+        (self.folder / "hosts").chmod(0o644)
+
+    def client(self, address: Address, password: str | None, _tls: object = None, /, **options: Any) -> Client:
+        """A client without TLS on the bridge itself, which stays while hosts reboot. Any thread may call this."""
+        with self.hub.inside():
+            client = Client(address, timeout=options.get("timeout", 20))
+        if (reply := client.cmd("AUTH", password)) != "OK":
+            client.close()
+            raise ConnectionError(reply)
+        return client
 
 
 @contextlib.contextmanager

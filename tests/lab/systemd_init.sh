@@ -9,6 +9,7 @@ mount -t overlay -o "lowerdir=$base,upperdir=$folder/disk,workdir=$folder/work" 
 cd "$folder/root"
 echo "$name" >etc/hostname
 echo "127.0.0.1 localhost $name" >etc/hosts
+[ ! -e "$folder/../hosts" ] || mount --bind "$folder/../hosts" etc/hosts # see SystemdHosts.publish_names()
 for place in run dev; do mount -t tmpfs -o mode=755 tmpfs $place; done
 cp -a /dev/{null,zero,full,random,urandom,tty} dev/
 mkdir dev/pts dev/shm # PrivateDevices= needs these, and ptmx

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The package under the real systemd: the manual's checklist, doctor's first advice for each fault, a dead machine
-replaced, an upgrade, and the way back to Debian's Redis."""
+replaced, an upgrade, and the way back to Debian's Redis. Also machines that reboot with new addresses."""
 # load: 300 s, 20 % of a core
 # full: release --build BUILD
 import json
@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from box import wait_patiently
 from systemd_hosts import SystemdHost, SystemdHosts, systemd_hosts
+from traffic import Writers
 import harness
 import pki
 from common import EXAMPLES
@@ -217,6 +218,40 @@ def from_bare_hosts_to_a_cluster_through_its_faults_and_back_to_plain_redis(stag
                 step(host)
         wait_healthy(a, b, c)
         leave([a, b, c])
+
+
+@test
+def each_machine_in_turn_reboots_with_a_new_address(stage: Stage) -> None:
+    """The machines go by names with both families. No `quorum` write is lost, and no operator has to act."""
+    with systemd_hosts() as hosts:
+        operator = Operator(stage, hosts)
+        hosts.publish_names()
+        first, *others = members = [operator.new_machine(name) for name in "abc"]
+        for number, host in enumerate(members, 11):
+            host.renumber(number)
+        hosts.publish_names()
+        join = re.findall(r"sudo azimuth join \S+", first.run(f"sudo azimuth init --advertise {first.name}"))[0]
+        for host in others:
+            host.run(f"{join} --advertise {host.name}")
+        for host in members:
+            set_keys(host, {"listen": {"durability": "quorum"}})
+            host.run("sudo systemctl restart azimuth")
+            wait_synced(host)
+        password = first.path("/etc/azimuth/redis.password").read_text().strip()
+        with Writers(hosts, lambda: [(host.address, 6380) for host in members], password) as writers:
+            for number, host in enumerate(members, 21):
+                host.power_off()
+                host.renumber(number)
+                hosts.publish_names()
+                writers.wait_for_writes()
+                host.power_on()
+                for each in members:
+                    wait_synced(each)
+                assert host.run(f"{LOGIN} redis-cli -p 6380 SET moved {host.name}") == "OK\n"
+        print(f"    {writers}", flush=True)
+        for host in members:
+            wait_patiently(lambda: host.attempt("sudo azimuth doctor").returncode == 0,
+                           f"doctor finds no problem at {host.name}")
 
 
 if __name__ == "__main__":

@@ -7,9 +7,10 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from box import Address, Host, HostClient
+from box import Address, Host
 from harness import held, wait_until
-from resp import Closed, RespError
+from resp import Client, Closed, RespError
+from systemd_hosts import SystemdHosts
 
 INTERVAL_SECONDS = 0.02
 RETRY_SECONDS = 0.05
@@ -25,7 +26,7 @@ class Writers:
     `password` may be assigned while the clients run. `options` are those of Host.client().
     """
 
-    def __init__(self, host: Host, addresses: Sequence[Address] | Callable[[], Sequence[Address]],
+    def __init__(self, host: Host | SystemdHosts, addresses: Sequence[Address] | Callable[[], Sequence[Address]],
                  password: str | None = None, tls: ssl.SSLContext | None = None, *, clients: int = 4,
                  may_lose: bool = False, **options: Any) -> None:
         self.host, self.addresses, self.password, self.tls = host, addresses, password, tls
@@ -89,7 +90,7 @@ class Writers:
         for thread in self._threads:
             thread.join()
 
-    def _connect(self, turn: int) -> HostClient:
+    def _connect(self, turn: int) -> Client:
         addresses = self.addresses() if callable(self.addresses) else self.addresses
         if not addresses:
             raise ConnectionError("no address")
@@ -128,7 +129,7 @@ class Writers:
                 self._done.wait(RETRY_SECONDS)
 
 
-def call(client: HostClient, *words: str) -> Any:
+def call(client: Client, *words: str) -> Any:
     reply = client.cmd(*words)
     if isinstance(reply, RespError):
         raise ConnectionError(reply)
