@@ -2,7 +2,8 @@
 //
 // Invariants: a numeric address or a UNIX path is always chosen as it is, without a system call.
 // Among equally suitable addresses the resolver's order decides. The functions that take an
-// Endpoint block for the name server, and their error is the resolver's reason.
+// Endpoint block for the name server, and their error is the resolver's reason. Owned by the
+// calling thread.
 #pragma once
 
 #include <vector>

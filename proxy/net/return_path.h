@@ -1,6 +1,6 @@
 // Answers a UDP datagram from the address to which it was sent. On a machine with several
 // addresses, the kernel may pick another source for a wildcard socket. The asker's stateful
-// firewall or connected socket would drop that answer.
+// firewall or connected socket would drop that answer. Owned by the socket's thread.
 #pragma once
 
 #include <netinet/in.h>
