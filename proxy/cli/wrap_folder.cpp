@@ -38,6 +38,12 @@ bool can_write_or_make(const fs::path& folder) {
   return errno == ENOENT && folder.has_relative_path() && can_write_or_make(folder.parent_path());
 }
 
+// Outside a cluster, only the subfolder `redis` has to be writable. It may be a volume or a link.
+bool is_meant_for_this_user(const fs::path& data_dir) {
+  const fs::path redis = data_dir / "redis";
+  return can_write_or_make(data_dir) || can_write_or_make(redis) || is_own_folder(redis);
+}
+
 bool make_own_folder(const fs::path& folder) {
   ::mkdir(folder.c_str(), 0700);
   return is_own_folder(folder) && can_write_or_make(folder);
@@ -82,7 +88,7 @@ Result<fs::path> pick_wrap_folder(const fs::path& usual, const std::vector<fs::p
   if (used != folders.end()) return *used;
   const fs::path& beside_data = folders.front();
   fs::path chosen = usual;
-  if (!can_write_or_make(usual) && !is_own_folder(usual / "redis")) {
+  if (!is_meant_for_this_user(usual)) {
     if (::access(beside_data.c_str(), F_OK) == 0 && !is_own_folder(beside_data)) {
       return system_fault(printable(beside_data.string()) +
                           " is not a folder of this user, and may hold this server's users and "

@@ -28,6 +28,7 @@ class User:
         self.top.chmod(0o755)
         self.binary = shutil.copyfile(stage.binary, self.top / "azimuth")
         self.binary.chmod(0o755)
+        self.launcher = AS_USER
         self.variables = {name: value for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")}
         self.variables |= {"PATH": "/usr/local/bin:/usr/bin:/bin", "AZIMUTH_CONFIG": "",
                            "TMPDIR": str(self.folder("tmp"))}
@@ -49,7 +50,8 @@ class User:
     def running(self, cwd: pathlib.Path, *words: str, **variables: str) -> Iterator[pathlib.Path]:
         """Runs a node, and yields the file with its output."""
         with tempfile.NamedTemporaryFile(dir=harness.directory(), delete=False) as file:
-            process = spawn([*AS_USER, self.binary, *words], file, stdout=file, cwd=cwd, env=self.variables | variables)
+            process = spawn([*self.launcher, self.binary, *words], file, stdout=file, cwd=cwd,
+                            env=self.variables | variables)
         log = pathlib.Path(file.name)
         try:
             wait_until(lambda: "event=started" in log.read_text() or process.poll() is not None, 60, "the start")
@@ -116,6 +118,22 @@ def the_folder_of_another_user_is_neither_used_nor_passed_over(stage: Stage) -> 
         done = subprocess.run([*AS_USER, user.binary, *wrap(port)], cwd=cwd, env=user.variables, capture_output=True,
                               text=True, timeout=60)
         assert done.returncode == 1 and "not a folder of this user" in done.stderr, done
+
+
+@only_azimuth
+def the_default_folder_serves_if_only_its_subfolder_is_writable(stage: Stage) -> None:
+    if not IS_ROOT or subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0:
+        raise harness.Skipped("it takes a mount namespace to replace /var/lib")
+    with User(stage) as user:
+        lib = user.folder("lib")
+        volume = lib / "azimuth/redis"
+        volume.mkdir(parents=True)
+        volume.parent.chmod(0o755)
+        volume.chmod(0o777)  # Like a Kubernetes emptyDir, it belongs to root.
+        user.launcher = ["unshare", "--mount", "sh", "-c",
+                         'mount --bind "$0" /var/lib && exec "$@"', str(lib), *AS_USER]
+        with user.running(user.folder("work"), *wrap(free_port())) as log:
+            assert (volume / "redis.conf").exists(), log.read_text()
 
 
 @only_azimuth
