@@ -103,13 +103,15 @@ std::optional<std::uint64_t> count_with_unit(std::string_view key, std::string_v
   return std::any_of(text.begin(), text.end(), is_letter) ? count_of(key, text) : std::nullopt;
 }
 
-std::string size_text(std::uint64_t bytes) {
+std::string size_text(std::uint64_t bytes, SizeStyle style) {
   constexpr std::array kSymbols = {"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
+  const bool is_long = style == SizeStyle::kLong;
+  if (is_long && bytes < kKiB) return fmt::format("{} bytes", bytes);
   auto size = static_cast<double>(bytes);
   std::size_t unit = 0;
-  for (; std::round(size) >= 1024; ++unit) size /= 1024;
-  return size < 100 ? fmt::format("{:.3g} {}", size, kSymbols[unit])
-                    : fmt::format("{:.0f} {}", size, kSymbols[unit]);
+  for (; size >= (is_long ? 1024 : 999.5); ++unit) size /= 1024;
+  const bool has_decimal = is_long || (size < 9.95 && size != std::floor(size));
+  return fmt::format("{:.{}f} {}", size, has_decimal ? 1 : 0, kSymbols[unit]);
 }
 
 }  // namespace azimuth

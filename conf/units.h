@@ -17,8 +17,11 @@ std::optional<std::uint64_t> count_of(std::string_view key, std::string_view tex
 // Like count_of(), but returns nothing unless `text` has a unit.
 std::optional<std::uint64_t> count_with_unit(std::string_view key, std::string_view text);
 
-// Formats a size for people, such as "250 B", "1.25 KiB" or "64 MiB". The result is rounded, and
-// has at most eight characters.
-std::string size_text(std::uint64_t bytes);
+enum class SizeStyle : std::uint8_t {
+  kShort,  // "250 B", "1.5 KiB" or "64 MiB": at most seven characters
+  kLong,   // "250 bytes", "1.5 KiB" or "64.0 MiB": for copies and backups, whose progress must show
+};
+// Formats a size for people, rounded.
+std::string size_text(std::uint64_t bytes, SizeStyle style = SizeStyle::kShort);
 
 }  // namespace azimuth

@@ -130,7 +130,7 @@ std::string send_backup(const Job& job, bool from_primary) {
     job.client.report(step, percent);
   });
   const char* const role = is_replica ? "the replica " : job.around.single ? "" : "the primary ";
-  return size_text(bytes) + " from " + role + source.name +
+  return size_text(bytes, SizeStyle::kLong) + " from " + role + source.name +
          (caught_up ? ""
                     : " (it may lack the latest writes: the primary does not answer, or the login "
                       "lacks +info)");

@@ -166,7 +166,7 @@ void check_memory(const Job& job, const merge::Info& info) {
   const std::uint64_t buffers = info.number("mem_replication_backlog");
   if (limit == 0 || info.number("used_memory") <= limit + slack + buffers) return;
   throw Failure("the data in the file needs more than the maxmemory of " + job.around.node + ", " +
-                size_text(limit));
+                size_text(limit, SizeStyle::kLong));
 }
 
 // Redis exits on some files, such as one with data of a module that it lacks.
@@ -302,7 +302,7 @@ void check_fit(const Job& job, const merge::Info& info, const RdbCheck& check) {
   const std::uint64_t limit = info.number("maxmemory");
   if (limit != 0 && check.size() > limit) {
     throw Failure("the file is larger than the maxmemory of " + job.around.node + ", " +
-                  size_text(limit));
+                  size_text(limit, SizeStyle::kLong));
   }
 }
 

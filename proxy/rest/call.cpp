@@ -6,7 +6,6 @@
 
 #include "conf/letters.h"
 #include "conf/text.h"
-#include "conf/units.h"
 
 namespace azimuth::rest {
 namespace {
@@ -36,8 +35,8 @@ bool absent_or(std::string_view header, std::string_view value) {
 }
 
 Failure size_failure() {
-  return {413, "ERR a request may have " + size_text(kRestRequestBytesMax) + ", and one argument " +
-                   size_text(kBulkBytesMax)};
+  return {413, "ERR a request may have " + std::to_string(kRestRequestBytesMax / kMiB) +
+                   " MiB, and one argument " + std::to_string(kBulkBytesMax / kMiB) + " MiB"};
 }
 
 }  // namespace

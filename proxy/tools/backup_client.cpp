@@ -49,7 +49,7 @@ class ProgressBar {
     std::string bar(percent * kBarColumns / 100, '#');
     bar.resize(kBarColumns, '.');
     std::string line = "[" + bar + "] " + std::to_string(percent) + " %  " + printable(step);
-    if (bytes != 0) line += ", " + size_text(bytes);
+    if (bytes != 0) line += ", " + size_text(bytes, SizeStyle::kLong);
     // Cut the line to the terminal's width, because "\r" cannot overwrite a wrapped line.
     if (winsize size{}; ::ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col != 0) {
       line.resize(std::min<std::size_t>(line.size(), size.ws_col - 1U));

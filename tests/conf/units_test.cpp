@@ -51,14 +51,15 @@ TEST_CASE("settings take units with and without quotes, and in overrides") {
   }
 }
 
-TEST_CASE("a size is rounded to three digits of the largest unit that fits") {
+TEST_CASE("a size is rounded in the largest unit that fits") {
   CHECK(size_text(0) == "0 B");
-  CHECK(size_text(1023) == "1023 B");
-  CHECK(size_text(1280) == "1.25 KiB");
+  CHECK(size_text(1023) == "1.0 KiB");
+  CHECK(size_text(1536) == "1.5 KiB");
   CHECK(size_text(102'399) == "100 KiB");
-  CHECK(size_text(1'048'575) == "1 MiB");
-  CHECK(size_text(16'750'000'000) == "15.6 GiB");
+  CHECK(size_text(1'048'576) == "1 MiB");
   CHECK(size_text(UINT64_MAX) == "16 EiB");
+  CHECK(size_text(1023, SizeStyle::kLong) == "1023 bytes");
+  CHECK(size_text(16'750'000'000, SizeStyle::kLong) == "15.6 GiB");
 }
 
 TEST_CASE("what cannot be told is not guessed") {

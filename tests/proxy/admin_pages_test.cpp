@@ -359,7 +359,7 @@ TEST_CASE("how replicas catch up is told at both ends") {
   const auto table = status_table(status_json(node.status, node.workers));
   REQUIRE(table.ok());
   CHECK(table->find("partial sync, streaming from a1") != std::string::npos);
-  CHECK(table->find("b1: copying, 250 B of 1000 B, 25 %, 3 s left (first copy)") !=
+  CHECK(table->find("b1: copying, 250 bytes of 1000 bytes, 25 %, 3 s left (first copy)") !=
         std::string::npos);
   CHECK(table->find("c1: waiting") != std::string::npos);
 }

@@ -132,10 +132,11 @@ std::string shard_table(const Json& shards) {
 }
 
 std::string size_of(const Json& object, const char* key) {
-  return size_text(static_cast<uint64_t>(std::clamp(number_of(object, key), 0.0, 1e18)));
+  return size_text(static_cast<uint64_t>(std::clamp(number_of(object, key), 0.0, 1e18)),
+                   SizeStyle::kLong);
 }
 
-// Formats a full sync's progress, as far as known: "12.3 MiB of 40 MiB, 31 %, 8 s left".
+// Formats a full sync's progress, as far as known: "12.3 MiB of 40.0 MiB, 31 %, 8 s left".
 std::string copied_so_far(const Json& copy) {
   std::string out = size_of(copy, "bytes");
   if (number_of(copy, "total_bytes") > 0) out += " of " + size_of(copy, "total_bytes");
