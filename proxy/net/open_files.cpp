@@ -13,6 +13,8 @@ namespace {
 constexpr int kFileReserveOfNode = 20, kFileReserveOfWorker = 12;
 // How many connected clients can still begin to block or subscribe when new clients are refused.
 constexpr int kFileReserveOfDedicated = 32;
+// About how many descriptors each worker, and the control thread, holds without any client.
+constexpr int kFilesOfIdleThread = 10;
 
 std::atomic<int> open_files_limit{INT_MAX};
 std::atomic<unsigned> open_files_workers{1};
@@ -20,7 +22,9 @@ std::atomic<unsigned> open_files_workers{1};
 }  // namespace
 
 int descriptor_ceiling(FileUse use, int limit, unsigned workers) {
-  const int most = limit / 8;  // so that even a low limit leaves most descriptors to clients
+  // Under a low limit, the three reserves take at most half of what an idle node leaves free.
+  const int unused = limit - kFilesOfIdleThread * (static_cast<int>(workers) + 1);
+  const int most = std::clamp(unused / 6, 0, limit / 8);
   const int reserve =
       std::min(most, kFileReserveOfNode + kFileReserveOfWorker * static_cast<int>(workers));
   switch (use) {

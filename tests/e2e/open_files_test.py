@@ -146,5 +146,12 @@ def most_of_a_usual_limit_goes_to_clients(stage: Stage) -> None:
     assert len(fill(front.connect)) >= 840
 
 
+@only_azimuth
+def many_workers_leave_room_for_clients_under_a_low_limit(stage: Stage) -> None:
+    front = stage.azimuth(stage.redis(), workers=18)
+    limit_files(front)
+    assert len(fill(front.connect)) >= 10
+
+
 if __name__ == "__main__":
     harness.run(__doc__)
