@@ -220,6 +220,8 @@ static_assert(kVotersMax * (kNameBytesMax + 1) + kRemovedBytesMax + kRemovedMax 
                       kReasonBesideElectorateBytesMax + 190 <=
                   kGroupMessageBytesMax,
               "an electorate fits in each message that has one");
+static_assert(kReasonBytesMax + kReasonCodesBytesMax + 150 <= kGroupMessageBytesMax,
+              "a ProbeReply has room for its reasons in both forms, and 150 bytes for its numbers");
 
 }  // namespace
 
