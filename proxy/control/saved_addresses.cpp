@@ -46,7 +46,7 @@ void SavedAddresses::update() {
     forget_at_ = earlier_of(forget_at_, now + kMissingReaderKept);
   }
   if (now >= use_from_) group_.set_further_seeds(book_.missing());
-  if (std::string text = book_.text(); text != text_) {
+  if (std::string text = book_.text(); text != text_ || file_.failed()) {
     text_ = std::move(text);
     file_.replace(text_);
   }

@@ -2,7 +2,8 @@
 // look for missing members there.
 //
 // Invariants: a file that is missing, damaged or unwritable only costs these hints. The file is
-// written in the background, and only when its text changes. Owned by the control thread.
+// written in the background, when its text has changed or the last write has failed. Owned by the
+// control thread.
 #pragma once
 
 #include <string>

@@ -55,6 +55,8 @@ def a_damaged_or_unwritable_file_of_addresses_harms_nothing(stage: Stage) -> Non
         wait_until(lambda: a.events("addresses_not_saved"), what="the warning")
         wait_until(lambda: address_file(b).read_bytes().startswith(b"founding"), what="the file is replaced")
         cluster.write(a, "k", "v")
+        address_file(a).rmdir()
+        wait_until(lambda: remembers(a, b), what="the failed write is repeated")
 
 
 @only_azimuth

@@ -18,8 +18,11 @@ void BackgroundFile::replace(std::string text) {
 
 void BackgroundFile::poll() {
   for (;;) {
-    if (const std::optional<Outcome> saved = save_.take_result(); saved && !saved->ok())
-      log_warning(failure_event_, {{"reason", saved->error().message}});
+    if (const std::optional<Outcome> saved = save_.take_result()) {
+      if (!saved->ok() && !failed_)
+        log_warning(failure_event_, {{"reason", saved->error().message}});
+      failed_ = !saved->ok();
+    }
     if (pending() || !next_text_) return;
     save_.start([this, text = std::move(*next_text_)] { return directory_.replace(file_, text); });
     next_text_.reset();

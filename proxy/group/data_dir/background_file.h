@@ -2,7 +2,7 @@
 // disk.
 //
 // Invariants: the latest text is written last, and texts in between may be skipped. A failed write
-// is logged, and is not repeated. Owned by the control thread.
+// is not repeated. Of several failures in a row, the first is logged. Owned by the control thread.
 #pragma once
 
 #include <optional>
@@ -26,6 +26,8 @@ class BackgroundFile {
   void poll();
   // Whether the latest text is still on its way to the disk.
   bool pending() const { return save_.pending(); }
+  // Whether the write of the latest text has failed.
+  bool failed() const { return failed_ && !pending(); }
   Instant since() const { return save_.since(); }
   Instant next_wakeup(Instant now) const { return save_.next_wakeup(now); }
 
@@ -34,6 +36,7 @@ class BackgroundFile {
   const SavedFile file_;
   const char* const failure_event_;
   std::optional<std::string> next_text_;
+  bool failed_ = false;  // the result of the last write that has ended
   BackgroundSave save_;
 };
 
