@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """A member without seeds, like the machine of `init`, restarts at another address."""
-# load: 30 s, 10 % of a core
+# load: 45 s, 10 % of a core
 import pathlib
+import signal
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -69,7 +70,13 @@ def a_member_that_lacks_the_address_of_the_primary_is_not_ready(stage: Stage) ->
         moved.advertise_port, moved.peer_port = moved.peer_port, free_port()
         moved.seeds, moved.bootstrap = cluster.seeds()[1:], 2
         moved.start()
-        wait_until(lambda: primary.events("node_unreachable"), 30, "the primary notices the new address")
+        wait_until(lambda: primary.events("node_unreachable"), 30, "the primary misses it at the old address")
+        # The primary notes where a message comes from only while it doubts that the sender lives.
+        deaths = len(primary.events("node_dead"))
+        moved.process.send_signal(signal.SIGSTOP)
+        wait_until(lambda: len(primary.events("node_dead")) > deaths, 30, "it counts as dead")
+        moved.process.send_signal(signal.SIGCONT)
+        wait_until(lambda: all(each["alive"] for each in primary.status()["members"]), 30, "it is heard again")
         moved.end()
         address_file(moved).unlink(missing_ok=True)
         moved.advertise_port, moved.seeds, moved.bootstrap = None, [], 1
