@@ -71,14 +71,16 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   const bool same_epoch = worker_.process().link && topology->epoch == target_.epoch;
   if (lapsed_ms_ != 0 && !same_epoch) end_lapse();
   if (!target_of(*topology).same_place(target_)) {
-    // If nothing waited for a silent primary, the start of the pause is not known.
+    // Measure the pause in writes only if its start is known. If the primary fell silent while no
+    // request was waiting for it, this worker cannot tell when that happened.
     const uint64_t since_ms = stalled_since_ms();
     const bool stalled = holding_ || since_ms < worker_.now_ms();
     if (stalled && target_.kind != TargetKind::kNone) pause_.begin(since_ms);
     lapsed_ms_ = 0;
     if (same_epoch && clustered() && topology->vacant() && !holding_) begin_lapse();
-    // All connections report before any sends its requests again: a client's write may lack its
-    // position on one connection, while its next request is on another (I4).
+    // Let every connection report its writes with an unknown replication offset before any
+    // connection resends requests. A client may have such a write on one connection and its next
+    // request on another, and must learn of a possible loss before that request runs (I4).
     pool_.for_each([](Upstream& each) { each.on_primary_leaves(); });
   }
   const bool was_heard = !topology_->region_cut_off;
@@ -98,7 +100,8 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   if (!target_.same_place(before)) {
     if (target_.kind == TargetKind::kNone) judge_.on_vacant();
     login_.doubt();
-    // A lost connection would trigger this too, but a sidecar may have no connection open.
+    // The new primary may lack the cached scripts. Losing a connection marks them as doubtful too,
+    // but a sidecar may have no connection to lose.
     scripts_.doubt_all();
     away_since_ms_ = 0;  // the new primary gets the full hold timeout
     logged_losses_.clear();
@@ -106,7 +109,8 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
     if (before.lapsed()) pool_.for_each([](Upstream& each) { each.on_lease_back(); });
   }
   if (topology_->followed && !topology_->shards) losses_.follow(before, target_);
-  // If no request waits for the new primary, no connection to it may be made for a long time.
+  // The measured pause normally ends when a connection to the new primary is ready. If no request
+  // is waiting, none may be opened for a long time, so end the pause now.
   const auto waits = [](Upstream& each) { return !each.ready() && each.outstanding() != 0; };
   if (target_.kind != TargetKind::kNone && !pool_.any_of(waits)) end_pause();
   replica_.set_topology(*topology_);
@@ -257,7 +261,8 @@ void Backend::on_machine_gone(uint64_t silent_ms) {
 
 void Backend::note_redis_away() { away_since_ms_ = away_since_ms(); }
 
-// A connection that fails while others are ready begins no outage for them.
+// The outage counts from no earlier than `reached_ms_`, because Redis is not away as long as some
+// connection to it is still ready.
 uint64_t Backend::away_since_ms() const {
   if (lapsed_ms_ != 0) return lapsed_ms_;
   return away_since_ms_ != 0 ? std::max(away_since_ms_, reached_ms_) : worker_.now_ms();

@@ -1,8 +1,10 @@
-// One data set as one worker reaches it: where its primary is, the connections to it, and the rules
-// that depend on its state. In front of a Redis Cluster, this is the home server.
+// One worker's access to one data set: where its primary is, the connections to it, and the rules
+// that depend on its state. In front of a Redis Cluster, the Backend leads to the home server,
+// which is the primary that answers commands without keys.
 //
-// Invariant: target() follows from the topology, and when it changes every connection follows,
-// unless it waits for a lapsed lease (cluster.md). Owned by one worker.
+// Invariant: target() is derived from the topology. When it changes, every connection moves to the
+// new target, except those that wait for the old primary to regain a lapsed lease (cluster.md).
+// Owned by one worker.
 //
 // Large because it is the single access point to a worker's Redis components, and tracks outages
 // for all of them.
@@ -85,7 +87,8 @@ class Backend {
   Succession& succession() { return succession_; }
 
   // --- where the primary is
-  // `hand_over` numbers the hand-over that the topology is holding for.
+  // If the topology pauses requests for a hand-over (a planned change of primary), `hand_over` is
+  // that hand-over's number. The worker quotes it in its reports to the control thread.
   void set_topology(std::shared_ptr<const Topology> topology, const SocketAddress& redis_address,
                     uint64_t hand_over);
   const Topology& topology() const { return *topology_; }
@@ -136,12 +139,14 @@ class Backend {
   // The machine of this node's Redis has been silent for `silent_ms`, and is taken for gone.
   void on_machine_gone(uint64_t silent_ms);
   void note_redis_away();
-  // The primary has answered a new connection, if only to refuse its login.
+  // Call when the primary has answered a new connection. Even a refused login counts, because it
+  // shows that Redis is reachable.
   void note_redis_back();
-  // When Redis stopped accepting connections; now, if it has not. Requests that wait for a
-  // connection time out counting from here.
+  // Returns the time at which Redis stopped accepting connections, or the current time if there is
+  // no outage. The timeout of requests that wait for a connection counts from that time.
   uint64_t away_since_ms() const;
-  // Logs each reason only once, although all connections end when the primary moves.
+  // Logs why a connection was closed on purpose. All connections end for the same reason when the
+  // primary moves, so each reason is logged only once for each primary.
   void log_planned_loss(std::string_view why);
 
  private:

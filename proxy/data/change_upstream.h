@@ -1,6 +1,7 @@
-// A user's connection to one followed server, on which changes of users and settings are repeated,
-// and rights are read. The connection stays open between requests, because a change may end the
-// password that it has logged in with. It never connects again. Owned by one worker.
+// A user's connection to one followed server (a server that Sentinel or a managed service runs).
+// Azimuth uses it to repeat changes of users and settings there, and to read users' rights. It
+// stays open between requests, because a change may revoke the password that it logged in with. It
+// never reconnects. Owned by one worker.
 #pragma once
 
 #include <cstdint>

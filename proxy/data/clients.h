@@ -1,5 +1,5 @@
-// The clients of one worker: who they are, when they are read, what is written to them, and their
-// end. Every client leaves through cut().
+// Manages the clients of one worker: accepts them, reads their requests, writes their replies and
+// disconnects them. To "cut" a client is to disconnect it; every client leaves through cut().
 //
 // Invariants: a Client does not move, and its memory stays valid until the end of the loop's turn,
 // even if it is cut. From then on its ClientRef resolves to null. Owned by one worker.
@@ -143,7 +143,8 @@ class Clients final : private MemoryBudget::Holders {
   void go_on(Client& client);
 
   // --- writing
-  // Adds bytes of a reply that lie in `block`. flush() must follow before another block is used.
+  // Adds `bytes` of a reply to the client's output without copying them. They must lie in `block`.
+  // Call flush() before delivering bytes from a different block.
   void deliver(Client& client, const BlockRef& block, std::string_view bytes);
   // Adds a copy of a RESP reply.
   void reply(Client& client, std::string_view text);

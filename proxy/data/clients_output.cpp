@@ -61,7 +61,8 @@ inline void Clients::on_taken(Client& client, size_t bytes) {
   }
 }
 
-// The client's queue, with the span moved into it so that the order holds.
+// Returns the client's output queue, ready for appending. Pending bytes in Client::span are moved
+// into the queue first, so that they are sent before whatever the caller appends.
 OutQueue& Clients::output_of(Client& client) {
   if (!client.output) client.output = std::make_unique<OutQueue>();
   if (client.span_size != 0) {
@@ -95,7 +96,8 @@ void Clients::write(Client& client, std::string_view bytes) {
   mark_dirty(client);
 }
 
-// What the socket does not take is queued, so all bounds hold as for replies that were read.
+// Bytes that the client's socket does not accept go into its output queue. So the output limits
+// apply to spliced replies just as to ordinary ones.
 size_t Clients::splice(Client& client, int from, size_t most) {
   const int to = client.translated ? -1 : client.wire.splice_fd();
   if (to < 0 || client.output_size() != 0 || client.want_write || memory_.tight()) return 0;
@@ -311,8 +313,9 @@ void OutputBufferLimit::resume_reading(Client& client) const {
   if (Upstream* const upstream = client.owed.upstream()) upstream->check_front_reads();
 }
 
-// Resumes the waiting clients for which there is room now, and cuts those that are deadlocked.
-// A client whose replies were buffered for the sake of others must read once that room is needed.
+// Resumes the waiting clients for which there is room now, and disconnects those that are
+// deadlocked. Some clients' replies were buffered only to unblock a shared connection. If memory is
+// tight, those clients are disconnected too once they have read nothing for kDeafMsMax.
 void OutputBufferLimit::on_timer() {
   std::vector<Slow> waiting;
   for (const auto& [index, slow] : slow_) {

@@ -24,7 +24,8 @@ bool is_watch(const Salvaged& request) {
   return handling_of(request) == Handling::kWatch && request.entry.topic == Topic::kBegin;
 }
 
-// A transaction must not run without one of its commands, or without its WATCH.
+// Whether this request is part of a transaction and cannot be resent. The rest of the transaction
+// must then not run, because it would lack one of its commands or its WATCH.
 bool is_gap(const Salvaged& request) { return request.lost && request.entry.bound; }
 
 bool ends_transaction(Handling handling) {
@@ -88,8 +89,9 @@ DedicatedUpstream* redirect_target(Worker& worker, uint64_t id) {
 void DedicatedUpstream::retarget() {
   Client* const client = owner();
   if (client == nullptr) return close();
-  // A connection never stays at a followed primary or a takeover's source. Such a server may keep
-  // serving after it is replaced, and a pop that runs there is lost.
+  // Never keep the connection open at a former primary that azimuth does not control: a followed
+  // server, or the existing Redis that the cluster takes over. Such a server may keep serving after
+  // it is replaced, and a pop that runs there is lost.
   const Stream* const stream = io_.stream();
   const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
   if (ready() && !queue_.followed() && !at_source) {
@@ -157,7 +159,7 @@ void DedicatedUpstream::end_replies() {
 }
 
 void DedicatedUpstream::recover(bool was_ready) {
-  // Nothing has been sent.
+  // The connection never became ready, so nothing was sent and Redis had no state to lose.
   if (!was_ready && (!queue_.empty() || restoring_)) return Upstream::recover(false);
   // The connection was opened only to get an id for another client's tracking REDIRECT.
   if (!was_ready && !awaiting_id_.empty()) return on_given_up();
@@ -216,8 +218,9 @@ void DedicatedUpstream::end_with_owner() {
   close();
 }
 
-// The connection could not be made, and its requests have got errors. Commands behind a MULTI or a
-// WATCH must not run without it.
+// Called when the connection could not be opened and its requests have been answered with errors. A
+// client with state is disconnected, because commands that follow a failed MULTI or WATCH must not
+// run on their own.
 void DedicatedUpstream::on_given_up() {
   Client* const client = owner();
   close();
@@ -363,7 +366,8 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvage
 // The new primary knows nothing of what the client has cached, so the client is told to drop all of
 // it, as after FLUSHALL: when the connection is lost, and again when tracking is back on.
 
-// Nothing is sent before CLIENT TRACKING, which needs Redis's new id for the target of a REDIRECT.
+// Turns CLIENT TRACKING on again, before any other request is sent. With REDIRECT, first waits
+// until the target client's connection is ready, because Redis has given it a new client id.
 void DedicatedUpstream::track_again() {
   const uint64_t target = owner()->session.extra().tracking.redirect;
   if (target == 0) return send_tracking({});

@@ -76,7 +76,9 @@ void DedicatedUpstream::on_greeting(Greeting greeting, const std::string& reply)
   const bool same_primary =
       std::exchange(epoch_, backend_.target().epoch) == backend_.target().epoch;
   if (Client* const client = std::exchange(restoring_, false) ? owner() : nullptr) {
-    // Clients that REDIRECT to this one may still be connected, and know only its former id.
+    // Disconnect the target of a tracking REDIRECT that has reconnected to the same primary. The
+    // tracking clients may still be connected there, and their invalidations would go to its old
+    // id.
     if (client->redirected_to && same_primary) return backend_.losses().end(*client);
     if (client->session.tracking) track_again();
   }
@@ -203,7 +205,8 @@ void DedicatedUpstream::wear_name() {
   send(own_entry(), {}, own_request({"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME", *name_}));
 }
 
-// AUTH must not undo the owner's own login, nor come between commands that belong together.
+// Logs in with the listener's new secret. This is postponed whenever the AUTH could undo the
+// owner's own login, or come between commands that belong together.
 void DedicatedUpstream::renew_login() {
   Client* const client = owner();
   if (client == nullptr) return Upstream::renew_login();
@@ -262,7 +265,8 @@ void DedicatedUpstream::requeue(Salvaged request) {
   Upstream::requeue(std::move(request));
 }
 
-// Redis echoes the name of an unknown command, whatever the user's rights are.
+// Sends a random word as a command. Redis echoes the name of an unknown command in its error,
+// whatever the user's rights are, and the owner cannot guess the word to forge that reply.
 void DedicatedUpstream::prove_in_step() {
   if (!distrusted()) return;
   uint64_t secret = 0;
@@ -276,7 +280,8 @@ void DedicatedUpstream::send_more(const BlockRef& block, std::string_view bytes)
   mark_dirty();
 }
 
-// Bytes are only spliced where they would have been written at once.
+// Splicing bypasses the request queue, so it is allowed only if the queue has no unsent bytes and
+// nothing would hold new ones back.
 size_t DedicatedUpstream::splice_request(const Wire& from, size_t most) {
   const bool clear = ready() && !io_.full() && !hand_over_.held() && !parked() &&
                      !quorum_.asking() && queue_.unsent_bytes() == 0;
@@ -315,7 +320,8 @@ const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p
     if ((opaque_ && queue_.empty()) || (monitor_ && (line || amid_line()))) {
       return consume_opaque(block, p, end);
     }
-    // Nothing is outstanding, so this answers a subscriber's QUIT, behind the last message.
+    // No request is outstanding, so this must be the reply to the QUIT that azimuth sends for a
+    // subscriber in a switchover. It shows that the former primary has sent its last message.
     if (*p == '+' && queue_.begin() >= queue_.sent()) [[unlikely]] {
       move_.heard_all = true;
       lost("the primary has moved", true);
@@ -480,7 +486,8 @@ void DedicatedUpstream::raise_floor(const Session& session) {
 void DedicatedUpstream::flush_replies() {
   floor_raised_ = false;
   if (drop_due_) drop_cache();
-  // The standby connection may have been waiting for a change that these replies have completed.
+  // The standby (the subscriber's connection to the next primary) is not opened while a change of
+  // subscriptions or session is pending. These replies may have completed one, so check again.
   if (!move_.successor.empty() && !move_.standby) mark_dirty();
   Upstream::flush_replies();
 }

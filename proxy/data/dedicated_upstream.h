@@ -65,7 +65,8 @@ class DedicatedUpstream final : public Upstream {
   void set_protocol(uint8_t protocol) { protocol_ = protocol; }
   // True from when WATCH is sent until the command that ends it is answered.
   bool watched() const { return watches_ != 0; }
-  // `endings`: the unanswered EXECs, DISCARDs and UNWATCHes in front of this WATCH.
+  // Call when a WATCH is sent. `endings` is the number of earlier EXEC, DISCARD and UNWATCH
+  // commands that are still unanswered. Their replies must not end the new watch.
   void begin_watch(uint32_t endings) {
     ++watches_;
     endings_before_watch_ = endings;
@@ -82,7 +83,8 @@ class DedicatedUpstream final : public Upstream {
   // SUBSCRIBE is about to be sent: frames may be messages from now on.
   void begin_pubsub();
   bool subscribed() const { return subscribed_; }
-  // The next EXEC's reply has confirmations as elements, which RESP3 writes as pushes.
+  // Call if the transaction contains a command such as SUBSCRIBE. EXEC's reply then has
+  // confirmations among its elements, which must be counted although RESP3 encodes them as pushes.
   void expect_confirmations() { confirmations_due_ = tainted_ = true; }
   // After the outstanding replies, everything from Redis goes to the owner unread.
   void make_opaque() {
@@ -122,7 +124,8 @@ class DedicatedUpstream final : public Upstream {
   // primary the id would mean another client, so the owner is disconnected if the epoch changes
   // first.
   void bind_to_epoch(uint64_t epoch) { bound_epoch_ = epoch; }
-  // Tells a tracking client to drop all that it has cached, as soon as nothing is in the way.
+  // Tells a tracking client to drop its whole cache. The message is delayed while the client has
+  // received only part of a frame, or while restored subscriptions are unconfirmed.
   void drop_cache();
   // Call when the connection stays open through a lapsed lease. Another primary may already take
   // writes, so the owner's cache is invalidated.
@@ -142,7 +145,8 @@ class DedicatedUpstream final : public Upstream {
   void quit(const std::function<bool()>& in_time);
 
   // --- forged replies
-  // Redis may echo line breaks of the owner's choice, and so seem to answer the next request, too.
+  // Call if the owner could forge a reply. Redis may echo an argument that contains line breaks,
+  // and the text after them would then be parsed as the reply to the next request.
   void distrust() {
     tainted_ = true;
     positions_.distrust();

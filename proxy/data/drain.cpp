@@ -8,9 +8,11 @@ namespace azimuth {
 namespace {
 
 constexpr uint64_t kDrainTickMs = 100;
-// Sidekiq blocks for two seconds at a time, and Celery for one.
+// How long a blocking command gets to time out by itself before azimuth half-closes its connection.
+// This exceeds the timeouts of Sidekiq (two seconds) and Celery (one second).
 constexpr uint64_t kHangUpAfterMs = 2500;
-// A primary of release 0.4.0 does not pass a hang-up on to its Redis.
+// How long to wait for Redis to react to the half-close. A limit is needed, because a primary's
+// node of release 0.4.0 does not pass the half-close on to its Redis.
 constexpr uint64_t kHangUpMsMax = 1000;
 // The time for a client to record a popped job, and for a WAIT to end by itself.
 constexpr uint64_t kRecordsJobMs = 2000;
@@ -80,7 +82,8 @@ bool Drain::refuses(const CommandRow& row) const { return begun() && !confirms_w
 void Drain::on_wait_answered(Client& client, bool error, size_t bytes) {
   if (begun()) blocked_ticks_.erase(client.id);
   const CommandRow* const row = last_row_of(client);
-  // Redis itself records what XREADGROUP has given out.
+  // A client needs no time to record a job from XREADGROUP, because Redis keeps that entry in the
+  // group's pending list.
   if (!may_take_element(row) || client.last_was(CommandId::kXreadgroup)) return;
   client.popped = !error && bytes > std::string_view("*-1\r\n").size();
   if (client.popped) records_until_ms_ = worker_.now_ms() + kRecordsJobMs;

@@ -6,10 +6,11 @@
 // commands are served, since a job queue may record a popped job on another worker's connection.
 // kClosing: requests that have arrived are answered, and the clients are disconnected.
 //
-// Only Redis knows whether it has popped an element. So a blocked client stays until Redis has
-// answered it, which CLIENT UNBLOCK brings about. Its user may lack the right to that. Then the
-// command gets time to end by itself, and at last its connection's sending side is closed. That
-// comes last because Redis drops a reply that it makes in the turn in which it reads the end.
+// Only Redis knows whether it has popped an element, so a blocked client stays connected until
+// Redis has answered it. Azimuth forces that answer with CLIENT UNBLOCK. If the user may not run
+// that, the blocking command gets time to end by itself, and finally azimuth closes the sending
+// side of its connection. That is the last resort, because Redis drops a reply that it produces in
+// the same loop iteration in which it reads the EOF.
 //
 // Owned by one worker.
 #pragma once

@@ -1,6 +1,7 @@
-// Keeps the sessions' floors. A floor is the position in the primary's history that a session's
-// next read must reach; it rises with the tag of each batch, the replication offset that a ROLE
-// after the batch returns (redis/position_tags.h).
+// Maintains each session's floor: the position in the primary's history that a replica must have
+// reached to serve the session's next read. Azimuth sends ROLE after each batch of requests. The
+// replication offset in its reply is the batch's "tag", and raises the floors of the batch's
+// clients (redis/position_tags.h).
 //
 // Invariant (I4): while a floor may not cover all that its session has written or seen, view_of()
 // says `untagged`, and the session reads at the primary. Owned by one worker.
@@ -35,7 +36,8 @@ class Floors {
   // No ROLE can be asked for this batch, or for this client's last request.
   void on_untagged(const BatchTag& tag);
   void on_untaggable(Client& client);
-  // Replies to the batch were shown, and its position is lost with the connection.
+  // Call if clients have seen replies of the batch, but the connection was lost before the batch's
+  // replication offset arrived.
   void on_tag_lost(const BatchTag& tag);
   // Adds the clients of a batch that got no position to the open batch of `tags`, whose connection
   // must lead to the same primary.
@@ -51,8 +53,8 @@ class Floors {
   // Returns the floor that the client's reads must reach because of its session's other
   // connections.
   static Scope::Sight shared_sight(const Client& client);
-  // The view's floor is the highest of the client's own, `shared` and the node's
-  // (base/node_floor.h).
+  // Returns the session's state for routing a read. Its floor is the highest of three: the client's
+  // own floor, the one in `shared`, and the node's floor (base/node_floor.h).
   SessionView view_of(const Client& client, const Scope::Sight& shared) const;
 
   // --- failovers
@@ -68,8 +70,9 @@ class Floors {
   void on_topology();
 
   // --- merges (session/floor.h)
-  // Whether the client's keys must be checked, because a merge may have overwritten its writes. If
-  // it names such a key, it is owed a notice. Call after owes_notice().
+  // Whether the keys of the client's commands must be checked, because the merge after a network
+  // split may have overwritten its writes. A client that uses an overwritten key must be told of
+  // the loss. Call after owes_notice().
   bool watches_keys(const Client& client) const { return any_superseded_ && was_merged(client); }
   bool names_superseded(std::span<const std::string_view> args) const;
   static void stop_watching(Client& client);
@@ -80,9 +83,10 @@ class Floors {
   void leave_scope(Client& client);
 
   // --- stateless clients, whose floor travels with each request and response (REST)
-  // Replaces the client's floor. Without a usable one, it reads at the primary. It is never told of
-  // a lost write, because it would only send the same floor again. With `continues`, it also reads
-  // what the connection's last request has seen.
+  // Replaces the client's floor with the request's `floor`. If that is missing or unusable, the
+  // client reads at the primary. A stateless client is never told of a lost write, because it would
+  // only send the same floor again. If `continues` is true, reads must also see everything that the
+  // previous request on this connection saw.
   void begin_request(Client& client, std::optional<Position> floor, bool continues);
   // Returns the floor for the client's next request. The offset is kUnplaced if it is unknown, or
   // if the request has `more_to_run`.

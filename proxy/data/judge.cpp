@@ -18,13 +18,14 @@ namespace {
 // A node that has started or been frozen may have missed changes of users. It looks for the primary
 // this long before it counts as cut off.
 constexpr uint64_t kSeekPrimaryMs = 2000;
-// A sidecar whose region is cut off asks the primary every second. An answer counts this long.
+// How long the primary counts as reachable after it has answered. A sidecar whose region is cut off
+// asks it every second, so this spans several attempts.
 constexpr uint64_t kPrimaryHeardMs = 3000;
 constexpr uint64_t kComparisonLoggedEveryMs = 600'000;
 
 // Whether to ask a replica instead of the primary. A reachable primary in this region is always
-// preferred. Without a primary, a cluster of one region waits for the next, unless a listener
-// allows reads without one.
+// preferred. If there is no primary and the cluster has only one region, clients wait for the next
+// primary, unless some listener's consistency level allows reads without a primary.
 bool is_worth_asking(const Backend& backend, const Settings& settings) {
   const Topology& topology = backend.topology();
   if (!topology.cut_off()) return backend.distant();
@@ -51,7 +52,8 @@ bool is_left_alone(const Topology& topology, const std::string& region) {
 
 bool may_read(Worker& worker) { return worker.now_ms() < worker.process().lease.reads_until_ms; }
 
-// How long a replica may owe an answer while the primary could give it.
+// How long a replica may be silent before its pending requests go to the primary instead. A longer
+// limit applies while the primary is unreachable.
 constexpr uint64_t kLoginSilenceMsMax = 200;
 // How long logins go to the primary after a connection to the replica has failed. That leaves time
 // to notice a replica that has restarted with older users.

@@ -1,12 +1,13 @@
-// Decides which Redis may judge a login or a right now (I9, I12), and asks a replica that may.
-// nearby.md has the reasons.
+// Decides which Redis may currently "judge", that is, check a login or a permission (I9, I12). Also
+// sends those checks to a replica where that is allowed. nearby.md has the reasons.
 //
 //   - The primary always may.
 //   - A replica may while its users are known to be the primary's.
 //   - A node that is cut off goes by a replica that has the users which the cluster last gave it.
 //     A login that is judged there reaches the primary only on a connection that logs in later.
 //
-// While none may, the client waits as for a primary. Owned by one worker.
+// While no Redis may judge, the client waits as it does when there is no primary. Owned by one
+// worker.
 #pragma once
 
 #include <cstdint>
@@ -67,14 +68,16 @@ class Judge {
   uint64_t logged_ms_ = 0;  // when compare_rights() last logged a warning
 };
 
-// Logins, and what libraries send when they connect, answered by the replica that this node reads.
+// A connection to the replica that this node reads. It carries logins and the commands that
+// libraries send when they connect, such as HELLO, SELECT and PING.
 //
-// Invariants (I9, I12): a replica is asked only while it may judge. Whatever it refuses or leaves
-// unanswered is asked of the primary; while cut off, its refusal is the answer. No data is read
-// here.
+// Invariants (I9, I12): a replica is asked only while it may judge. A request that it refuses or
+// leaves unanswered is retried at the primary. Only while the node is cut off from the primary does
+// the client get the replica's refusal. No data is read here.
 //
-// Role::kReplicaSession speaks for its identity. Role::kReplicaAuth judges everybody's AUTH, and
-// its handshake shows whether the default user is open (login_rule.h).
+// A Role::kReplicaSession connection is logged in as one identity, and runs that identity's
+// commands. A Role::kReplicaAuth connection checks every client's AUTH, and its handshake shows
+// whether the default user needs a password (login_rule.h).
 class ReplicaLoginUpstream final : public Upstream {
  public:
   // The connection keeps a copy of every request, to retry it at the primary. So send no large
@@ -91,7 +94,8 @@ class ReplicaLoginUpstream final : public Upstream {
   // primary.
   static Upstream& for_login(Backend& backend);
   static Upstream& for_session(Backend& backend, Identity& identity);
-  // While cut off: takes over the questions that were left waiting for the primary.
+  // While the node is cut off from the primary, moves the logins and setup commands that still wait
+  // for the primary to a replica.
   static void take_stranded(Backend& backend);
 
   void pass_on(const Reply& reply) override;

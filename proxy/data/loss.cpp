@@ -37,14 +37,15 @@ std::string why_unreachable(Canned canned, const Topology& topology, const Conne
          (connector.refusal().empty() ? "" : aside(error_text(connector.refusal())));
 }
 
-// A tick is 100 ms. Ten thousand clients that reconnect at once wait five seconds for each
-// disconnect at this rate, and cost less than a quarter of a core. A small number of clients hardly
-// waits.
+// Limits the rate of disconnects while Redis is away, because clients may reconnect at once. With a
+// tick of 100 ms, each of ten thousand clients is disconnected every five seconds, which costs less
+// than a quarter of a core. With few clients, the limit causes hardly any delay.
 constexpr size_t kDisconnectedPerTickMax = 200;
 
 constexpr uint64_t kAwayMsMin = 50;
-// After an uncertain write, a client whose input never runs dry has its writes failed for this many
-// socket reads. These reads consume more than both sockets' buffers hold.
+// After an uncertain write, the client's writes fail until its socket has no more input. If the
+// client never stops sending, they fail for this many socket reads instead. That consumes more than
+// both ends' socket buffers hold, and so everything sent before the client got the error.
 constexpr uint16_t kReadsBehindLossMax = 512;
 constexpr uint16_t kNotTold = UINT16_MAX;
 

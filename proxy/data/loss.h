@@ -6,8 +6,9 @@
 // are delivered, and its other requests are dropped. Clients that asked for errors (listen.on_loss,
 // AZIMUTH ERRORS) and AZIMUTH commands get an error instead; blocking commands never do.
 //
-// After an uncertain write, such a client's later writes fail, too: those that are queued, and
-// those that are still unread (I6).
+// A write is "uncertain" if it was sent and may or may not have run. When a client gets an error
+// for one, the writes that it has already sent after it fail too, whether they are queued here or
+// still unread in its socket (I6).
 //
 // Clients that find no Redis may reconnect at once, so only a limited number are disconnected on
 // each tick.
@@ -80,9 +81,10 @@ class Losses {
   bool ends_for_lost_write(Client& client, uint16_t command);
   // Whether this request must fail instead of running, to tell its session of a lost write (I4).
   bool is_notice_due(const Entry& entry);
-  // If is_notice_due(), disconnects the client, or else turns the request and its `bytes` into that
-  // notice. An EXEC becomes DISCARD, and any other request is answered(). Does the same to a write
-  // behind an uncertain one. Returns false if the request may run.
+  // Stops a request that must not run, and returns true if it did. If is_notice_due(), the client
+  // is disconnected, or the request fails with the notice of the lost write. A write that follows
+  // an uncertain write fails too. To fail an EXEC, `entry` and `bytes` are changed into a DISCARD.
+  // Any other request gets an error from azimuth, and its `bytes` are cleared.
   bool intercept(Entry& entry, std::string& bytes);
   // Disconnects the client once its earlier replies are flushed.
   void end(Client& client);
@@ -94,8 +96,8 @@ class Losses {
   // Call when the client gets the error for its uncertain write. Writes that it has already sent
   // must still fail.
   static void on_told(Client& client);
-  // A front end calls the first when it has dispatched all its input, and the second when it reads
-  // more.
+  // A front end calls on_dispatched() when it has dispatched all of the client's input, and
+  // on_new_input() when it reads more. They detect when the client's writes may run again.
   static void on_dispatched(Client& client);
   static void on_new_input(Client& client);
 

@@ -51,7 +51,8 @@ class Peers {
   void pass_on_floor(Position floor);
   // See Relays::has_readers().
   bool has_readers() const { return relays_ && relays_->has_readers(); }
-  // See TunnelListener::allow_batches(). It also holds for later tunnels.
+  // Calls TunnelListener::allow_batches() on the current tunnel, and remembers the value for any
+  // tunnel that replaces it.
   void allow_batches(bool allowed);
   void on_tick();
   void close();

@@ -314,8 +314,9 @@ Upstream& Pool::login_judge() {
 
 bool Pool::redis_full() const { return worker_.now_ms() < full_until_ms_; }
 
-// With TLS, Redis cannot say why it closes a new connection. The sign is then that one connection
-// for logins has failed while the first is ready.
+// Whether the connection failed because Redis has no connections left. With TLS, Redis closes a new
+// connection without saying why. So the limit is also assumed if an additional login connection has
+// failed while the first login connection is ready.
 bool Pool::is_turned_away(const Upstream& upstream) const {
   const Connector& connector = upstream.connector();
   if (upstream.traits().at_replica || !connector.down()) return false;
@@ -333,7 +334,8 @@ ChangeUpstream& Pool::for_changes(Identity& identity, const Member& server) {
 DedicatedUpstream& Pool::lend(Client& client) {
   take_back(client);
   Identity& identity = *client.identity;
-  // Renew the login now, because a busy connection may be inside a transaction at every tick.
+  // Renew the listener's login while the connection is idle. The periodic renewal skips a
+  // connection that is inside a transaction, which a busy one may be at every tick.
   if (!identity.idle.empty()) identity.idle.back()->tend_login(worker_.now_ms());
   if (identity.idle.empty()) identity.idle.push_back(&make<DedicatedUpstream>(identity));
   // Take the most recently used connection. Its buffers are warm, and the others may expire.
@@ -348,8 +350,8 @@ void Pool::take_back(Client& client) {
   DedicatedUpstream* const own = client.dedicated;
   if (own == nullptr) return;
   auto& idle = own->identity()->idle;
-  // Replies come in waves, so that many connections are idle for a moment. expire() closes the
-  // connections that stay idle.
+  // The idle list is not capped here, on purpose: replies come in waves, so many connections are
+  // idle for only a moment. expire() closes those that stay idle.
   if (own->take_back()) idle.push_back(own);
 }
 

@@ -48,7 +48,8 @@ class Pool {
   void forget_command_names();
 
   // --- logins that have expired. As in Redis, their clients go on over the connections that exist.
-  // Redis refuses new connections of this identity. `needs_login`: it is the default user.
+  // Call when Redis refuses a new connection of this identity. `needs_login` is true if the
+  // identity is the default user, and Redis now requires a password.
   void on_identity_refused(Identity& identity, bool needs_login);
   // Call when Redis has refused the login of the connection for this client's request. The client
   // gets the replies that it is owed, and is then disconnected, so that its library logs in again.

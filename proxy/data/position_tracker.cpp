@@ -39,7 +39,8 @@ void PositionTracker::take_tag(std::string_view role, bool handing_over) {
   if (tag->wrote && !loses_nothing(handing_over)) backend_.floors().on_tag_lost(*tag);
 }
 
-// Any position that the same primary gives later covers the batch. It is asked for on the shared
+// Handles a batch whose request for the replication offset got no usable answer. Any later offset
+// of the same primary covers the batch, so the request can be repeated. That happens on the shared
 // connection, because a client's own may be inside a transaction or a large request by now.
 void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
   std::optional<BatchTag> tag = tags_.take();
@@ -101,7 +102,8 @@ void PositionTracker::begin_stamps() {
   stamps_.begin();
 }
 
-// Stamps delay messages a little, so a node that reads no replica does without.
+// Waiting for a Stamp (the primary's offset) delays each message a little. The offset matters only
+// for reads at replicas, so a node that reads no replica does not request it.
 void PositionTracker::want_message_stamps() {
   if (!backend_.replica().there() || !stamps_.want_for_messages()) return;
   begin_stamps();

@@ -33,8 +33,9 @@ class PositionTracker final : private StampListener {
   // The primary has answered the oldest tag, with a position or without.
   void take_tag(std::string_view role, bool handing_over);
   void take_unstamped_tag(Verdict verdict, bool handing_over);
-  // Tells Floors who has seen replies without a position, unless the connection `may_stay` with the
-  // former primary and get the positions there. `held_back`: see PositionTags::unplaced().
+  // Call when the primary changes. Tells Floors which clients have seen replies whose offset is
+  // unknown. That is skipped if `may_stay` is true, because the connection then stays at the former
+  // primary and can still get the offsets. For `held_back`, see PositionTags::unplaced().
   void on_primary_leaves(bool may_stay, bool held_back);
   void on_primary_stays() { left_behind_ = false; }
   // The connection is lost; call this before the queue is emptied.
@@ -59,7 +60,8 @@ class PositionTracker final : private StampListener {
   void on_messages();
   // Returns true if these bytes from Redis are held here until their Stamp arrives.
   bool keeps(std::string_view bytes) { return stamps_.begun() && count_and_keep(bytes); }
-  // Handles a remote node's note and returns true, if the note concerns Stamps.
+  // Takes a note (a control message on the peer stream) from the remote node. Returns true if the
+  // note concerns Stamps and was handled.
   bool takes_note(std::string_view note);
   // Passes on the held bytes whose Stamp has arrived, or all of them if `anyway`. Returns false if
   // the connection has ended.
@@ -69,8 +71,9 @@ class PositionTracker final : private StampListener {
   Verdict stamp(std::string& reply);
 
  private:
-  // Only azimuth's own hand-over waits until the successor has everything. This guess is needed
-  // next to nodes of release 0.4.0, which does not say that a switchover was completed.
+  // Whether the change of primary is assumed to lose no write. That holds for azimuth's own
+  // hand-over, which waits until the successor has everything, but not for followed servers. It has
+  // to be assumed, because nodes of release 0.4.0 do not report that a switchover was completed.
   bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
   void report_unplaced(bool held_back);
   void begin_stamps();

@@ -90,7 +90,8 @@ std::optional<uint64_t> ReplicaUpstream::prepare(bool insist) {
   return state_owed_ ? std::optional(state_asked_ms_) : std::nullopt;
 }
 
-// The replica's node answers the note at once, so its proofs arrive before the reply to the ROLE.
+// A remote replica's node is asked for its proofs of freshness with a note (a control message on
+// the peer stream). It answers at once, so the proofs arrive before Redis's reply to the ROLE.
 void ReplicaUpstream::ask_state() {
   if (!state_owed_) state_asked_ms_ = worker_.now_ms();
   if (io_.stream() != nullptr) io_.stream()->note(proof_question(worker_.now_ms()));
@@ -252,9 +253,10 @@ void ReplicaUpstream::seek_vouching(uint64_t now_ms) {
   if (primary.ready()) primary.ask_offset();
 }
 
-// A Stamp costs a second round trip. At the local replica most batches need no gate, because this
-// node sees every new sync begin at its tunnel. A gate every few milliseconds catches a Redis that
-// somebody has pointed elsewhere by hand.
+// Whether the next batch of reads needs a gate, which is a check of the replica's offset. For a
+// user who may not run ROLE, a gate costs a second round trip. At the local replica most batches
+// can skip it, because replication passes through this node, which so notices every new sync. One
+// gate every few milliseconds still detects a manual REPLICAOF.
 bool ReplicaUpstream::needs_gate() {
   if (vouched_series_ == 0 || !place_.near || gates_.batch_open()) return true;
   // now_us() wraps, so a long idle time is detected in milliseconds.

@@ -30,17 +30,17 @@ class ReplicaUpstream final : public Upstream {
   // Asks for the replica's offset. A remote replica's node is also asked for its proofs of
   // freshness (peer/proof_note.h).
   void ask_state();
-  // Connects, or asks for the replica's state if that is unknown. Returns when that step began, and
-  // Replica::on_news() is called when it ends. Returns nothing if no step is under way, or if the
-  // last attempt failed and the caller does not `insist`.
+  // Prepares for reads: connects, or asks for the replica's state if that is unknown. Returns the
+  // time in milliseconds at which that step began; Replica::on_news() is called when it ends.
+  // Returns nothing if no step is under way, or if the last attempt failed and `insist` is false.
   std::optional<uint64_t> prepare(bool insist);
   // Whether the replica's reported offsets hold for the process behind this connection. Always true
   // if the user may run ROLE; otherwise a Stamp has to confirm it.
   bool vouched() const { return !queue_.has_stand_in() || vouched_series_ != 0; }
   // The offset that the connected Redis process had applied according to the last Stamp.
   std::optional<uint64_t> stamped_offset() const { return stamped_offset_; }
-  // The replica refuses the user's login or has other rights, or nobody may ask it for its
-  // position.
+  // Whether this user cannot read at the replica: it refuses the login, gives the user other rights
+  // than the primary does, or lets neither the user nor azimuth ask for its offset.
   bool denied() const { return denied_; }
   // Gives up a replica that is silent, and connects again when that is due.
   void tend();

@@ -13,7 +13,8 @@
 
 namespace azimuth {
 
-// The longest read that goes to a replica. A copy is kept of each, to ask the primary instead.
+// The size of the largest read request that goes to a replica. It is limited because a copy of each
+// request is kept, to retry it at the primary if the replica fails.
 inline constexpr std::size_t kReplicaReadBytesMax = 1 * kMiB;
 
 // kReplica stays last: an identity has one such connection for each replica that it reads.

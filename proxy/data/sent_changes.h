@@ -34,8 +34,9 @@ class SentChanges {
     on_reply(reply);
   }
 
-  // Whether a script is to be shared now. Libraries load theirs on each new connection, so one that
-  // was shared in the last seconds is not.
+  // Returns true if the script should now be shared with the cluster. Returns false if it was
+  // shared in the last few seconds, because libraries load their scripts again on each new
+  // connection.
   bool share_script(const std::string& name, uint64_t now_ms) {
     if (now_ms - scripts_since_ms_ > kScriptsRememberedMs) forget_scripts(now_ms);
     return scripts_.insert(name).second;

@@ -142,7 +142,8 @@ void ServerConnection::start_deadline() {
   connector_.on_dialed(worker_.now_ms() + connect_timeout_ms());
 }
 
-// The round trip may not be known before the attempt is under way, so it is added here.
+// The allowance for the round-trip time is added here and not when the deadline is set, because the
+// round-trip time may be unknown before the attempt has begun.
 bool ServerConnection::timed_out(uint64_t now_ms) {
   if (!connector_.due(now_ms)) return false;
   const uint64_t grace_ms = io_.deadline_ms(connect_timeout_ms()) - connect_timeout_ms();
@@ -173,8 +174,8 @@ void ServerConnection::on_writable() {
   io_.update_watch();
 }
 
-// A Redis that turns a connection away says why and closes, so the handshake meets a reset. The
-// reason is still in the socket then, and clients should hear it.
+// A Redis that rejects a connection sends an error and closes, so writing the handshake fails with
+// a reset. Read that error from the socket first, so that clients learn the real reason.
 void ServerConnection::on_socket_error(ssize_t error) {
   const Wire* const wire = io_.wire();
   if (connector_.state() == Connector::State::kHandshake && wire->has_input()) on_readable();

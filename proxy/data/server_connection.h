@@ -48,8 +48,8 @@ class ServerIo {
   // -1 unless payload may be spliced.
   int splice_fd() const { return wire() ? wire()->splice_fd() : -1; }
 
-  // Returns the bytes taken, or -errno. After 0, or with a backlog, it is full() until
-  // on_writable().
+  // Returns the number of bytes accepted, or -errno. If none were accepted, or TLS still buffers
+  // some, full() is true until on_writable() is called.
   ssize_t write(iovec* pieces, int count) {
     const ssize_t n =
         wire() ? wire()->write(pieces, count) : static_cast<ssize_t>(stream_->send(pieces, count));

@@ -1,5 +1,6 @@
-// Replies: read from Redis, and taken where their fate says (redis/reply_intake.h). A SCAN is
-// also sent from here, because its cursor is rewritten in both directions.
+// The part of Upstream that reads replies from Redis. Each reply's Fate (redis/reply_intake.h) says
+// whether it is passed to the client, buffered or dropped. SCAN requests are also sent from here,
+// because the cursor is rewritten in both the request and the reply.
 #include "conf/defects.h"
 #include "conf/letters.h"
 #include "proxy/base/clock.h"
@@ -420,7 +421,8 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
     loaded_scripts_.erase(std::string(sha.text));
     return backend_.scripts().confirm(sha.text);
   }
-  // Any error but -NOPERM, such as -LOADING or -BUSY, may pass, so allow another try.
+  // Errors other than -NOPERM, such as -LOADING or -BUSY, may be temporary. So forget which scripts
+  // were sent, and a later EVALSHA triggers SCRIPT LOAD again.
   if (!text.starts_with("-NOPERM")) loaded_scripts_.clear();
 }
 
@@ -442,9 +444,9 @@ void Upstream::take_unstamped(const Entry& question, PositionStamps::Verdict ver
 
 // --- counts that may include the checkpoint's library (session/function_filter.h) --------------
 
-// Azimuth's checkpoint library exists only at times, so FUNCTION LIST precedes each such request.
-// For INFO this is done only for the default user, since exporters have few rights and report
-// denials.
+// Azimuth's checkpoint library must be left out of the counts in INFO and FUNCTION STATS. It exists
+// only at times, so a FUNCTION LIST before the request checks for it. For INFO this is done only
+// for the default user, since metrics exporters have few rights and would report the denial.
 void Upstream::ask_for_checkpoint(const Entry& entry, std::string_view request) {
   if (!is_named(backend_) || !identity_ || worker_.now_ms() < identity_->functions_denied_until_ms)
     return;
@@ -470,8 +472,8 @@ void Upstream::take_checkpoint_answer(std::string_view text) {
 
 // --- the server's mark in the cursors of SCAN and its kin (session/scan_cursor.h) ---------------
 
-// The cursor's mark is checked when the reply arrives. A request may wait or be resent, so only
-// then is its server certain.
+// A cursor carries a mark that identifies the server which issued it. The mark is checked only when
+// the reply arrives, because a request that waits or is resent may end up at another server.
 void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view bytes) {
   Client* const client = owner();
   if (!is_named(backend_) && !server_mark_ &&

@@ -102,8 +102,8 @@ void QuorumWaiter::prompt_voters() {
   io_.stream() != nullptr ? io_.stream()->await_safe() : backend_.voters().prompt();
 }
 
-// From Redis 7.2 on, WAIT covers only what its own connection has written, so it is the last
-// resort.
+// Prefers ROLE, whose offset is then compared with the voters' progress. WAIT is the last resort,
+// because from Redis 7.2 on it covers only what its own connection has written.
 const char* QuorumWaiter::ask(Line line, bool may_ask_role, bool handing_over) {
   Worker& worker = backend_.worker();
   const bool split =

@@ -1,4 +1,5 @@
-// Lets withheld replies wait for the voters (redis/quorum_hold.h). Owned by one worker.
+// Delays the replies to `quorum` writes and `strong` reads until enough voters (the members that
+// elect the primary) have the data (redis/quorum_hold.h). Owned by one worker.
 #pragma once
 
 #include <cstdint>
