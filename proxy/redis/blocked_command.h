@@ -1,5 +1,6 @@
-// A blocking command that goes on at another primary as if it had waited there all along: with the
-// rest of its timeout, and from the entry that an XREAD's `$` stood for.
+// Lets a blocking command continue at another primary as if it had waited there all along. The
+// command is resent with its remaining timeout, and each `$` of an XREAD is replaced by the entry
+// id that it meant when the command was first sent.
 //
 // Redis does not say what `$` stands for, so XREVRANGE in front of the XREAD asks for each stream's
 // last entry. Times are the worker's milliseconds. Pure.

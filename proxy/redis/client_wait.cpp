@@ -23,10 +23,11 @@ constexpr uint64_t kPollMs = 20;
 void ClientWait::prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms,
                          bool tapped, bool wrote) {
   wait_ = {.probe = is_wait_probe(args), .tapped = tapped};
-  // The client has written nothing, so every replica qualifies unless it is to be left uncounted.
+  // The client has written nothing, so any offset is enough. If `tapped`, require offset 1, to
+  // exclude the replicas that always acknowledge 0 because they must not be counted.
   if (wait_.probe && !wrote) wait_.offset = tapped ? 1 : 0;
-  // Only Redis can answer WAITAOF for its disk. No SPUBLISH is sent, as it would not be on disk
-  // yet.
+  // Four arguments mean WAITAOF, and only Redis knows what is on its disk. No SPUBLISH is sent
+  // before this probe, because the SPUBLISH would not be on disk yet and so would lower the count.
   if (wait_.offset && args.size() == 4) {
     wait_.trusted = !tapped;
     return;

@@ -1,9 +1,10 @@
 // Makes a client's own WAIT and WAITAOF tell the truth. Redis counts the copies of what the waiting
 // connection has written, but azimuth has sent the client's writes on other connections.
 //
-// Up to Redis 7.0, any command in front makes WAIT cover the whole stream. In later servers only a
-// command that replicates does. SPUBLISH replicates and changes no data, so it goes in front. If
-// the user may not publish, azimuth polls ROLE and counts the replicas itself.
+// Up to Redis 7.0, any command sent just before WAIT makes it cover the whole replication stream.
+// In later servers, that command must be one that is replicated. So azimuth first sends SPUBLISH,
+// which is replicated but changes no data. If the user may not publish, azimuth polls ROLE and
+// counts the replicas itself.
 //
 // Azimuth also counts for itself in two cases where Redis would count all replicas: at offset 0 in
 // azimuth's own cluster, and for a probe (WAIT 0) of a client that has not written. Redis's count

@@ -66,8 +66,9 @@ class Connector {
   // See ServerHello; false unless the connection is ready.
   bool aborts_refused_exec() const { return hello_.aborts_refused_exec; }
   bool due(uint64_t now_ms) const { return opening() && now_ms >= deadline_ms_; }
-  // Whether the attempt under way has missed its deadline. A caller that is itself late gets one
-  // more turn, because the answer may be waiting in the socket.
+  // Whether the current attempt has missed its deadline. If this check itself comes late, the
+  // worker was busy and Redis's answer may be waiting unread in the socket. The deadline is then
+  // extended once, so that the event loop can read it.
   bool timed_out(uint64_t now_ms) {
     if (!due(now_ms)) return false;
     if (now_ms - deadline_ms_ <= kLateMs || std::exchange(deadline_extended_, true)) return true;
@@ -93,7 +94,8 @@ class Connector {
   void count_outage_from(uint64_t since_ms) { down_since_ms_ = std::max(down_since_ms_, since_ms); }
   // Moves the beginning of an outage back, if there is one.
   void backdate_outage(uint64_t since_ms) { down_since_ms_ = std::min(down_since_ms_, since_ms); }
-  // True once in an outage, when it has lasted for `timeout_ms`.
+  // Returns true, and starts failing fast, at the first call after the outage has lasted
+  // `timeout_ms`. Later calls in the same outage return false.
   bool gives_up(uint64_t now_ms, uint64_t timeout_ms) {
     if (!down() || failing_fast_ || now_ms - down_since_ms_ < timeout_ms) return false;
     failing_fast_ = true;

@@ -159,7 +159,8 @@ struct Entry {
   bool queues_evalsha() const { return bound && !answered() && is_evalsha(); }
   bool changes_data() const { return write || topic == Topic::kExec; }
 
-  // On the connection for `quorum` writes, a read that has followed them needs no quorum itself.
+  // Whether this is a read below the level `strong`. It needs no quorum, even if it uses the
+  // connection for `quorum` writes to stay in order with them.
   bool is_ordinary_read() const { return repeatable && !strong; }
 
   // Whether azimuth answers the request with an error of its own, and sends nothing to Redis.

@@ -20,10 +20,10 @@ std::uint64_t process_of(std::string_view run_id);
 // one's address, and may be empty (I3). A connection never changes its process, so one check is
 // enough.
 //
-// The node's own user asks INFO, which a client's user may be denied. RESET then logs the
-// connection out (Redis 7, server.c, resetCommand). Redis 6.0 has no RESET, so with a password the
-// check is skipped (Lease::kAnyProcess), and only the fence that Redis starts with keeps writes
-// out.
+// The check runs INFO as the node's own user, because a client's user may be denied it. RESET then
+// logs the connection out (Redis 7, server.c, resetCommand). Redis 6.0 has no RESET, so the check
+// is skipped there if it would need a password (Lease::kAnyProcess). The only protection then is
+// that Redis starts fenced, that is, set up to refuse writes.
 //
 // Invariant: kAnswered only if INFO named a run_id and any RESET succeeded, so no client inherits
 // the node's login. Pure; owned by whoever made the connection.
@@ -31,7 +31,9 @@ class RedisProof {
  public:
   enum class State : std::uint8_t { kAsked, kAnswered, kRefused };
 
-  // A followed primary may get other data without a restart, so its replication id is asked for.
+  // The id that the check asks for. A followed primary (run by Sentinel or a managed service) may
+  // get different data without a restart, so it is identified by its replication id instead of its
+  // run_id.
   enum class Subject : std::uint8_t { kRunId, kReplid };
 
   // With an empty password, the default user asks.
@@ -89,7 +91,8 @@ struct ServerHello {
   // The server answers every EXEC that it refuses with -EXECABORT, and ends the transaction. Early
   // releases of Redis 6.0 leave the transaction open, and in cluster mode there are other errors.
   bool aborts_refused_exec = false;
-  // Any command in front of WAIT makes it cover the whole stream, as up to Redis 7.0.
+  // True if any command sent before WAIT makes WAIT cover the whole replication stream, and not
+  // only this connection's writes. That is so up to Redis 7.0.
   bool wait_covers_stream = false;
 };
 ServerHello read_server_hello(std::string_view reply);

@@ -4,9 +4,9 @@
 // ROLE behind a write, on the same connection, names an offset at or beyond the write's end: Redis
 // feeds its replication stream before it reads the next command (replication.c).
 //
-// Invariants: each tag that was asked has one ROLE in the queue, in the same order. A reply that
-// leaves before its position is known is first recorded in its session's scope. Owned by one
-// worker.
+// Invariants: each BatchTag that awaits its offset has one ROLE in the queue, in the same order. If
+// a reply goes to a client before its offset is known, that is first recorded in the client's scope
+// (the group of connections that share a read position). Owned by one worker.
 #pragma once
 
 #include <algorithm>
@@ -142,8 +142,9 @@ class PositionTags {
   std::deque<BatchTag> asked_;
 };
 
-// Puts one ROLE in front of each batch of reads at a replica. Its answer proves whose history the
-// replica followed when it read, and how much of it the replica had applied (I4).
+// Puts one ROLE, called a gate, before each batch of reads at a replica. Its reply shows which
+// primary the replica was following when it ran the reads, and up to which offset it had applied
+// that primary's writes (I4).
 //
 // Invariant: each gate has one ROLE in the queue, in the same order.
 class ReadGates {

@@ -68,7 +68,8 @@ std::optional<size_t> QuorumHold::question_index(Line line) {
   return open_transaction;
 }
 
-// WAIT blocks for a short slice only, because the number of replicas needed may fall meanwhile.
+// WAIT gets a short timeout and is repeated as needed, because the number of replicas that a quorum
+// takes may fall while it blocks.
 bool QuorumHold::put_wait(size_t index, unsigned replicas, uint32_t since_us) {
   const std::string count = std::to_string(replicas);
   const std::string timeout_ms = std::to_string(kQuorumSliceMs);

@@ -1,4 +1,5 @@
-// Withholds replies until enough voters have what the primary had written when it gave them (I3).
+// Withholds each reply until enough voters have replicated everything that the primary had written
+// when it sent that reply (I3).
 //
 // One question follows each batch of `quorum` requests. Normally it is ROLE: the answer names the
 // primary's offset, and the replies wait until the voters have reached it. Where that cannot be
@@ -7,8 +8,8 @@
 //   on_queued() -> ask_offset() -> keep()... -> on_offset() -> stop_awaiting() -> release()
 //               -> ask_wait()   -> keep()... -> on_wait()...              -> release()
 //
-// Invariants: at most one question is open, and it has an entry in the queue for as long. Nothing
-// behind it is sent, so those requests can still go to another primary. Pure.
+// Invariants: at most one question is open, and it keeps an entry in the queue until it is settled.
+// Requests after that entry are not sent meanwhile, so they can still go to another primary. Pure.
 #pragma once
 
 #include <cstddef>
@@ -40,14 +41,16 @@ class QuorumHold {
   // Requests need a question, and none is open.
   bool due() const { return uncovered_ && !asking_; }
   bool asking() const { return asking_; }
-  // Both queue the question. It stays due() if there is no place for it yet.
+  // ask_offset() queues ROLE, and ask_wait() queues WAIT. If the queue has no valid position for
+  // the command yet, nothing is queued and due() stays true.
   void ask_offset(Line line, uint32_t now_us);
   void ask_wait(Line line, unsigned replicas, uint32_t now_us);
   // The place in the queue up to which requests may be sent.
   uint64_t send_limit() { return asking_ || stalled() ? find_limit() : RequestQueue::kNoFence; }
 
   // --- a primary that says neither how far its voters are nor how many a quorum takes
-  // No question can be asked. Returns for how many milliseconds that has been so.
+  // Call when neither ROLE nor WAIT can be used. Returns how many milliseconds the stall has
+  // lasted.
   uint64_t stall(uint64_t now_ms);
   bool stalled() const { return stalled_since_ms_ != 0; }
   // Answers the requests that need a question with Canned::kNotCounted; an EXEC becomes DISCARD.

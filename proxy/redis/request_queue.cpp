@@ -14,7 +14,8 @@ Entry& RequestQueue::push(const Entry& entry, const BlockRef& block, std::string
   return queued;
 }
 
-// Copies of requests that stand side by side are made in one piece.
+// Retains copies of the run's requests. Adjacent requests that are `retained` are copied together,
+// with a single push.
 void RequestQueue::end_run(const BlockRef& block, std::string_view bytes) {
   size_t at = 0, from = 0;
   size_t index = entries_.size();

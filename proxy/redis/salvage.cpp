@@ -49,9 +49,10 @@ bool is_suspect(const RequestQueue::Outstanding& request, uint64_t silent_ms,
   return entry.runs_script() || may_have_stalled(age_ms_of(entry, rules), silent_ms);
 }
 
-// A suspect read is repeated once, unless the silence was nearly long enough to cause the failover.
-// Even then, a command that Redis calls fast is repeated, because it most likely just waited for
-// another connection's command.
+// Whether a read that may have stalled the lost primary is sent again. It is resent at most once,
+// and not at all if the primary was silent nearly long enough to cause the failover. Commands that
+// Redis flags as fast are exempt from the second rule, because they most likely just waited for
+// another connection's slow command.
 bool gets_second_try(const Entry& suspect, uint64_t silent_ms, const SalvageRules& rules) {
   const bool caused_failover = rules.silence_ms_max && silent_ms >= *rules.silence_ms_max * 9 / 10;
   return !suspect.tried && (!caused_failover || has_flag(*suspect.row(), kFast));
