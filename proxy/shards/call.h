@@ -86,7 +86,8 @@ struct CallProgress {
   Call* next = nullptr;          // The next call in the pipeline.
   // The server that last got the call. If `asking` or `pinned` is set, the call must go there.
   Server* server = nullptr;
-  // When a server answered this `held` call, by monotonic_ns(); 0 until then.
+  // The time at which a server answered this `held` call, on the clock of monotonic_ns(); 0 until
+  // then.
   uint64_t answered_ns = 0;
   State state = State::kSent;
   uint8_t stalls = 0;      // how many primaries it may have stalled (redis/disposition.h)

@@ -25,8 +25,9 @@ void count_shared(const Command& command) {
       &command.row, repeatable(command.row) ? CommandRoute::kReads : CommandRoute::kWrites);
 }
 
-// Moves the cursor's mark from the request into `scan_state`. Over shards, SCAN's cursors exceed 32
-// bits anyway, so HSCAN, SSCAN and ZSCAN also use the safer, long format.
+// Moves the cursor's mark, which identifies the server that issued it, from the request into
+// `scan_state`. Clients of shards must handle SCAN cursors above 32 bits anyway, so HSCAN, SSCAN
+// and ZSCAN also use the safer, long cursor format.
 void take_mark(Call& call) {
   ScanRequest request = read_scan_request(call.request, true);
   call.scan_state = request.state != 0 ? request.state : kLongScanBegins;
@@ -36,7 +37,8 @@ void take_mark(Call& call) {
 Step run_at_slot(const Command& command, uint16_t slot) {
   Pipeline& pipeline = command.context.pipeline;
   ReadRouter& read_router = command.context.shards.read_router();
-  // While their slot moves, a replica may have only some of several keys.
+  // Only reads of one key may go to a replica. While a slot migrates, the replica may have only
+  // some of a command's keys.
   const bool replica_may_answer =
       command.keys.size() == 1 && read_router.may_serve(command.context, command.row);
   if (!pipeline.room_or_wait() ||
@@ -181,7 +183,8 @@ Step run_with_keys(const Command& command) {
     if (is_search(row) && !caps_all_streams(command)) return Waiter::begin(command);
     return refuse_command(command.context, cross_slot_reply(keys[0], keys[i]));
   }
-  // Sent again after a redirect, "$" would skip the entries that came in between.
+  // Use a Waiter, which resolves "$" to an entry id once. If the XREAD were resent with "$" after a
+  // redirect, it would miss the entries that were added in between.
   if (blocks && is(row, CommandId::kXread) && reads_from_now(command.args.last(keys.size())) &&
       !caps_all_streams(command)) {
     return Waiter::begin(command);

@@ -83,7 +83,8 @@ ShardConnection* ConnectionPool::open_feed(Account& account, Server& server,
 void ConnectionPool::take_back(ShardConnection& connection) {
   connection.borrower = nullptr;
   if (connection.single_use || connection.is_old()) return connection.close();
-  // Replies come in waves, so many connections are idle for a moment. on_tick() closes a surplus.
+  // The idle list is not capped here, on purpose: replies come in waves, so many connections are
+  // idle for only a moment. on_tick() closes those that stay idle.
   connection.account().at(connection.server()).idle.push_back(&connection);
 }
 
@@ -183,8 +184,9 @@ void ClientConnections::on_drained() {
   }
 }
 
-// Redis would still give an element to a closed connection within the same turn of its loop. So
-// CLIENT UNBLOCK goes in front of this worker's next writes.
+// Closing a blocked connection is not enough, because Redis would still hand it an element that is
+// pushed in the same iteration of Redis's event loop. So CLIENT UNBLOCK is sent on the shared
+// connection, ahead of this worker's next writes.
 void ClientConnections::unblock() {
   for (const ShardConnection* each : own_) {
     ShardConnection* const shared = account_->shared(each->server(), Via::kShared);

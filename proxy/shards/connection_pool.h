@@ -49,7 +49,8 @@ struct Account : std::enable_shared_from_this<Account> {
   ShardConnection*& shared(const Server& server, Via via) {
     return at(server).shared[static_cast<size_t>(via)];
   }
-  // Returns when the primary was last lost or replaced, by monotonic_ns().
+  // Returns the time at which the primary was last lost or replaced, on the clock of
+  // monotonic_ns().
   uint64_t suspect_ns(const Server& primary) {
     return std::max(at(primary).lost_ns, primary.deposed_ms * kNsPerMs);
   }
@@ -111,7 +112,8 @@ class ConnectionPool {
   std::vector<ShardConnection*> dirty_, paused_;
 };
 
-// The requests by which a client has prepared HIMPORT's fieldsets, by the fieldsets' names.
+// Maps the name of each of a client's HIMPORT fieldsets to the HIMPORT PREPARE request that defined
+// it.
 using Fieldsets = std::map<std::string, std::string>;
 // Returns the approximate memory use of the fieldsets.
 size_t bytes_of(const Fieldsets& fieldsets);

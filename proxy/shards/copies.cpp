@@ -64,7 +64,8 @@ size_t ShardReplicaProgress::count(uint64_t moment_ns) const {
   }));
 }
 
-// The primary may also feed a tool, such as redis-cli --replica, which is no member of the cluster.
+// The number of replicas required is capped at the number in the cluster's map, because the
+// primary's own count may include a tool such as redis-cli --replica.
 bool ShardReplicaProgress::all_have(uint64_t moment_ns) const {
   const size_t connected = std::min(latest_.replicas, primary_.replicas.size());
   return count(moment_ns) >= std::max<size_t>(connected, 1);
@@ -325,7 +326,8 @@ void ReplicaProgressInUse::ask_for_writes(Server& server, uint64_t pause_ms) {
   });
 }
 
-// The primary is asked before any client sends WAIT, because it may be dead by then.
+// Regularly checks how far this worker's writes at `server` have been replicated. This cannot be
+// left until a client sends WAIT, because the primary may be dead by then.
 void ReplicaProgressInUse::follow_writes(Server& server) {
   if (server.shard == nullptr) return server.writes.close(monotonic_ns());
   if (!server.online) return server.writes.on_break(monotonic_ns());

@@ -1,9 +1,10 @@
 // Tracks the replication progress of one primary's replicas. Reads at replicas, `quorum` and WAIT
 // all ask the same thing: which replicas have everything that the primary had at some moment?
 //
-// Copies asks the primary and then the replicas for INFO replication, as the user of its account,
-// or by azimuth's own login if that user may not, and only while somebody wants to know. Times are
-// nanoseconds of monotonic_ns(). Owned by one worker, through an Account.
+// ShardReplicaProgress sends INFO replication to the primary and then to the replicas, but only
+// while clients need the answer. It does so as its account's user, or with azimuth's own login if
+// that user may not run INFO. Times are nanoseconds on the clock of monotonic_ns(). Owned by one
+// worker, through an Account.
 #pragma once
 
 #include <cstddef>
@@ -68,8 +69,9 @@ class Proof {
   bool prompt_ = false;
 };
 
-// Whether the reply to a read of one key shows that the key exists. A replica of Redis answers for
-// a key that has moved to another shard as if there were none, so no other reply can be believed.
+// Whether the reply to a read of one key shows that the key exists. Only such a reply can be
+// trusted from a replica, because a replica treats a key that has migrated to another shard as
+// missing, instead of redirecting the read.
 bool shows_a_key(std::string_view reply);
 
 // --- copies -------------------------------------------------------------------------------------

@@ -9,7 +9,8 @@
 namespace azimuth::shards {
 namespace {
 
-// The pause between two tries doubles, from none up to about a second.
+// The pause between attempts to subscribe starts at 0 and doubles this many times, to about a
+// second.
 constexpr uint32_t kPauseDoublingsMax = 10;
 
 bool is_celery_control(const Interest& interest) {
@@ -21,7 +22,9 @@ bool hears_events(const Interest& interest) {
   return interest.kind == Interest::Kind::kPattern && may_match_events(interest.name);
 }
 
-// A Celery worker must notice the loss of whichever primary has its queues.
+// Whether the interest is subscribed at every primary. Keyspace events and MONITOR lines arise at
+// each server separately. Celery's control channel is included so that a Celery worker notices the
+// loss of whichever primary has its queues.
 bool needs_all_primaries(const Interest& interest) {
   return hears_events(interest) || is_celery_control(interest) ||
          interest.kind == Interest::Kind::kMonitor;
@@ -31,7 +34,8 @@ bool is_published(const Interest& interest) {
   return interest.kind == Interest::Kind::kChannel || interest.kind == Interest::Kind::kPattern;
 }
 
-// Invalidations come from the Tracker, which reports its own losses.
+// Whether the interest's messages come from the home server. The invalidation channel is excluded,
+// because the Tracker supplies its messages and handles gaps in them itself.
 bool needs_home(const Interest& interest) {
   return is_published(interest) && interest.name != "__redis__:invalidate";
 }
@@ -41,7 +45,7 @@ Interest::Kind kind_of_family(PubsubFamily family) {
   return family == PubsubFamily::kPattern ? Interest::Kind::kPattern : Interest::Kind::kChannel;
 }
 
-// Servers hear a message within this time of each other, unless one of them is in trouble.
+// The time within which a published message reaches all healthy servers of the cluster.
 constexpr uint64_t kSpreadMs = 1000;
 constexpr uint64_t kSourceSilentMs = 2 * kSpreadMs;
 constexpr size_t kCopiedBytesMax = 4 * kMiB;
@@ -451,7 +455,8 @@ bool Feeds::passes_published(Server& server, const Interest& interest, std::stri
   const uint64_t now_ms = context_.worker.now_ms();
   const bool fresh = overlap_->is_fresh(interest);
   overlap_->on_copy(interest, frame, now_ms >= sure_ms && !fresh);
-  // This copy was not stored, so the source must answer a new probe.
+  // The new home server's copy of this message was not stored. So the source must answer another
+  // probe, to show that it has delivered the message, before it can be dropped without a gap.
   if (fresh) overlap_ms_ = std::max(overlap_ms_, now_ms);
   if (overlap_->copied_bytes() > kCopiedBytesMax) leave_source();
   return false;

@@ -6,10 +6,11 @@
 //   keyspace events, MONITOR    there and at every primary
 //   shard channels              at the owner of their slot
 //
-// Channels and patterns lose nothing when the home server changes and the former one stays up. When
-// another interest moves, its old feed is ignored before the new one is asked, so no message comes
-// twice. A client that may have missed one is disconnected, unless it has asked for errors (I16).
-// Owned by one worker.
+// If the home server changes and the former one stays up, subscribers of channels and patterns miss
+// no message. When any other kind of interest moves, azimuth ignores its old feed before it
+// subscribes on the new one, so no message arrives twice. A client that may have missed a message
+// is disconnected, unless it has asked for errors instead of disconnects (I16). Owned by one
+// worker.
 #pragma once
 
 #include <algorithm>

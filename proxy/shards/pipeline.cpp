@@ -8,10 +8,12 @@
 namespace azimuth::shards {
 namespace {
 
-// A client with more outstanding than this waits for its replies: about 2,000 short requests.
+// Once a client's outstanding calls take this much memory, its next command waits for their
+// replies. The limit allows about 2,000 short requests.
 constexpr size_t kPipelinedBytesMax = 512 * kKiB;
 
-// Excludes a command such as FLUSHALL at a primary without slots, which may have no replica yet.
+// Whether the call is a write whose replication must be tracked. A command such as FLUSHALL at a
+// primary without slots does not count, because that server may have no replica yet.
 bool changes_a_shard(const Call& call) {
   return call.changes_data() && !(call.pinned && call.keyless);
 }
@@ -188,7 +190,8 @@ WaitFound Pipeline::end_wait(EndWait how) {
 
 void Pipeline::on_piece(Call& call, std::string_view bytes) {
   if (call.via == Via::kReplica) {
-    // Decided at the reply's first byte, since a large one may pass to the client in pieces.
+    // Decide at the first byte whether to discard the replica's reply and ask the primary. Later,
+    // the client may already have received part of a large reply.
     if (call.reply.empty() && !is_torn(call) && fences_.spoiled(call.slot)) call.unwanted = true;
     if (call.unwanted) return;
   }

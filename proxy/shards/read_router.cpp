@@ -8,9 +8,10 @@
 namespace azimuth::shards {
 namespace {
 
-// Replica reads are sampled and reported to the primary with TOUCH, for its eviction. This is the
-// whole node's budget for each primary, a thousandth of the primary's time. Keys of different slots
-// need separate TOUCH commands, but pipelining keeps the cost near ReadSample's estimate.
+// The primary does not see reads at replicas, and might evict their keys as unused. So a sample of
+// those reads is reported to it with TOUCH. This constant is the whole node's budget for each
+// primary, and costs a thousandth of the primary's time. Keys of different slots need separate
+// TOUCH commands, but pipelining keeps the cost near ReadSample's estimate.
 constexpr uint32_t kCountedReadsOfShard = 1000;
 
 // How long reads avoid a replica that was lost or silent.
@@ -85,9 +86,10 @@ ShardPath::ReadRoute ReadRouter::foresee(ClientContext& context, uint16_t slot) 
   return {};
 }
 
-// Each read at the primary raises the floor again, so a slot that is read without pause would never
-// return to the replica. So if a read raised the floor last, the next one waits for the replica to
-// catch up.
+// A replica may serve a slot only after catching up with the slot's floor, the time of the
+// primary's last reply for it. Each read at the primary raises that floor, so a slot that is read
+// constantly would never return to the replica. To break the cycle, a read waits briefly for the
+// replica if the floor was last raised by another read.
 bool ReadRouter::proved_or_wait(ClientContext& context, std::span<const std::string_view> keys) {
   if (!context.pipeline.empty()) return true;
   uint64_t until_ns = 0;

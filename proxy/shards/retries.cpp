@@ -14,7 +14,8 @@
 namespace azimuth::shards {
 namespace {
 
-// The first tries follow at once, as a redirect needs. Later ones wait ever longer.
+// This many retries are sent without a delay, so that redirects are followed quickly. Further
+// retries wait for a growing time.
 constexpr uint32_t kPromptTries = 2;
 constexpr uint64_t kRetryDelayMsMax = 100;
 // During a failover, a server may learn of the demotion before the promotion, and briefly see slots
@@ -70,9 +71,10 @@ bool Retries::learn_slot(Call& call, uint16_t slot) {
   return true;
 }
 
-// A refusal is believed if azimuth knows a reason for it, since the server may recover before a
-// second query. A redirect is always verified, because the map may differ from the state in which
-// the script ran.
+// A refusal such as -CLUSTERDOWN is attributed to the server, and not to the script, if azimuth
+// knows a reason for it. Verifying it could mislead, since the server may have recovered by then. A
+// redirect is always verified, because azimuth's map may differ from the cluster's state when the
+// script ran.
 bool Retries::doubts(Call& call) {
   if (!call.writes || !is_script(*call.row) || !is_refusal(call.reply)) return false;
   const Transient refusal = transient_of(call.reply, true);
@@ -251,7 +253,8 @@ void Retries::retry() {
   if (now_ms < trouble_.due_ms) return;
   if (trouble_.since_ms == 0) trouble_.since_ms = now_ms;
   const uint64_t held_ms = now_ms - trouble_.since_ms;
-  // A client that has given up may repeat its writes on a new connection.
+  // Stop retrying for a client that has hung up. It may repeat its writes on a new connection, and
+  // they would then run twice.
   if (client_.hung_up && trouble_.tries > kPromptTries) {
     return worker.clients().cut(client_, CutReason::kClosed);
   }

@@ -26,8 +26,9 @@ class Retries {
   // A call has bounced or was lost since on_drained().
   bool redirected() const { return redirected_; }
 
-  // True if a script may have returned this refusal itself. The call is then to be sent to the same
-  // server, without its script. on_answer() takes that reply.
+  // Returns true if the call's error looks like a server's refusal, but may be the return value of
+  // the call's script. The caller must then resend the call to the same server without the script,
+  // and pass that reply to on_answer().
   bool doubts(Call& call);
   // These handlers leave the call either answered or bounced. For `queue_error`, see
   // Pipeline::on_reply().

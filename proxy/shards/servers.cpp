@@ -46,7 +46,8 @@ Server& Servers::add(const std::string& id) {
   Server& server = servers_.insert(std::move(forgotten_.back())).position->second;
   forgotten_.pop_back();
   fresh.index = server.index;
-  // An idle client's WAIT may still ask for a write that the forgotten server has taken.
+  // Keep the write history of the forgotten server whose object is reused. An idle client may still
+  // point to this object, and later send WAIT for a write that it made there.
   fresh.deposed_ms = server.deposed_ms;
   fresh.writes = std::move(server.writes);
   server = std::move(fresh);

@@ -81,8 +81,9 @@ class Servers {
   bool has_gap_for(uint64_t duration_ms, uint64_t now_ms) const {
     return !whole_ && (gap_since_ms_ == 0 || now_ms - gap_since_ms_ >= duration_ms);
   }
-  // The lowest slot of each primary, ascending; {0} while none is known. A command for all shards
-  // is addressed to these, and so follows a failover like any other.
+  // Returns the lowest slot of each primary in ascending order, or {0} while no primary is known. A
+  // command for all shards is addressed to these slots instead of to servers, so that it follows a
+  // failover just as a command with a key does.
   const std::vector<uint16_t>& first_slots();
   // Returns all known servers by node id.
   std::map<std::string, Server>& all() { return servers_; }

@@ -19,7 +19,8 @@ namespace {
 // connection ends.
 constexpr size_t kStagedBytesMax = 64 * kKiB;
 constexpr size_t kConnectionScriptsMax = 1024;
-// A former primary that is alive redirects what it was sent well within this time.
+// How long a former primary may be silent before its connection is closed. If the server is alive,
+// it answers the pending requests with redirects well within this time.
 constexpr uint64_t kDeposedSilenceMsMax = 1000;
 constexpr uint64_t kRedialMs = 50;
 constexpr std::string_view kUnknownCommand = "-ERR unknown command";
@@ -131,7 +132,8 @@ void ShardConnection::renew_login() {
   said_.login = said_.asked;
 }
 
-// AUTH and HELLO count as one request, which HELLO's reply ends.
+// Consumes `frame` and returns true if it arrives while renew_login()'s request is next to be
+// answered. That AUTH and HELLO share one entry in `sent_`, which is removed at HELLO's reply.
 bool ShardConnection::takes_login_reply(std::string_view frame) {
   if (said_.login != said_.answered + 1 || frame.starts_with('>') || sent_.front() != nullptr) {
     return false;

@@ -104,8 +104,8 @@ class Shards final : public ShardPath {
     return worker_.client(ref) != nullptr ? find(*worker_.client(ref)) : nullptr;
   }
 
-  // Call after each read from a server. heard_ns() is then an upper bound, by monotonic_ns(), on
-  // when the answered commands ran.
+  // Call after each read from a server. heard_ns() then returns a time, on the clock of
+  // monotonic_ns(), by which all commands answered so far had run.
   void note_heard() { heard_ns_ = monotonic_ns(); }
   uint64_t heard_ns() const { return heard_ns_; }
   // Asks the control thread to refresh the cluster's map.

@@ -115,7 +115,8 @@ void Subscriber::on_changed(std::string_view error) {
     context_.worker.audit().on_error(context_.client, context_.client.last_command, error);
     inbox.add(error);
   }
-  std::exchange(pending_, {});  // an assignment would keep the memory
+  // std::exchange frees the buffers, which a plain assignment would keep.
+  std::exchange(pending_, {});
   inbox.deliver();
   context_.worker.parking().finish_command(context_.client);
 }

@@ -207,8 +207,9 @@ Step Transaction::execute(const Command& command) {
     });
   } else {
     call.several_keys = queue_.several_keys;
-    // One queued command's ASK says nothing of the other keys. The target checks at EXEC that all
-    // have arrived, but newer servers skip the keys behind a command such as PUBLISH.
+    // During a slot migration, an ASK for one queued command does not show that the other keys have
+    // moved too. The target normally checks all keys at EXEC, but newer servers skip those after a
+    // command such as PUBLISH. Such a transaction therefore waits until the whole slot has moved.
     call.awaits_move = queue_.several_keys && queue_.has_pubsub;
     if (!first_key_) pipeline.fences().fence_all();  // a redirect may yet show that it has keys
     pipeline.send(call);
@@ -237,7 +238,8 @@ Step Transaction::end_with(std::string_view reply) {
 }
 
 void Transaction::clear() {
-  std::exchange(queue_, {});  // an assignment would keep a large transaction's memory
+  // std::exchange frees a large transaction's buffer, which a plain assignment would keep.
+  std::exchange(queue_, {});
   watch_ = {};
   first_key_.reset();
   context_.pipeline.connections().keep_own(false);

@@ -7,7 +7,8 @@
 namespace azimuth::shards {
 namespace {
 
-// Beyond so many spans, the oldest two become one.
+// The most time spans of possibly lost writes that are kept. Beyond that, the oldest two are
+// merged.
 constexpr size_t kDoubtedSpansMax = 16;
 
 }  // namespace
@@ -32,7 +33,8 @@ void WriteFate::on_info(std::string_view info, size_t replicas, uint64_t asked_n
     return acknowledged.size() >= std::max<size_t>(replicas, 1) &&
            std::ranges::min(acknowledged) >= goal;
   };
-  // Replicas acknowledge once a second, so under load they only ever reach an earlier offset.
+  // Replicas acknowledge only once a second, so under load they never show the primary's current
+  // offset. So compare them with the offset saved from an earlier reply, until they reach it.
   if (awaited_ && !all_have(awaited_->offset)) return;
   if (awaited_) copied_ns_ = awaited_->asked_ns;
   if (all_have(*offset)) copied_ns_ = asked_ns;
