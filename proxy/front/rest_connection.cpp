@@ -279,8 +279,8 @@ bool RestConnection::run() {
   } else if (phase_ == Phase::kCommands) {
     send_commands();
   } else {
-    // The client is not parked here, because OutputBufferLimit would then buffer a large reply for
-    // it.
+    // Wait for the replies without parking the client, on purpose. OutputBufferLimit assumes that a
+    // parked client cannot read, and would buffer a large reply instead of applying back-pressure.
     if (!client_.owed.any()) worker_.clients().cut(client_, CutReason::kUpstream);
     return false;
   }
@@ -376,7 +376,8 @@ void RestConnection::finish() {
   }
 }
 
-// Closing without a response is the only way to make the SDK try again.
+// Whether to close the connection without a response, which is the only way to make the Upstash SDK
+// repeat the request. `most` is the worst failure among the request's commands.
 bool RestConnection::leaves_to_retry(Trouble most) const {
   if (most != Trouble::kInterrupted && most != Trouble::kLost) return false;
   if (listener().on_loss == OnLoss::kError) return false;

@@ -4,10 +4,10 @@
 //                            -> kEvents, until either side closes
 //   after an early response: kSkip -> kHead;  after the last response: kLinger
 //
-// Invariants: no command is dispatched before Redis has accepted the request's own token (I9), and
-// before the whole body has proved valid. Nothing of one request's session reaches the next. The
-// SDK repeats a request that gets no response, so one that may have changed data always gets one,
-// unless it is idempotent (I6). Owned by one worker.
+// Invariants: a command is dispatched only after Redis has accepted the request's own token (I9)
+// and the whole body has proved valid. No session state passes from one request to the next. The
+// Upstash SDK repeats a request that gets no response. So a request that may have changed data
+// always gets a response, unless repeating it is harmless (I6). Owned by one worker.
 #pragma once
 
 #include <array>

@@ -337,8 +337,9 @@ class SentinelFront final : public Front {
     });
   }
 
-  // Some libraries reconnect at every +switch-master. So only the clients of a node that is newly
-  // avoided as impaired get one, and no client is redirected back when that node recovers.
+  // Sends +switch-master to the subscribers whose master is a node that is now avoided because it
+  // is impaired. Some libraries reconnect at every +switch-master, so other subscribers get none,
+  // and nobody is sent back when that node recovers.
   void leave_avoided(const Directory& before, const Directory& now) {
     const std::vector<std::string> avoided = now.avoided_ids();
     if (avoided == before.avoided_ids()) return;

@@ -23,7 +23,8 @@ std::string spool_directory() {
   return directory != nullptr && *directory != '\0' ? directory : "/tmp";
 }
 
-// Creates a file and unlinks it, because some containers' file systems lack O_TMPFILE.
+// Returns the descriptor of a new file without a name, or -1. The file is created and then
+// unlinked, because some containers' file systems do not support O_TMPFILE.
 int open_unnamed() {
   std::string path = spool_directory() + "/azimuth-XXXXXX";
   const int fd = ::mkostemp(path.data(), O_CLOEXEC);
