@@ -31,7 +31,8 @@ std::optional<LastWrite> last_write_in(const AofEnd& file) {
   const std::string& replid = file.checkpoint.replid;
   const std::size_t named = file.verbatim ? rest.find(replid) : rest.rfind(replid);
   if (named == rest.npos) return std::nullopt;
-  // The bytes may begin inside that checkpoint's command.
+  // Start parsing at the command that stores the checkpoint found above. `file.bytes` is only the
+  // end of the file, so that command's beginning may be cut off. Then start at the next command.
   const std::size_t first = std::min(rest.rfind('*', named), rest.find('*', named));
   rest.remove_prefix(std::min(first, rest.size()));
 
@@ -44,7 +45,9 @@ std::optional<LastWrite> last_write_in(const AofEnd& file) {
     rest.remove_prefix(size);
     offset += size;
     if (const std::optional<Checkpoint> stored = stored_by(words)) {
-      // A write may lie between the offset that a checkpoint names and the checkpoint itself.
+      // The offset in the checkpoint may be higher than the offset counted so far. Then correct the
+      // count, and assume that the last write ends here. That is the cautious choice, because a
+      // write may lie between the offset that a checkpoint names and the command that stores it.
       if (stored->offset + size > offset) last.end = offset = stored->offset + size;
       last.has_checkpoint_behind = true;
       latest = stored;
@@ -60,11 +63,14 @@ std::optional<LastWrite> last_write_in(const AofEnd& file) {
 bool ends_by(const AofEnd& file, std::uint64_t fork) {
   const std::optional<LastWrite> last = last_write_in(file);
   const bool fits = last && last->end <= fork;
-  // Redis appends a write to the file before it replicates the write. So a readable file takes
-  // precedence over the last offset that this node saw.
+  // Here this node saw the stream end exactly at `fork`, which suggests that no write follows. But
+  // Redis appends a write to the file before replicating it, so the file has the last word. The
+  // file is ignored only if it is unusable, or has grown by expiries since the restart.
   if (file.last_seen == fork && fork > file.checkpoint.offset)
     return fits || !last || file.has_expired;
-  // If the stream is longer than the file, pub/sub messages may have pushed a write beyond `fork`.
+  // `last->end` is only a lower bound, because the file lacks the stream's pub/sub messages. So the
+  // write may really end beyond `fork`. Trust the bound only if a later checkpoint supports it, or
+  // if the gap to `fork` is no longer than a PING.
   return fits && ((last->has_checkpoint_behind && file.last_seen <= fork) ||
                   fork - last->end <= kPingBytes);
 }

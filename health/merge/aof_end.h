@@ -16,13 +16,17 @@ inline constexpr std::uint64_t kPingBytes = 14;
 struct AofEnd {
   Checkpoint checkpoint;        // the latest checkpoint in the data that Redis has loaded
   std::string_view bytes = {};  // the end of the file; empty if azimuth cannot read it
-  bool verbatim = true;         // false for Redis 6, which appends some commands in longer forms
-  bool has_expired = false;     // Redis has appended deletions since its restart
+  // True if the file holds each command exactly as it was replicated. This is false for Redis 6,
+  // which appends some commands in longer forms.
+  bool verbatim = true;
+  // True if keys have expired since the restart, so that Redis has appended their deletions.
+  bool has_expired = false;
   std::uint64_t last_seen = 0;  // the offset at which this node saw the stream end, or 0
 };
 
-// Returns true if the file holds no write beyond the offset `fork`, counted under the checkpoint's
-// replication id. Returns false if that is in doubt.
+// Returns true if the file holds no write beyond `fork`, the replication offset at which the new
+// primary's history diverged. That offset refers to the checkpoint's replication id. Returns false
+// if the file holds a later write, and also if the evidence is inconclusive.
 bool ends_by(const AofEnd& file, std::uint64_t fork);
 
 }  // namespace azimuth::merge

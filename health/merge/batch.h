@@ -13,7 +13,7 @@
 
 namespace azimuth::merge {
 
-// One change on its way into the winner.
+// The loser's change to one key, with the key's state on the winner and the plan for merging it.
 struct Item {
   Change change;
   Present present = {};
@@ -32,8 +32,9 @@ class BatchPlanner {
   // plan_merge().
   BatchPlanner(Touches& winner, std::string marker) : winner_(winner), marker_(std::move(marker)) {}
 
-  // Plans the items that are not done. Units must come whole and in their order, unless they are
-  // filed already. Returns false if more has to be read.
+  // Plans the items that are not done. `items` must hold all items of each unit, sorted by unit,
+  // unless that unit is already filed. Returns false if a plan needs more data from the winner. The
+  // caller must then run the commands in `Plan::reads` and call this function again.
   bool plan(Items items);
   // Plans one item as if it belonged to no unit.
   void plan_alone(Item& item);
@@ -58,7 +59,7 @@ class BatchPlanner {
   Touches& winner_;
   const std::string marker_;
   std::map<UnitId, std::string> filed_;
-  // for each hash, the first filed unit that wrote it
+  // Maps each hash to the first unit that wrote it and went to the conflict log.
   std::map<const Touch*, UnitId> filed_hashes_;
   // The additions to each key so far, in the transaction that is being planned.
   std::map<const Touch*, Additions> ahead_;

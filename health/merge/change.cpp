@@ -12,7 +12,8 @@
 namespace azimuth::merge {
 namespace {
 
-// a Lua script can pass Redis only about 8,000 words
+// Limits the length of a generated command. The command may run inside a Lua script, which can pass
+// only about 8,000 words to Redis.
 constexpr std::size_t kCommandWordsMax = 1000;
 
 // Adds `words` to the last command if it has the same name and key and still has room. Otherwise
@@ -72,9 +73,9 @@ void add_elements(Change& change, const std::vector<Reply>& replies) {
   }
 }
 
-// Drops the list elements that another member's merge pushed, because that member merges them
-// again. They are matched by value, since pops may have shifted them and equal elements are
-// interchangeable.
+// Drops the list elements that did not come from the loser's clients, but from another member's
+// earlier merge into the loser. That member will merge them into the winner itself. The elements
+// are matched by value, since pops may have shifted them and equal elements are interchangeable.
 void drop_foreign_elements(Change& change, const Touch& touch) {
   if (touch.foreign.empty()) return;
   std::multiset<std::string> foreign(touch.foreign.begin(), touch.foreign.end());
@@ -106,8 +107,9 @@ void add_removals(Change& change, const Touch& touch) {
   std::set<std::string> present;
   for (const Write& write : change.writes) present.insert(write.field);
   for (const auto& [name, part] : touch.parts) {
-    // A missing member that was only incremented must have been trimmed, as by ZPOPMIN. That must
-    // not remove the member from the winner.
+    // Skip a sorted-set member that is missing although the loser only incremented it. A command
+    // that names no members, such as ZPOPMIN, must have removed it. No explicit removal is recorded
+    // then.
     if (part.only_incremented || present.contains(name)) continue;
     if (is_timed(part.written) || !touch.acts.empty()) change.writes.push_back({kind, name});
   }
@@ -250,7 +252,8 @@ Change begin_change(int db, const std::string& key, const Touch& touch, Kind typ
   change.key = key;
   change.did = static_cast<const Summary&>(touch);
   change.type = type;
-  // The key may have expired since the replication stream was read.
+  // The key is missing, although its last write removed nothing. So the key has expired since the
+  // replication stream was read. Record that as a deletion.
   if (type == Kind::kNone && !touch.shrunk) {
     change.did.style = Style::kNone;
     change.did.deleted = change.did.had_ttl = true;
@@ -315,7 +318,8 @@ std::optional<Change> change_from(const Words& record, int version) {
     if (change.writes.back().kind > Kind::kCommand) return std::nullopt;
   }
   if (!reader.ok() || change.type > Kind::kDump) return std::nullopt;
-  // The release that wrote version 2 treated an edit of a string, such as APPEND, as a replacement.
+  // Convert a record of format version 2. The release that wrote this format treated an edit of a
+  // string, such as APPEND, as a replacement of the whole key. Keep that meaning.
   if (version < 3 && change.type == Kind::kString && change.did.style == Style::kOpaque) {
     change.did.replaced = change.did.written;
   }

@@ -42,13 +42,17 @@ inline constexpr std::array kAll = {kSuperseded,      kConflict,       kExcluded
 
 // The numbers are stored in files.
 enum class Kind : std::uint8_t {
-  kNone,  // there is no such key; as a write, its deletion
+  kNone,  // The key does not exist. A Write of this kind deletes the key.
   kString,
   kHash,
   kSet,
   kZset,
-  kList,     // one element; `field` counts from 0 at the right end and from -1 at the left
-  kStream,   // `value` is an encoded command, `field` its number
+  // One list element. `Write::field` numbers the elements in the order in which they are pushed: 0,
+  // 1, 2 and so on at the right end, and -1, -2 and so on at the left end.
+  kList,
+  // One command on a Redis stream. `Write::value` is the encoded command, and `Write::field` is its
+  // index among the commands on that key.
+  kStream,
   kDump,     // any other type; `value` is what DUMP gave
   kTtl,      // `value` is the deadline in Unix milliseconds
   kCommand,  // `value` is an encoded command that belongs to no key
@@ -85,8 +89,11 @@ struct Share {
   // True if the value that `unit` wrote was later replaced by a single write. This change then
   // stands alone: it is merged even if the rest of `unit` goes to the conflict log.
   bool stands_alone = false;
-  bool leaves_ttl = false;             // other units changed the key's TTL
-  std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before
+  // True if only other units changed the key's TTL, so that this change must leave the TTL alone.
+  bool leaves_ttl = false;
+  // The units that incremented the same counters just before this unit did. If one of them goes to
+  // the conflict log, this unit goes there too.
+  std::vector<UnitId> builds_on = {};
 };
 
 struct Change {
@@ -99,8 +106,10 @@ struct Change {
   bool maybe_evicted = false;   // the loser evicts keys, so a DEL may not be a client's
   bool maybe_expired = false;   // keys have expired on the loser, so a DEL may be an expiry
   bool fields_expire = false;   // hash fields have had TTLs, so an HDEL may be an expiry
-  bool bulky = false;           // a collection of so many parts that it is read by DUMP
-  // The loser's backlog is lost, so the key may not have been written at all.
+  // True if the key is a collection so large that it is read by DUMP, not element by element.
+  bool bulky = false;
+  // True if the loser's backlog is lost. It is then unknown which keys the loser wrote, so every
+  // key gets a Change, even though its value may be the same on both sides.
   bool maybe_same = false;
   // If not empty, the change always goes to the conflict log, with this reason.
   std::string withheld;
@@ -112,8 +121,8 @@ struct Change {
   bool is_whole() const;
   // Adds `ms` to all timestamps of the change, for a winner whose clock is ahead by `ms`.
   void shift(std::int64_t ms);
-  // Drops the pops of list elements from before the fork. Call this if the positions of those
-  // elements cannot be trusted.
+  // Removes from this change the pops of list elements that existed before the fork. Pops are
+  // merged by position, so call this if the elements may be at other positions on the winner.
   void forget_pops();
 };
 
@@ -127,7 +136,9 @@ Command size_read(const std::string& key, Kind type);
 // The command that reads one field or member.
 Command part_read(const std::string& key, Kind type, const std::string& name);
 
-// A change is made in three steps: begin it, send its reads to the loser, and add their replies.
+// These functions build a Change in three steps. begin_change() creates it without values.
+// value_reads() returns the commands that read the values, which the caller runs on the loser.
+// add_values() stores the replies in the Change.
 Change begin_change(int db, const std::string& key, const Touch& touch, Kind type);
 std::vector<Command> value_reads(const Change& change, const Touch& touch);
 void add_values(Change& change, const Touch& touch, const std::vector<Reply>& replies);

@@ -56,8 +56,9 @@ Command decode(std::string_view bytes) {
   return {words.begin(), words.end()};
 }
 
-// A parse error means that the scan is still inside a value. Any SELECT found so far was then part
-// of that value, so it is discarded.
+// `stream` may begin inside a value, whose bytes can look like commands. A parse error shows that
+// the scan has not reached a real command boundary yet. Any SELECT found before the error was only
+// part of a value, so it is discarded.
 std::optional<int> last_selected(std::string_view stream) {
   int db = -1;
   Words words;

@@ -24,7 +24,7 @@ struct Reply {
   std::vector<Reply> elements = {};
   bool error = false;
 
-  // 0 if the reply is not an integer.
+  // Returns the reply's integer value, or 0 if the reply is not an integer.
   std::int64_t number() const;
 };
 
@@ -66,7 +66,7 @@ class RecordReader {
  public:
   explicit RecordReader(const Words& record) : record_(record) {}
   void operator()(auto&... fields) { (get(fields), ...); }
-  // False once a word was missing, or was not the number that it should be.
+  // Returns false if any field read so far was missing, or was numeric and could not be parsed.
   bool ok() const { return ok_; }
   bool at_end() const { return at_ == record_.size(); }
 

@@ -37,7 +37,8 @@ struct Row {
   std::size_t step = 1;  // the distance in words from one key or part to the next
 };
 
-// The forms in which Redis 6.0 to 8.8 and Valkey up to 9 replicate their writes.
+// Returns the table's row for the lower-case command `name`, or null if there is none. The table
+// describes commands in the form in which Redis 6.0 to 8.8 and Valkey up to 9 replicate them.
 const Row* row_for(std::string_view name) {
   static const auto kRows = [] {
     using enum Form;
@@ -147,7 +148,8 @@ class Reading {
       const std::size_t end = std::min(2 + std::size_t{2} * count(1), size);
       for (std::size_t i = 2; i < end; i += 2) add(setting(end), i);
     } else if (name_ == "xadd") {
-      // A duplicate under IDMP adds nothing, and is replicated without an id.
+      // An idempotent XADD (option IDMP) adds nothing if its entry is a duplicate. Redis then
+      // replicates the command with `*` in place of an entry id, so such a command has no effect.
       if (words_[entry_id_index(words_)] != "*") add_arguments(add(Op::kStream, 1, Style::kStream));
     } else if (name_ == "hincrby") {
       add_part(Op::kIncrementPart, 1, Style::kHash, 2).amount = amount(3);

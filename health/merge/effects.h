@@ -30,9 +30,9 @@ enum class Op : std::uint8_t {
   kReplace,
   kOverwrite,  // SET KEEPTTL, which is also how INCRBYFLOAT is replicated
   kDelete,
-  kExpire,  // its TTL is set or cleared
+  kExpire,  // the key's TTL is set or cleared
   kEdit,
-  kIncrement,  // by `amount`
+  kIncrement,  // adds `Effect::amount`
   kUnknown,    // a write by a command that the table lacks
   // Operations on the field or member `Effect::part`.
   kSetPart,
@@ -42,12 +42,12 @@ enum class Op : std::uint8_t {
   kExpirePart,
   // Operations on members, elements or entries that are not identified by name.
   kTrim,    // members of a sorted set are removed
-  kPush,    // `amount` elements
-  kPop,     // at most `amount` elements
+  kPush,    // pushes `Effect::amount` elements
+  kPop,     // pops at most `Effect::amount` elements
   kStream,  // `part` is the encoded command
   // Operations without a key.
   kFlush,
-  kSwap,  // `amount` is the other database
+  kSwap,  // SWAPDB; `Effect::amount` is the number of the other database
   kServer,
 };
 
@@ -60,8 +60,10 @@ struct Effect {
   bool left = false;  // a push or pop is at the list's left end
   int db = 0;
   std::string key = {}, part = {};
-  long double amount = 0;   // exact for 64-bit integers
-  bool takes_work = false;  // a pop, or a stream's acknowledgement or deletion
+  long double amount = 0;  // exact for 64-bit integers
+  // True if the command consumes a job: it pops an element, or acknowledges or deletes an entry of
+  // a Redis stream.
+  bool takes_work = false;
 
   bool has_key() const { return op < Op::kFlush; }
   bool has_part() const { return op >= Op::kSetPart && op <= Op::kExpirePart; }

@@ -16,14 +16,15 @@ namespace azimuth::merge {
 
 class News {
  public:
-  // The most epochs of a tail's history that are sent, so that a message fits a datagram.
+  // A message lists at most this many of the former primary's epochs, so that it fits a datagram.
   static constexpr std::size_t kEpochsMax = 4;
-  // How long sessions check for keys whose writes a merge has rejected. The check slows pipelines.
+  // For this long after a merge, sessions check whether a command uses a key whose write the merge
+  // has rejected. The time is limited because that check slows pipelines.
   static constexpr Duration kWatchFor = seconds(300);
 
   // Reports this node's latest merge. Repeated calls with the same `tail` do nothing.
   void on_merged(Instant now, const MergedTail& tail);
-  // Another node's message. A malformed one is ignored.
+  // Takes a message that on_tick() has produced at another node. Ignores a malformed message.
   void on_message(Instant now, std::string_view message);
   // Call at least once a second. Returns a message for all other nodes, or an empty one.
   std::string on_tick(Instant now);

@@ -14,7 +14,8 @@ Write ttl_write(std::int64_t expires_ms) {
   return {Kind::kTtl, "", std::to_string(expires_ms)};
 }
 
-// SET and RESTORE replace a key by themselves; fields and elements need it to be deleted first.
+// Whether the key must be deleted before the loser's whole value is written. SET and RESTORE
+// replace a key by themselves, but fields and elements would be added to the old value.
 bool needs_deletion(const Change& change) {
   if (!change.is_whole()) return false;
   if (change.writes.empty()) return true;
@@ -57,7 +58,8 @@ class Planner {
 
  private:
   Verdict decide() {
-    // Most keys that have expired on the loser end here.
+    // There is nothing to do if neither side has the key. That is the usual case for a key that has
+    // expired on the loser.
     const bool gone = change_.type == Kind::kNone;
     if (gone && present_.type == Kind::kNone) return Verdict::kUnchanged;
     if (change_.maybe_same && is_same()) return Verdict::kUnchanged;
@@ -70,8 +72,8 @@ class Planner {
     if (!merge_value()) {
       plan_.conflict = loser_.written != 0;
       plan_.losses = losses_of(change_, reason::kSuperseded);
-      // If the loser set the TTL while replacing the key (SET with EX), the TTL is dropped with the
-      // value.
+      // The loser's value is rejected, but its TTL is still merged if that was the latest change on
+      // either side. A TTL that was set together with the value (SET with EX) is rejected with it.
       const Timestamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
       if (present_.type == change_.type && loser_.ttl > others) merge_ttl();
       return plan_.commands.empty() ? Verdict::kSuperseded : Verdict::kMerged;
@@ -107,7 +109,8 @@ class Planner {
     const bool made_anew =
         change_.type != Kind::kNone && loser_.written > std::max(winner_.written, winner_.ttl);
     if (outlived_the_loser() && !made_anew) return false;
-    // If the key expired on the loser, later additions there must not replace the winner's value.
+    // The key may have expired on the loser and then been created again, for example by SADD. The
+    // loser's value then holds only those additions, so it must not replace the winner's value.
     const bool may_replace =
         change_.is_whole() && (!outlived_the_loser() || loser_.style == Style::kNone);
     const bool only_trimmed =
@@ -135,10 +138,12 @@ class Planner {
     return true;
   }
 
-  // Whether the winner's key must survive although the loser removed it. In the replication stream,
-  // an expiry or eviction looks like a client's DEL. No expiry, eviction or flush may remove data
-  // from a key that the winner still uses. A TTL from before the split would have expired on the
-  // winner too, unless the winner has emptied and refilled the key.
+  // Whether the winner's key must survive although the loser removed it. An expiry, eviction or
+  // flush on the loser must not remove data from a key that the winner still uses. But in the
+  // replication stream, an expiry or eviction looks like a client's DEL, so the cause is inferred.
+  // A TTL from before the split normally needs no care, since the key expires on both sides. The
+  // exception is a key that the winner has emptied and refilled (`has_shrunk`), which clears its
+  // TTL.
   bool outlived_the_loser() const {
     if (loser_.flushed && (winner_.written != 0 || winner_.ttl != 0)) return true;
     if (!loser_.deleted) return false;
@@ -193,12 +198,14 @@ class Planner {
     if (present_.type == Kind::kNone && had_no_type) theirs = ours;
     const bool has_parts = ours == Kind::kHash || ours == Kind::kSet || ours == Kind::kZset;
     // Without the loser's backlog, a member that the winner popped looks like one that the loser
-    // added.
+    // added. So do not merge member by member in that case, which would bring the popped member
+    // back.
     if (change_.maybe_same && winner_.trimmed != 0) return Kind::kNone;
     return has_parts && ours == theirs ? ours : Kind::kNone;
   }
 
-  // Additions come first, because a key that is empty for a moment loses its TTL.
+  // Merges a hash, set or sorted set, one field or member at a time. Additions are planned before
+  // removals. Otherwise the key could be empty for a moment, and Redis would drop it with its TTL.
   void merge_parts(Kind type) {
     std::set<std::string_view> kept;
     for (const Write& write : change_.writes) {
@@ -213,7 +220,9 @@ class Planner {
     if (!change_.is_whole() || outlived_the_loser()) return;
     const Timestamp removed = std::max(loser_.replaced, loser_.trimmed);
     for (const Write& theirs : whole_writes(type, read(whole_read(key_, type)))) {
-      // A pop on the loser, however late, cannot have removed a member that the winner wrote.
+      // Remove the members that the loser's whole value lacks. But if the winner wrote the member,
+      // only a later replacement of the whole key may remove it. A pop on the loser cannot have
+      // meant that member, because the loser never saw the winner's write.
       const Timestamp written = winners_part(theirs).written;
       if (kept.contains(theirs.field) || (written != 0 && written >= loser_.replaced)) continue;
       merge_part({.kind = type, .field = theirs.field, .timestamp = removed});
@@ -244,7 +253,8 @@ class Planner {
     const bool in_use = theirs.written != 0 || theirs.ttl != 0;
     const bool may_have_expired =
         change_.fields_expire && write.kind == Kind::kHash && !write.value;
-    // If the key expired on the loser, the loser's counter restarted from zero.
+    // If the key expired on the loser, the loser's counter restarted from zero. That restarted
+    // value must not overwrite a counter that the winner has kept incrementing.
     const bool resets = theirs.written != 0 && theirs.only_incremented && outlived_the_loser();
     if (theirs.written >= write.timestamp || theirs.in_unit || (in_use && may_have_expired) ||
         resets) {
@@ -274,7 +284,8 @@ class Planner {
     plan_.lose(field_ttl_write(key_, write), reason::kSuperseded);
   }
 
-  // Returns when the field expires on the winner, in Unix milliseconds; 0 if it has no TTL.
+  // Returns the time at which the field expires on the winner, in Unix milliseconds; 0 if it has no
+  // TTL.
   std::int64_t deadline_of(const Write& write) {
     if (write.kind != Kind::kHash || !present_.has_field_ttls) return 0;
     const Reply& reply = read({"HPEXPIRETIME", key_, "FIELDS", "1", write.field});
@@ -359,7 +370,8 @@ class Planner {
     const bool is_later = loser_.ttl > winner_.ttl && (replaces_ || !would_do_harm());
     const std::int64_t wanted =
         untouched || created || is_later ? change_.expires_ms : present_.expires_ms;
-    // Earlier units of the transaction may have emptied the key, which removes its TTL.
+    // Earlier units of the transaction may have emptied the key, which removes its TTL. So set the
+    // TTL again, even if the key had the wanted TTL when it was read.
     const bool is_unsure = present_.ahead && !present_.busy && wanted != 0;
     if (wanted != expires_ms_ || is_unsure) take(ttl_write(wanted));
     if (loser_.ttl != 0 && wanted != change_.expires_ms) {

@@ -30,8 +30,9 @@ struct Additions {
   EntryId last_entry;
 };
 
-// The key's present state on the winner. Read this first, and then bring the key's Touch up to
-// date, so that the Touch covers every write that is visible here.
+// The key's present state on the winner. The caller must read this state first, and only then
+// update the key's Touch (the summary of the winner's writes) from the replication stream. In that
+// order, the Touch covers every write that is visible here.
 struct Present {
   Kind type = Kind::kNone;
   std::int64_t expires_ms = 0;  // Unix time; 0: never
@@ -42,7 +43,8 @@ struct Present {
   bool busy = false;
   bool has_field_ttls = false;  // the server supports TTLs on hash fields
   bool evicts = false;          // the server has evicted keys, so any key may vanish
-  // The additions by earlier units of the same transaction. Set only if they write this key.
+  // What earlier units of the same transaction will add to this list or stream. Their commands have
+  // not run yet, so the other fields do not reflect them. Unset if no such unit writes the key.
   std::optional<Additions> ahead = {};
 };
 
@@ -51,7 +53,7 @@ enum class Verdict : std::uint8_t {
   kTaken,       // the key gets the loser's state
   kMerged,      // the key combines writes of both sides
   kSuperseded,  // the winner's state stands
-  kSetAside,    // the rules were not applied
+  kSetAside,    // the change went to the conflict log instead of being merged
 };
 
 struct Plan {
@@ -64,7 +66,9 @@ struct Plan {
   Additions additions;  // includes `Present::ahead`
   Verdict verdict = Verdict::kUnchanged;
   bool complete = true;
-  bool conflict = false;          // a unit that has this change must be filed (I11)
+  // True if the change conflicts with a write of the winner. If the change belongs to a unit, that
+  // whole unit must go to the conflict log (I11).
+  bool conflict = false;
   bool gives_nothing_up = false;  // true only if all of the loser's writes surely survive
 
   // Adds `command` to `reads` and returns its reply. If there is no reply yet, returns an empty one
@@ -99,8 +103,9 @@ Plan plan_filing(const Change& change, std::string_view why);
 // Converts all of `change` to losses, ordered so that replaying them restores the change.
 std::vector<Loss> losses_of(const Change& change, std::string_view why);
 
-// Returns the commands that restore a value from the conflict log; none for a flush and the like.
-// For a stream, only added entries are restored, and they get new ids.
+// Returns the commands that restore a value from the conflict log; the result is empty for an entry
+// that must not be replayed, such as a flush. For a stream, only added entries are restored, and
+// they get new ids.
 std::vector<Command> restore_commands(const std::string& key, const Loss& loss);
 
 }  // namespace azimuth::merge

@@ -28,8 +28,8 @@ std::uint64_t before_checkpoint(const LocalRedis& redis, const std::string& repl
   return end;
 }
 
-// Whether the data, which ends at `end` of `replid`, has more than a ping and a checkpoint beyond
-// `fork`.
+// Whether `redis` holds a client's write beyond the offset `fork`. Its data ends at the offset
+// `end` of `replid`. One PING and one checkpoint after `fork` do not count as writes.
 bool writes_beyond(std::uint64_t fork, const LocalRedis& redis, const std::string& replid,
                    std::uint64_t end) {
   const auto is_at_fork = [&](std::uint64_t at) { return at >= fork && at - fork <= kPingBytes; };
@@ -86,8 +86,9 @@ bool place_fork(Split& split, const std::vector<Fork>& forks, const Reign& reign
     }
     left = std::min(left, own->begin);
   }
-  // After many elections, the tables have no replication id in common. The writes of epochs that
-  // were begun without a majority can still go to the conflict log.
+  // The two fork tables have no replication id in common, which happens after many elections. If
+  // the loser's last epochs began without a majority, take their start as the fork. Their writes
+  // can then at least go to the conflict log.
   for (auto own = reign.forks.rbegin(); own != reign.forks.rend(); ++own) {
     if (!is_split_epoch(own->epoch)) break;
     split.begin = split.fork = own->begin;
@@ -95,7 +96,8 @@ bool place_fork(Split& split, const std::vector<Fork>& forks, const Reign& reign
   return is_split_epoch(split.epoch);
 }
 
-// A member's data, as seen from the fork table that it knew before.
+// Describes a member's data in terms of `history`, the fork table that the member knew before the
+// cluster began a new table.
 struct OldData {
   const std::vector<Fork>& history;
   const LocalRedis& redis;
@@ -104,13 +106,15 @@ struct OldData {
   bool led;
 };
 
-// Whether the Redis that began a new table may lack some of `data`.
+// Whether `data` may hold writes that the first primary of the new fork table lacked. `origin` says
+// how much that primary held.
 bool exceeds(const OldData& data, const Origin& origin, const GroupState& state) {
   const auto& [history, redis, held, has_position, led] = data;
   const Checkpoint last = checkpoint_in(history, redis);
   const Position from = state.members.checkpoints_from;
   const Position checkpoint = place_in(history, last.replid, last.offset);
-  // A fresh checkpoint bounds the data: the data ends before the next checkpoint was written.
+  // A checkpoint is fresh if checkpoints have been written regularly ever since. It then also gives
+  // an upper bound: the data ends before the next checkpoint, or it would include that one.
   const bool is_fresh = !last.replid.empty() && last.position >= from;
   if (!has_position) {
     if (led)
@@ -209,7 +213,9 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     held.begin = static_cast<std::uint64_t>(redis.second_offset - 1);
     if (!redis.master) held.end = held.begin;
   } else if (!has_position) {
-    // Redis 6 loads no position from any file. A replica holds what its primary had.
+    // Redis has no known replication id. Its data can still be this group's if it came from a file
+    // that gives no position: an AOF, or any file on Redis 6. Other data must be saved as
+    // `unplaced`, unless Redis is a replica, which only holds a copy of some primary's data.
     const bool is_foreign =
         !redis.checkpoints.empty() &&
         std::ranges::count(redis.checkpoints, state.founding, &Checkpoint::founding) == 0;
@@ -217,7 +223,8 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     if (!is_own || is_foreign || redis.second_offset > 0 || redis.empty)
       return redis.master ? unplaced : std::nullopt;
     const Checkpoint last = checkpoint_in(history, redis);
-    // Without a fresh checkpoint, nothing shows that the file ends before a later epoch's fork.
+    // If the file's checkpoint is stale, any number of writes may follow it. The file may then
+    // reach beyond the offset at which a later epoch diverged, so its data must be saved.
     const bool is_stale = redis.needs_checkpoints && last.position < state.members.checkpoints_from;
     const auto reach = reach_of(forks, history.back().replid);
     if (is_stale && redis.master && reach && *reach != UINT64_MAX) return unplaced;
@@ -262,7 +269,9 @@ std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split
     return *reach <= split.begin ? reach : std::nullopt;
   }
   const auto reach = reach_of(forks, split.shared_replid);
-  // A history that has more of the shared lineage by now may hold the beginning of the tail.
+  // Since the tail was saved, the cluster may have elected a primary that had more of the shared
+  // replication stream. Its history may then include the tail's first writes. Return nothing in
+  // that case, so that they are not applied twice.
   if (!reach || std::min(*reach, split.shared_end) > split.begin) return std::nullopt;
   return std::min(*reach, split.shared_end);
 }
@@ -283,9 +292,10 @@ std::optional<Reign> reign_from(std::string_view text) {
   return ok ? std::optional(reign) : std::nullopt;
 }
 
-// The word "past" distinguishes this text from the messages of news.h. The two zeros stand for the
-// AOF sizes that release 0.4.0 expects. If a text has real sizes, its `ended` is not the stream's
-// end, so past_from() discards that field.
+// The text begins with the word "past", which distinguishes it from the messages of news.h. Release
+// 0.4.0 stored two AOF sizes and still expects them, so two zeros take their place. A text with
+// real sizes comes from that release, where `ended` did not mean the end of the replication stream.
+// So past_from() discards `ended` in such a text.
 std::string to_text(const Past& past) {
   const auto& [history, origin, ended] = past;
   return text_of(history, std::string("past"), origin.epoch, origin.replid, origin.known,
@@ -318,7 +328,8 @@ void Custody::observe(const std::vector<Fork>& forks, const std::string& leader,
     if (!keeper.heir.empty()) continue;
     const std::uint64_t reach = reach_of(forks, keeper.replid).value_or(UINT64_MAX);
     if (!is_split_epoch(last.epoch)) keeper.saves_from = std::min(keeper.saves_from, reach);
-    // A Redis that leads again keeps its lineage, and has followed nobody.
+    // Check whether the former leader now replicates from a later primary. An unchanged replication
+    // id does not count even if it belongs to a later epoch: the same Redis was just elected again.
     const std::string_view now = replid_of(keeper.node);
     const bool follows = now != keeper.replid && epoch_of(forks, now) > epoch;
     if (follows && reach <= keeper.saves_from) keeper.heir = now;
@@ -327,14 +338,16 @@ void Custody::observe(const std::vector<Fork>& forks, const std::string& leader,
 
 void Custody::on_lead(const std::vector<Fork>& forks) {
   if (reign_.forks.empty() || reign_.forks.back().replid != forks.back().replid) {
-    // A Redis that continues under a new replication id still holds the writes that were saved
-    // earlier.
+    // This node leads under a new replication id. If its Redis continues the old history, it still
+    // holds the writes that were saved for an earlier merge. Keep `saved` then, so that those
+    // writes are not merged twice.
     const bool goes_on = !reign_.forks.empty() && reign_.saved <= forks.back().begin &&
                          epoch_of(forks, reign_.forks.back().replid) != 0;
     const std::uint64_t saved = goes_on ? reign_.saved : 0;
     reign_ = {forks, forks.back().epoch, saved, saved};
   } else if (reign_.forks.back() != forks.back()) {
-    // The same Redis leads again. The old rows stay, since the fork may lie among them.
+    // The same Redis leads again in a new epoch. Append that epoch and keep the older ones, since
+    // the winner's history may diverge in one of them.
     reign_.saved_before = reign_.saved;
     if (reign_.forks.size() >= 2 * kForksMax) reign_.forks.pop_back();
     reign_.forks.push_back(forks.back());

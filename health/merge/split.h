@@ -24,9 +24,11 @@
 
 namespace azimuth::merge {
 
-// This node's last term as primary. It is cleared once its Redis replicates from another.
+// Describes this node's last term as primary. It is cleared once this node's Redis replicates from
+// another primary.
 struct Reign {
-  // The fork table of that term. The node's own state is overwritten with the new primary's table.
+  // The fork table of that term. A copy is kept here, because the table in the node's GroupState is
+  // overwritten with the new primary's table.
   std::vector<Fork> forks;
   std::uint64_t since = 0;  // the first epoch whose writes this node must merge
   // `saved` is the offset up to which the tail has been saved. `saved_before` is the value that
@@ -36,17 +38,21 @@ struct Reign {
   friend bool operator==(const Reign&, const Reign&) = default;
 };
 
-// Describes how much of the previous history the first primary of a new fork table held.
+// A primary whose Redis has no replication position, as after a restart from an AOF, begins a new
+// fork table. An Origin says how much of the previous history that primary held, so that other
+// members can tell whether they hold more.
 struct Origin {
   // The value of `known` after a restore from a backup, which replaces all data.
   static constexpr Position kRestored{UINT64_MAX, 0};
   std::uint64_t epoch = 0;  // the first epoch of the new table
   std::string replid;       // the lineage of `known`
-  Position known;           // that primary's checkpoint, or the end of a whole epoch
-  bool rested = false;      // that primary also led the epoch of `known`, and shut down cleanly
+  // The position up to which that primary is known to hold the previous history. This is its last
+  // checkpoint, or has the offset UINT64_MAX if the primary holds the whole epoch.
+  Position known;
+  bool rested = false;  // that primary also led the epoch of `known`, and shut down cleanly
 
-  // Returns `known`, or the end of its epoch after a clean shutdown. Used for comparison with a
-  // file that has no checkpoint.
+  // Returns `known`, extended to the end of its epoch if that primary had shut down cleanly. A
+  // member compares its data with this position if its own file has no recent checkpoint.
   Position at_best() const { return rested ? Position{known.epoch, UINT64_MAX} : known; }
   bool follows(const std::vector<Fork>& old) const {
     return !old.empty() && epoch > old.back().epoch;
@@ -60,8 +66,9 @@ struct StreamEnd {
 
 // What this node remembers about earlier history, in addition to its Reign.
 struct Past {
-  std::vector<Fork> history;  // the fork table under which its Redis last replicated or led
-  Origin origin;              // the latest Origin that this node has heard of
+  // The fork table that was valid when this node's Redis was last a replica or the primary.
+  std::vector<Fork> history;
+  Origin origin;  // the latest Origin that this node has heard of
   // Where this node's stream as primary ended. Set if the node stopped while writes were blocked.
   StreamEnd ended = {};
 };
@@ -72,10 +79,10 @@ std::optional<Reign> reign_from(std::string_view text);
 std::string to_text(const Past& past);
 std::optional<Past> past_from(std::string_view text);
 
-// Which writes this node has to merge if its side of a split loses.
+// Tracks which writes this node has to merge if its side of a network split loses.
 class Custody {
  public:
-  // The lineage that a node's Redis has now; empty if it is not known.
+  // A callback that returns the current replication id of a node's Redis, or "" if it is unknown.
   using ReplidOf = std::function<std::string_view(const std::string& node)>;
 
   explicit Custody(Reign saved) : reign_(std::move(saved)) {}
@@ -107,17 +114,20 @@ class Custody {
   std::map<std::uint64_t, Keeper> keepers_;  // by epoch
 };
 
-// What shows that a Redis is past the fork. The numbers are stored in files.
+// Says how azimuth knows that a Redis holds data beyond the fork. The numbers are stored in files.
 enum class Evidence : std::uint8_t {
-  kProcess,   // it is the very process that led, and may still have its tail in the backlog
-  kSnapshot,  // it has restarted from an RDB file that ends past the fork
-  kLog,       // it has restarted from an AOF whose checkpoint is past the fork
-  kNone,      // it has restarted from a file that may be older, or another group's
-  // Data with the following two kinds of evidence is never merged.
-  // The Redis replicated the writes from `fork` to `begin`, and may have accepted its own up to
-  // `end`.
+  // Redis is still the process that was the primary, so its backlog may hold the tail.
+  kProcess,
+  kSnapshot,  // Redis has restarted from an RDB file that ends past the fork
+  kLog,       // Redis has restarted from an AOF whose checkpoint is past the fork
+  // There is no evidence. Redis has restarted from a file that may end before the fork, or may
+  // belong to another group.
+  kNone,
+  // Redis received the writes from `Split::fork` to `Split::begin` as a replica, and may have
+  // accepted its own writes up to `Split::end`. Such data is saved, but never merged.
   kCopied,
-  // The data cannot be located in the history, or only up to the offset `fork` of `shared_replid`.
+  // The data's position in the history is unknown. At best, the data is known to match the history
+  // up to the offset `Split::fork` of `Split::shared_replid`. Such data is never merged either.
   kUnplaced,
 };
 
@@ -137,8 +147,8 @@ struct Split {
 
   // Returns the merge's id, which is the same in each attempt to merge this tail.
   std::string id() const { return replid.substr(0, 16) + "-" + std::to_string(begin); }
-  // Between the returned offset and `begin`, the loser may hold writes that an earlier primary must
-  // merge.
+  // Returns the offset at which the inherited writes start; they end at `begin`. The loser
+  // replicated these writes from an earlier primary, which remains responsible for merging them.
   std::uint64_t inherited_from() const { return std::max(fork, saved); }
   bool inherits() const { return inherited_from() < begin && replid != shared_replid; }
 };
@@ -147,8 +157,8 @@ struct Split {
 // for the present lineage, and nothing for an unknown one.
 std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std::string& replid);
 
-// The latest checkpoint in the data of `redis`, or {}. Only those count whose replication id
-// appears in `history`: another one may have come with a restored backup.
+// Returns the latest checkpoint in the data of `redis`, or {} if there is none. A checkpoint is
+// ignored if `history` lacks its replication id, since it may have come with a restored backup.
 Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis);
 
 // Returns the tail that `redis` holds as a former primary, if any. `forks` is the history of the

@@ -30,7 +30,8 @@ struct EntryId {
   friend auto operator<=>(const EntryId&, const EntryId&) = default;
 };
 
-// The index of the id among the words of a replicated XADD; at most that of the last word.
+// Returns the index of the entry id among the words of a replicated XADD. The result is a valid
+// index even if the command is malformed.
 template <class Strings>
 std::size_t entry_id_index(const Strings& xadd) {
   std::size_t at = 2;
@@ -52,7 +53,8 @@ inline Command with_entry_id(const Command& xadd, const std::string& id) {
 }
 
 // Removes IDMP or IDMPAUTO from an XADD. Redis accepts these options together with an explicit id
-// only from its primary.
+// only from its primary. A merge sends explicit ids as an ordinary client, so Redis would refuse
+// the command.
 inline void strip_idempotence(Command& command) {
   if (!equal_ignoring_case(command[0], "xadd")) return;
   for (std::size_t at = 2; at < entry_id_index(command); ++at) {

@@ -28,10 +28,11 @@ constexpr std::uint64_t kChosenIdsBelowMs = 1'000'000'000'000;
 struct Group {
   EntryId first, last;                 // the first and last ids delivered on the losing side
   std::map<EntryId, Command> pending;  // unacknowledged entries, each with its XCLAIM
-  // The group's state on the winning side.
-  std::optional<EntryId> position;  // the last id delivered; nothing if it cannot be moved
-  EntryId target;                   // the last delivered id after the merge
-  bool caught_up = false;           // at `target`, the group has read all of the winner's entries
+  // The remaining fields describe the group on the winning side. `position` is its last delivered
+  // id, and is unset if the merge must not change that id.
+  std::optional<EntryId> position;
+  EntryId target;          // the last delivered id after the merge
+  bool caught_up = false;  // at `target`, the group has read all of the winner's entries
 
   bool has_finished(EntryId id) const { return id <= last && !pending.contains(id); }
 };
@@ -110,7 +111,9 @@ class StreamPlanner {
       const EntryId id = EntryId::of(command[i]);
       const bool was_pending =
           name.starts_with("xack") && groups_[command[2]].pending.erase(id) != 0;
-      // XACKDEL deletes only what is pending, and the winner may never have delivered the entry.
+      // Remember the entries that the loser deleted. XACKDEL deletes an entry only if it is
+      // pending, and the winner may never have delivered it. Repeating the command there would do
+      // nothing, so delete_finished() deletes such entries separately.
       if (name != "xdel" && name != "xdelex" && !(name == "xackdel" && was_pending)) continue;
       (only_if_finished ? deleted_if_finished_ : deleted_).insert(id);
       if (was_pending && !only_if_finished) acknowledged_away_.insert(id);
@@ -140,7 +143,8 @@ class StreamPlanner {
     group.last = id;
   }
 
-  // A new group starts early enough to be offered all that the winner has added.
+  // Returns the start id for a consumer group that the loser created at the id `wanted`. The start
+  // is moved back if necessary, so that the group also gets all entries that the winner has added.
   std::string start_of(const std::string& wanted) const {
     const bool is_late = is_winners(wanted == "$" ? winner_.first_entry : EntryId::of(wanted));
     return is_late ? winner_.first_entry.previous().text() : wanted;
@@ -167,8 +171,9 @@ class StreamPlanner {
       const auto found = positions.find(name);
       if (found == positions.end()) continue;
       group.position = group.target = found->second;
-      // If the winner has changed the group and it is still before the loser's first delivery, it
-      // may have been rewound on purpose. Such a group is not advanced.
+      // Advance the group past the entries that the loser has delivered, with one exception. If the
+      // winner has changed the group, and its position is still before the loser's first delivery,
+      // a client may have rewound the group on purpose.
       if (!winner_.parts.contains(name) || group.target >= group.first) {
         group.target = std::max(group.target, std::min(group.last, last_shared));
       }

@@ -6,8 +6,9 @@
 #include "conf/letters.h"
 #include "session/checkpoint.h"
 
-// A clock record's value is "OFFSET MS" for its first span. Each further span adds such a pair, as
-// differences from the previous pair. This constant limits the samples in one record.
+// A clock record divides the replication stream into spans, each written at one time. Its value is
+// "OFFSET MS" for the first span. Each further span adds such a pair, as differences from the
+// previous pair. kSamplesMax limits the number of spans in one record.
 namespace azimuth::merge {
 namespace {
 

@@ -88,8 +88,9 @@ class Timeline {
 // from 1, in merge order. 0 stands for a write outside any unit.
 using UnitId = std::uint32_t;
 
-// The marker: a key that each transaction of a merge sets ahead of its writes, and finally deletes.
-// So a replication stream shows which writes were merged, though no key remains.
+// The prefix of a merge's marker key. Each transaction of the merge sets this key before its
+// writes, and deletes it at the end. So the replication stream shows which writes came from a
+// merge, but no extra key remains in the data.
 inline constexpr std::string_view kMarkerPrefix = "azimuth:merge:";
 inline std::string marker_key(const std::string& merge_id) {
   return std::string(kMarkerPrefix) + merge_id;

@@ -112,7 +112,8 @@ void Touches::add(const Words& words, std::uint64_t offset, Timestamp timestamp)
   if (!in_transaction_) end_step(is_named(words, "del") || is_named(words, "unlink"));
 }
 
-// Returns true for SELECT, MULTI, EXEC and the markers of merges.
+// Handles the commands that only give context to writes: SELECT, MULTI, EXEC, and the SET of a
+// merge's marker key (timeline.h). Returns false for any other command.
 bool Touches::take_framing(const Words& words) {
   if (is_named(words, "multi") || is_named(words, "exec")) {
     end_step(false);
@@ -197,7 +198,9 @@ void Touches::end_step(bool one_deletion) {
   step_.clear();
 }
 
-// Whether the step writes several keys, or several things in one key that a merge could separate.
+// Whether the current command or transaction (`step_`) is a unit, which must be merged whole or not
+// at all. It is one if it writes several keys, or makes several writes to one key that a merge
+// could separate, such as two hash fields, or a pop and a push.
 bool Touches::is_unit() const {
   if (step_.size() < 2) return false;
   const Effect *first = nullptr, *named = nullptr;
@@ -236,8 +239,9 @@ void Touches::apply(const Pending& pending, bool in_unit) {
   if (touch == nullptr) return;
   move_end(*touch, effect);
   if (pending.author == Author::kThisMerge) {
-    // This merge's own writes must not conflict with its later units. So only the ends of lists and
-    // streams are updated, which those units need.
+    // This write came from the running merge itself. Do not record it as a write of the winner, or
+    // the merge's later units would conflict with it. Only track the ends of lists and streams,
+    // because those units need to know where to add their elements.
     touch->merged = touch->merged || pending.marker.unit == 0;
     if (effect.op != Op::kStream) return;
     touch->last_entry = std::max(touch->last_entry, added_entry(decode(effect.part)));

@@ -34,7 +34,7 @@ struct Summary {
   Style style = Style::kNone;  // the kind of commands used since the key was last replaced
   bool deleted = false;        // there was a DEL, which may have been an expiry or an eviction
   bool had_ttl = false;        // this side may have given the key a TTL before that DEL
-  bool flushed = false;        // it was last replaced by a loser's flush
+  bool flushed = false;        // the key was last replaced by a flush on the loser
   Timestamp written = 0;       // when the value last changed in any way
   Timestamp replaced = 0;      // when the whole key was last set or deleted
   Timestamp trimmed = 0;       // when members were last removed without being named (ZPOPMIN)
@@ -42,12 +42,13 @@ struct Summary {
   ListEnd left, right;
   std::uint64_t offset = 0;  // the replication offset after the key's last command
 
-  // How many elements from before the fork a queue of `length` still holds.
+  // Returns how many elements from before the fork remain in the list, given its current `length`.
   std::int64_t shared_elements(std::int64_t length) const;
   bool popped_shared() const { return left.taken != 0 || right.taken != 0; }
 };
 
-// A field, a member, a consumer group, or a job in a list.
+// Summarizes the writes to one part of a key: a hash field, a member of a set or sorted set, a
+// stream's consumer group, or a job in a list.
 struct Part {
   Timestamp written = 0;
   Timestamp ttl = 0;  // when a field's TTL was last set or cleared
@@ -56,7 +57,8 @@ struct Part {
   long double sum = 0;   // exact for 64-bit integers
 };
 
-// One effect on a loser's key, or several alike in a row.
+// Records one write to a loser's key, and the unit that made it. Consecutive writes with the same
+// unit, operation and target are combined into one Act by adding up their amounts.
 struct Act {
   UnitId unit = 0;      // consecutive writes outside any unit also get a unit number
   bool single = false;  // the write is not part of a unit
@@ -70,7 +72,7 @@ struct Touch : Summary {
   bool shrunk = false;      // the last write removed something, so the key may have become empty
   bool has_shrunk = false;  // some write since the fork removed something
   bool in_unit = false;     // a unit wrote it, and no single write has replaced the key since
-  bool unknown = false;     // a command that the table lacks wrote it
+  bool unknown = false;     // a command that effects.h does not know wrote the key
   // Winner only: this merge has already applied the key's writes that belong to no unit.
   bool merged = false;
   long double sum = 0;  // the sum of the increments, for Style::kCounter
@@ -90,21 +92,24 @@ using KeysOf = std::function<std::optional<Command>(const Words&)>;
 class Touches {
  public:
   using Keys = std::map<std::string, Touch, std::less<>>;
-  // A loser's command that is not carried over: a flush, SWAPDB, FUNCTION, or one without keys.
+  // A loser's command that a merge does not apply to the winner: a flush, SWAPDB, FUNCTION, or any
+  // other command without keys.
   struct Skipped {
     int db = 0;
     std::uint64_t offset = 0;
     std::string command;  // encoded
   };
 
-  // Follows all keys. The stream begins in database `db`, which may be kUnknownDb.
+  // Creates the summary for the loser, which tracks every written key. `db` is the database that is
+  // selected where the replication stream begins, and may be kUnknownDb.
   static Touches of_loser(int db, KeysOf keys_of = {}) { return {db, "", std::move(keys_of)}; }
-  // Follows only the keys given to track().
+  // Creates the summary for the winner, which tracks only the keys that are given to track().
   static Touches of_winner(const std::string& merge_id, KeysOf keys_of = {}) {
     return {kUnknownDb, marker_key(merge_id), std::move(keys_of)};
   }
 
-  // The reference is valid until the next add(); for a winner, as long as this object.
+  // Returns the key's Touch, creating it if necessary. In a loser's summary, the reference is valid
+  // until the next add(). In a winner's summary, it is valid as long as this object.
   Touch& track(int db, std::string_view key);
   // Winner only. If `element` is a queued job (job_queues.h), watches the list `key` for a push of
   // the same job. Such a push is recorded in `Touch::parts`.
@@ -120,9 +125,10 @@ class Touches {
   // False if one of the loser's commands was skipped, or was written by another merge.
   bool is_complete() const { return skipped_.empty() && !has_merged_writes_; }
   bool swapped(int db) const { return swapped_.contains(db); }
-  // Loser: the highest number in any Act.
+  // Loser only: returns the highest unit number that has been assigned.
   UnitId last_unit() const { return last_unit_; }
-  // Loser: the units that have a skipped command, or a key that a flush has removed.
+  // Loser only: returns the units that cannot be merged completely. Such a unit contains a skipped
+  // command, or wrote a key that a later flush removed.
   const std::set<UnitId>& broken_units() const { return broken_units_; }
   // Winner only: the units that this merge has finished. Each maps to the reason why it went to the
   // conflict log, or to "" if it was merged.

@@ -11,7 +11,7 @@
 namespace azimuth::merge {
 namespace {
 
-// A unit's share in one Write.
+// Says that a unit (a transaction or script with several writes) has contributed to one Write.
 struct Claim {
   UnitId unit = 0;
   long double amount = 0;     // the unit's total increment, if the Write is a counter
@@ -41,7 +41,8 @@ class Claims {
     }
   }
 
-  bool whole = false;  // the key cannot be divided; its claim has the name ""
+  // True if the key cannot be divided among units. Its only Claim is then in `by_field[""]`.
+  bool whole = false;
   std::map<std::string, std::vector<Claim>, std::less<>> by_field;  // keyed by Write::field
   // The unit that popped elements from before the fork; 0 if only writes outside units did.
   UnitId pops = 0;
@@ -56,7 +57,8 @@ class Claims {
     return acts;
   }
 
-  // An increment outside any unit is attributed to the preceding unit.
+  // Adds a Claim for each unit that incremented the counter `field`. An increment outside any unit
+  // is attributed to the preceding unit.
   void claim_counter(const std::string& field, const Acts& acts) {
     std::vector<Claim>& claims = by_field[field];
     for (const Act* act : acts) {
@@ -85,8 +87,8 @@ class Claims {
     by_field[field] = {claim.unit != 0 ? claim : Claim{acts.back()->unit}};
   }
 
-  // Only hash counters are divided among units. Dividing a sorted set's score would cause rounding
-  // errors.
+  // Attributes each field or member to the units that wrote it. Only a hash field's increments are
+  // divided among units. Dividing a sorted set's score would cause rounding errors.
   void claim_parts() {
     std::map<std::string, Acts> by_part;
     for (const Act& act : touch_.acts) {
@@ -102,8 +104,9 @@ class Claims {
     }
   }
 
-  // Attributes list elements to units. The values of popped elements are unknown. So all units that
-  // popped are joined with all units whose pushed elements are gone.
+  // Attributes list elements to the units that pushed them. The values of popped elements are
+  // unknown, so their pushes cannot be merged without the pops. Therefore the units that popped,
+  // and the units whose elements were popped, are all joined into one unit.
   void claim_elements(std::int64_t length) {
     // For each end, the Act that pushed each element, with the outermost element last.
     std::array<Acts, 2> ends;
@@ -186,8 +189,9 @@ struct Shares {
     for (const auto& [unit, amount] : amounts) {
       Write& share = of(unit).writes.emplace_back(write);
       share.increment = increment_text(amount);
-      // Use the lowest timestamp. The value includes other units' increments, so it must not
-      // override any write.
+      // Give this share the lowest timestamp, so that it can be added to the winner's counter but
+      // never replaces the winner's value. `share.value` would be wrong as a replacement, because
+      // it includes the increments of other units.
       share.timestamp = 1;
     }
   }
