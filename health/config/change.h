@@ -41,7 +41,8 @@ struct Change {
 // Returns what a command changes, or nothing if it affects only the primary's Redis. `command` is
 // its real name in lower case, such as "acl|setuser", and `args` is the whole command.
 std::optional<Change> change_of(std::string_view command, std::span<const std::string_view> args);
-// Why this CONFIG SET is refused in a cluster; empty if it is not.
+// Returns why a cluster refuses the CONFIG SET command `args`, or "" if the command is allowed.
+// Clients may not change the settings that azimuth itself controls.
 std::string why_managed(std::span<const std::string_view> args);
 
 // The state that determines whether Redis's protected mode is in effect.
@@ -72,8 +73,8 @@ void fields(auto& codec, MaybeConst<Change> auto& m) {
 bool is_machine_setting(std::string_view word);
 // Whether a setting should be the same on all members. `name` is in lower case.
 bool is_shared_setting(std::string_view name);
-// Whether members that differ in this setting are reported, even if it was never set through
-// azimuth.
+// Whether operators are warned if members have different values for this setting, even though no
+// client has ever set it through azimuth.
 bool is_compared_setting(std::string_view name);
 // Whether setting `name` to `value` could make some member's persistence less safe. If `value` is
 // omitted, returns whether `name` is a persistence setting at all.
@@ -84,14 +85,14 @@ bool may_weaken_persistence(const Name& name, const Value& value = {});
 // SHA-256 in lower-case hexadecimal, as Redis keeps passwords.
 using PasswordHash = std::function<std::string(std::string_view password)>;
 
-// The passwords that `rules` give in plain text, the last first.
+// Returns the plain-text passwords (`>password`) in the ACL `rules`, in reverse order.
 std::vector<std::string> passwords_in(const std::vector<std::string>& rules);
 // Returns the first password in `known` that `user` accepts, or nothing. An empty password stands
 // for a login without AUTH.
 std::optional<std::string> password_for(const std::string& user,
                                         const std::vector<std::string>& known,
                                         const PasswordHash& hash);
-// Whether anybody can log in as `user`.
+// Whether `user` is enabled and needs no password, so that anybody can log in.
 bool is_open(const Value& user);
 // Returns why applying `rules` to `user` would lock out azimuth, which has the passwords `known`.
 // Returns "" if the rules are safe.

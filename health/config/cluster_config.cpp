@@ -206,7 +206,8 @@ void ClusterConfig::on_datagram(Instant now, const std::string& from, std::strin
 void ClusterConfig::on_notice(Instant now, const Notice& notice) {
   const Instant asked{static_cast<std::int64_t>(notice.asked_ms)};
   if (notice.may_read && asked <= now) reads_until_ = later_of(reads_until_, asked + read_lease());
-  // The leader's record only grows in its epoch, so a lower version is a datagram that came late.
+  // Within one epoch, the version of the leader's record never falls. So a Notice with a lower
+  // version was delayed in the network, and must not replace the newer one.
   const bool late =
       notice_ && notice_->ready && (!notice.ready || notice.version < notice_->version);
   if (notice.asked_ms == 0 && (!notice.ready || notice.version == record().version())) {
@@ -314,14 +315,17 @@ void ClusterConfig::take_delta(const Delta& delta) {
   fetch_whole_ = !store_.record.take(delta);
   if (fetch_whole_) return;
   if (delta.whole) store_.rewrite();
-  if (notice_ && notice_->version <= delta.version) {  // the answer is newer than the Notice
+  // The delta may be newer than the last Notice. Update the Notice then, or turn() would see a
+  // mismatch and fetch again.
+  if (notice_ && notice_->version <= delta.version) {
     notice_->version = delta.version;
     notice_->digest = delta.digest;
   }
   if (!settings_.has_redis) return;
   for (const Name& name : names) local_.on_item(name);
-  // Direct changes at the primary are normally not applied here. But a Redis that has restarted
-  // meanwhile was given the older value, and needs the new one.
+  // `revised` holds the items that an operator changed directly at the primary's Redis. Members
+  // normally do not apply such changes. But if the local Redis has restarted or was away, azimuth
+  // may have given it the outdated value, so it needs the new one.
   const bool was_away = caught_up_run_id_ != sight_.run_id || sight_.run_id.empty();
   for (const Name& name : revised) {
     if (was_away || local_.restored(name)) local_.on_missed_revision(name);
@@ -433,8 +437,9 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
   return notes;
 }
 
-// Describes the result of an align for the operator. `values` are the primary's. A value is shown
-// only if is_compared_setting() is true, since others may be secrets.
+// Describes the result of an align request, which gives all members the primary's users and
+// settings, for the operator. `values` are the primary's. A value is shown only if
+// is_compared_setting() is true, since others may be secrets.
 std::string ClusterConfig::describe_align(const LocalConfig::Values& values) const {
   std::string text, last(kAligned);
   if (!local_.refused().empty() && local_.refused().begin()->first.kind == Kind::kUser)

@@ -60,7 +60,8 @@ struct Outbox {
     std::uint64_t number = 0;  // identifies a question in the call of on_answer()
   };
   std::vector<Command> commands;  // for the local Redis
-  // Redis has applied a change. Cached answers about logins must expire before the datagrams leave.
+  // True if the local Redis has applied a change. The owner must then discard its cached answers
+  // about logins before it sends `datagrams`, which report the change as applied.
   bool applied = false;
   std::vector<Send> datagrams, questions;
   std::vector<std::pair<std::uint64_t, Verdict>> verdicts;  // by the id of the request
@@ -87,13 +88,14 @@ class ClusterConfig {
   void set_login(const std::string& user, const std::string& password);
   // Call with the content of cluster.users_dir each time it is read. Only for a member.
   void set_user_files(const Folder& folder);
-  // The users that a takeover may still copy from the source to the local Redis. A client's change
-  // of such a user would be overwritten, so it waits until the record has that user.
+  // Sets the users that are still to be copied to the local Redis from a server that the cluster is
+  // taking over. That copy would overwrite a client's change of such a user. So the client's change
+  // waits until the record has the user.
   void set_owed_users(std::vector<Name> users) { owed_users_ = std::move(users); }
   // Call with the local Redis's startup configuration each time it is read.
   void set_startup(Startup startup);
   const Startup& startup() const { return startup_; }
-  // A save that went on in the background has ended.
+  // Call with the result when a save that `Disk` continued in the background has ended.
   void on_saved(Instant now, const Outcome& saved);
   // Call when the cipher's key has changed, so that the saved passwords are encrypted again.
   void reseal() { store_.rewrite(); }
@@ -101,8 +103,9 @@ class ClusterConfig {
   // `within`.
   void request(Instant now, std::uint64_t id, Request request, Duration within);
 
-  // Decides, saves, and returns what is to be done. Publish reads_until() before anything is sent.
-  // If the turn starts a save that goes on in the background, hold its commands until that ends.
+  // Processes the inputs so far, saves any changes through `disk`, and returns what the owner must
+  // send. The owner must publish reads_until() before sending anything. If this call starts a save
+  // in the background, the owner must hold back `Outbox::commands` until that save has ended.
   [[nodiscard]] Outbox turn(Instant now, const Disk& disk);
   Instant next_wakeup(Instant now) const;
 
@@ -115,7 +118,8 @@ class ClusterConfig {
   bool has_recorded_users() const {
     return !sight_.run_id.empty() && local_.has_users(sight_.run_id);
   }
-  // While there is a primary, the local Redis may answer reads as a replica before this instant.
+  // Returns the time until which the local Redis may answer reads as a replica. This limit applies
+  // only while the cluster has a primary.
   Instant reads_until() const;
   // The longest lease of this node or any member. A member's permission to serve reads lasts twice
   // its own lease.
@@ -149,7 +153,8 @@ class ClusterConfig {
  private:
   struct Follower {
     std::optional<Report> report;  // the follower's latest report in this epoch
-    Instant permitted{};  // the latest time at which it may have been permitted to serve reads
+    // The latest time at which a leader may have given this follower permission to serve reads.
+    Instant permitted{};
     std::uint32_t lease_ms = 0;  // the longest lease that the follower has reported
     Instant notice_at{};
     // The digests of the follower's Redis and of the local Redis at their last comparison.
@@ -166,7 +171,9 @@ class ClusterConfig {
   struct Job {
     Request request;
     Instant expires;
-    std::uint64_t losses = 0;  // LocalConfig::losses() when it began
+    // The value of LocalConfig::losses() when the job began. If that count has risen since, the
+    // connection to Redis was lost.
+    std::uint64_t losses = 0;
     Verdict verdict = {};
     RecordVersion record_version =
         {};                   // the record's version with this change; zero until it is recorded
@@ -276,9 +283,12 @@ class ClusterConfig {
   RecordVersion applied_;         // the last version of the record that was fully applied to Redis
   std::string applied_run_id_;    // the Redis process to which `applied_` refers
   std::string caught_up_run_id_;  // the last process that has had a leader's whole record
-  // The record has been fully applied since this leader gathered it in this epoch.
+  // True once this node, as the leader of this epoch, has fetched the voters' newest record and
+  // applied all of it.
   bool ever_applied_ = false;
-  bool rightly_empty_ = false;  // this process has seen that the cluster has no record
+  // True if this process has seen that the cluster has no record. An empty local record is then
+  // correct, and not the result of a lost disk.
+  bool rightly_empty_ = false;
 
   // When each script was last used, as far as this node has heard while it led.
   std::map<Name, Instant> script_used_;

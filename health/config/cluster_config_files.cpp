@@ -92,17 +92,18 @@ void ClusterConfig::follow_files(Instant now) {
     }
   }
   while (!unsent_.empty()) {
-    // `default` goes first, since it decides whether the cluster is open.
+    // Send the user `default` first, since it decides whether clients can connect without a
+    // password.
     const std::string user = unsent_.contains("default") ? "default" : *unsent_.begin();
     const FiledUser& files = files_->at(user);
     FilesChange change{store_.memory.get(files_of(user)).filed, files.digest};
-    // Wait for the request in flight, which may still give the cluster another version of the
-    // files.
+    // If a request for other file contents is in flight, wait for its result. It may still change
+    // which version of the files the cluster has, and the checks below depend on that.
     if (sending_ && sending_->request.files->to != change.to) return;
     const Item* const history = record().find(files_of(user));
     const bool applied = is_current(history, change.to);
-    // A rollback to a deployment without these files may have removed the user's password since
-    // they were applied. The files are then sent again.
+    // Send files that were already applied again if they give a password, but the recorded user has
+    // none. That happens after a rollback to a deployment without these files.
     const Item* const recorded = record().find({Kind::kUser, user});
     const bool reopened =
         applied && !files.passwords.empty() && recorded != nullptr && is_nopass(recorded->value);
@@ -133,8 +134,8 @@ void ClusterConfig::follow_files(Instant now) {
 void ClusterConfig::send_files(Instant now, const std::string& user, FilesChange change) {
   const FiledUser& files = files_->at(user);
   std::vector<std::string> rules = rules_to_send(user, files);
-  // Azimuth's own passwords are also sent in plain text, so that the members can log in. They use
-  // the last one, so the current password goes last.
+  // Azimuth's own passwords are also sent in plain text, so that the members can log in. A member
+  // logs in with the last password in the rules, so the current password goes last.
   if (user == local_.own_user().text) {
     for (auto each = files.passwords.rbegin(); each != files.passwords.rend(); ++each) {
       rules.push_back('>' + *each);
@@ -145,7 +146,8 @@ void ClusterConfig::send_files(Instant now, const std::string& user, FilesChange
   Request prepare{Request::Step::kPrepare,
                   *change_of(rules.empty() ? "acl|deluser" : "acl|setuser", words)};
   Request commit{Request::Step::kCommit, {{{Kind::kUser, user}}, rules}};
-  // With the flag `requirepass`, even a leader of an older release runs these rules.
+  // A leader of an older release ignores `Request::files`. But if `requirepass` is set, it still
+  // applies the rules to the user `default`.
   commit.change.requirepass = user == "default";
   commit.files = change;
   const std::uint64_t id =

@@ -17,8 +17,9 @@ constexpr Duration kForgetAgainAfter = milliseconds(500), kForgetRetryAfter = se
 
 }  // namespace
 
-// A new entry assumes that the node was permitted to serve reads just before this leadership began,
-// by an earlier leader or by this node before a restart.
+// Returns the state of the follower `id`, creating it if necessary. An earlier leader, or this node
+// before a restart, may have permitted that follower to serve reads. So a new entry cautiously
+// assumes that a permission was given at the moment when this leadership began.
 ClusterConfig::Follower& ClusterConfig::follower(const std::string& id) {
   const auto [found, added] = followers_.try_emplace(id);
   if (added) found->second.permitted = leading_since_;
@@ -75,7 +76,9 @@ void ClusterConfig::gather(Instant now) {
     // the silent voters one lease to report, counted from the election or the last failed fetch.
     const Instant all_heard = fetch_at_ + std::max(longest_lease(), kGatherMin);
     if (heard.size() < majority && silent != 0 && now < all_heard) return;
-    // Any majority will do, so one node that cannot be fetched from holds nothing up.
+    // Any majority holds every acknowledged change, so pick the majority with the oldest records
+    // and fetch the newest of those. A single unreachable node with a newer record then blocks
+    // nothing.
     std::ranges::sort(heard);
     heard.resize(std::clamp<std::size_t>(heard.size(), 1, majority));
     const auto& [version, holder] = heard.back();
@@ -196,8 +199,9 @@ void ClusterConfig::lead(Instant now) {
   }
 }
 
-// A member's permission to serve reads lasts twice its lease, and 10 % is added for clock drift.
-// The lease in the member's report also counts, since gossip may be outdated after a restart.
+// Whether the member's last permission to serve reads may still be valid. A member's permission to
+// serve reads lasts twice its lease, and 10 % is added for clock drift. The lease in the member's
+// report also counts, since gossip may be outdated after a restart.
 bool ClusterConfig::may_still_read(Instant now, const Follower& each) const {
   const std::int64_t lease_ms = std::max<std::int64_t>(longest_lease().ms, each.lease_ms);
   return now < each.permitted + milliseconds(lease_ms * 22 / 10);
@@ -212,8 +216,9 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
     const Sight::Peer* const peer = find_peer(id);
     if (peer != nullptr && !peer->member) return false;
     const RecordVersion applied = each.report ? each.report->applied : RecordVersion{};
-    // A member may serve reads even if it misses a script or a save command. So such changes wait
-    // only for a limited time, and never for a member in another region.
+    // A member that lacks a change of users or settings (`needed_`) is always waited for. But a
+    // member may serve reads without a script or a command such as ACL SAVE. For those changes the
+    // leader waits only a limited time, and not at all for a member in another region.
     const bool near = peer == nullptr || !peer->far;
     const bool awaited = applied < needed_ || (near && now < job.captured + read_lease());
     return may_still_read(now, each) && applied < record_version && awaited;

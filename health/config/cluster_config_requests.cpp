@@ -13,12 +13,13 @@ namespace {
 using Step = Request::Step;
 
 constexpr Duration kAskAgainMax = milliseconds(50);
-// A job is forgotten when its node has stopped asking for this long.
+// The leader drops a job if the requesting node has not polled for its verdict for this long.
 constexpr Duration kJobTimeout = seconds(5);
 constexpr std::size_t kJobsMax = 4096;
 constexpr Duration kInFluxFor = seconds(2);
 constexpr std::size_t kOfferedMax = 4;
 // Nodes without a Redis cache for a second whether clients need AUTH (proxy/data/login_rule.h).
+// After this time, every such cached answer has expired.
 constexpr Duration kLoginRuleExpires = milliseconds(1100);
 
 // Returns an error if `change` modifies a user whose recorded rules the primary's Redis has
@@ -42,7 +43,8 @@ std::string why_closed(const LocalConfig& local, const Change& change, const Nam
 // --- at the client's node
 
 void ClusterConfig::request(Instant now, std::uint64_t id, Request request, Duration within) {
-  // A script that still waits for a leader must not arrive behind a later SCRIPT FLUSH.
+  // On SCRIPT FLUSH, cancel the pending requests that share a script. Otherwise one of them could
+  // reach the leader after the flush, and bring its script back.
   if (request.change.names == std::vector<Name>{{Kind::kCommand, std::string(kScriptFlush)}}) {
     std::erase_if(pending_, [&](const auto& each) {
       if (each.second.request.change.script.empty()) return false;
@@ -82,8 +84,9 @@ void ClusterConfig::advance_requests(Instant now) {
   }
 }
 
-// The leader answers kWait instead of delaying its answer, because a node handles one question at a
-// time. So the request is repeated, at growing intervals.
+// Handles the leader's verdict on request `id`; `verdict` is unset if no answer came. While the
+// leader is still working, it answers kWait at once, because a delayed answer would block other
+// questions. This node then repeats the request at growing intervals, until the deadline.
 void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
                                const std::optional<Verdict>& verdict) {
   const auto found = pending_.find(id);
@@ -133,8 +136,8 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   }
   Job& job = found->second;
   job.expires = now + kJobTimeout;
-  // ACL LOAD waits until the present users' names are saved in cluster.config. They are needed to
-  // find the users that it drops, also after a crash.
+  // Do not let ACL LOAD run until the names of the present users are saved in cluster.config. The
+  // leader needs these names to find out which users ACL LOAD has deleted, even after a crash.
   if (request.step == Step::kPrepare && request.change.all_users && store_.saving())
     return {Verdict::Kind::kWait, "the disk of " + settings_.node + " is slow"};
   // A sidecar may have cached a replica's old answer to whether AUTH is needed. So wait for that
@@ -222,7 +225,8 @@ Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& va
       return {Verdict::Kind::kRefused, "this would lock out " + own->first.text +
                                            ", the user that azimuth logs in as: " + why};
     }
-    // If the client's node dies after the command, this node must still be able to log in.
+    // Remember the new passwords before the command runs. The client's node may die between running
+    // the command and committing it, and this node must still be able to log in to Redis then.
     const std::vector<std::string> given = passwords_in(change.rules);
     offered_.insert(offered_.begin(), given.begin(), given.end());
     offered_.resize(std::min(offered_.size(), kOfferedMax));
@@ -238,7 +242,8 @@ void ClusterConfig::order(const Name& name, Value value, bool in_redis) {
   if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ordered_ = record_version;
   const auto flux = in_flux_.find(name);
   if (flux != in_flux_.end() && --flux->second.changes == 0) in_flux_.erase(flux);
-  // Force a new comparison. If the same difference returned, the digests would look unchanged.
+  // Make lead() compare this follower with the primary again. Otherwise, if the same difference
+  // came back, the digests would equal those of the last comparison and it would go unreported.
   for (auto& [id, each] : followers_)
     if (each.differences.erase(name) != 0) each.compared.second = 0;
 }
@@ -255,7 +260,8 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
     if (change.align && may_weaken_persistence(name, value)) continue;
     if (is_user(name) ? !local_.why_no_users().empty() : !value) continue;
     if (const std::string why = why_closed(local_, change, name); value && !why.empty()) {
-      // A pipelined command skips kPrepare, so it can only be refused now.
+      // judge() normally refuses this change before the command runs. But a pipelined command skips
+      // that step (kPrepare), so it can only be refused now.
       job.verdict = {Verdict::Kind::kRefused, why};
       local_.on_item(name);
     } else if (change.all_users && protected_user_ && name == Name{Kind::kUser, "default"} &&
@@ -273,8 +279,9 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
   }
   for (const Name& name : change.names) {
     if (name.kind == Kind::kCommand && name.text == kScriptFlush) drop_scripts(0);
-    // The local Redis repeats a save command, so that its file gets the setting that blocks writes
-    // after a restart, and so that LocalConfig notices the save.
+    // The client has already run ACL SAVE or CONFIG REWRITE at this Redis, but azimuth runs it
+    // again on purpose. That way LocalConfig notices the save, and the rewritten file gets the
+    // setting that blocks writes after a restart. Only SCRIPT FLUSH counts as already applied.
     if (name.kind == Kind::kCommand) order(name, "", name.text == kScriptFlush);
     capture_script(name, change.script);
   }

@@ -1,4 +1,5 @@
-// The connection, the login, and applying the record. local_config_survey.cpp reads Redis.
+// The part of LocalConfig that manages the connection to the local Redis, logs in, and applies the
+// cluster's record of users and settings. local_config_survey.cpp has the part that reads them.
 #include "health/config/local_config.h"
 
 #include <algorithm>
@@ -17,7 +18,8 @@ constexpr Duration kBusyPause = milliseconds(100);
 // A background survey (a read of all users and settings) pauses after each batch, so that it takes
 // at most a tenth of Redis's time.
 constexpr std::int64_t kSurveyPauseFactor = 9;
-// Redis 7.0 takes up to a millisecond to describe a user.
+// The most items in one batch. Batches are small so that they do not stall clients: Redis 7.0 takes
+// up to a millisecond for each ACL GETUSER.
 constexpr std::size_t kApplyBatchMax = 20;
 // A batch holds this many times more users if they need not be read back.
 constexpr std::size_t kUndescribedFactor = 10;
@@ -63,8 +65,9 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
   return {};
 }
 
-// Keeps `users` in `memory` across an ACL LOAD, so that its deletions can be found. A survey may
-// run before the result is read, and would erase a deleted user's entry if only `filed` were set.
+// Keeps an entry for each of `users` in `memory`, so that the users that an ACL LOAD deletes can be
+// found afterwards. A background survey may run in between and reset a deleted user's `filed`.
+// Memory drops an entry whose fields are all zero, so `seen` is set to keep the entry alive.
 void remember(const std::set<Name>& users, Memory& memory) {
   for (const Name& name : users) {
     if (memory.get(name).applied != RecordVersion{}) continue;
@@ -168,7 +171,9 @@ void LocalConfig::identify() {
     version_ =
         valkey.empty() ? std::string(info_value(reply.text, "redis_version")) : "Valkey " + valkey;
     version_ = version_.substr(0, version_.rfind('.'));
-    if (run_id_.empty()) run_id_ = "unknown";  // RedisPilot reports a refused INFO
+    // If Redis refuses INFO, go on with a placeholder. RedisPilot reports that error to the
+    // operator.
+    if (run_id_.empty()) run_id_ = "unknown";
   });
 }
 
@@ -181,9 +186,10 @@ void LocalConfig::set_login(std::string user, std::vector<std::string> passwords
   login_due_ = true;
 }
 
-// Tries the passwords from `index` on; a refused AUTH leaves the connection as it was. AUTH has the
-// same form as on the node's other connections, because the one-argument form fails for a user
-// without a password.
+// Tries to log in with each password from `index` on. Trying is harmless, since a refused AUTH does
+// not log the connection out. AUTH is sent in the same form as on the node's other connections, so
+// that a password that works here also works there. The form matters: AUTH without a user name
+// fails if the user has no password.
 void LocalConfig::log_in(std::size_t index) {
   password_.reset();
   if (index >= passwords_.size()) return;
@@ -201,8 +207,9 @@ void LocalConfig::log_in(std::size_t index) {
 
 std::optional<std::string> LocalConfig::password() const {
   const Item* const own = record_.find(own_user());
-  // A pending change of this user counts only if it may be applied. No user is applied before the
-  // group has adopted this Redis, and the adoption needs this password.
+  // Withhold the password while a change of azimuth's own user is pending, but only if that change
+  // may be applied now. Otherwise there would be a deadlock: no user is applied before the group
+  // has adopted this Redis, and the adoption needs this password.
   const bool due =
       own != nullptr && may_apply(own_user()) && due_.contains({own->ordered, own_user()});
   return surveyed_ && !due && !login_due_ ? password_ : std::nullopt;
@@ -237,8 +244,8 @@ void LocalConfig::adopt(const Name& name) {
   const Item* const item = record_.find(name);
   if (item == nullptr) return;
   Memory::Entry entry = memory_.get(name);
-  // Only a client's new change (a new `ordered`) ends the precedence of an operator's file.
-  // Recording a direct change does not.
+  // `kept` means that an operator's value in Redis's file overrides the cluster's value. That ends
+  // only when a client changes the item through azimuth, which gives it a new `ordered` version.
   entry.kept = entry.kept && entry.applied == item->ordered;
   entry.applied = item->ordered;
   entry.seen = present_hash(name);
@@ -387,7 +394,8 @@ void LocalConfig::on_applied(const Name& name, RecordVersion ordered, const Repl
   if (reply.error && name.kind != Kind::kCommand) {  // a kCommand's error is handled further down
     refuse(name, reply);
     // Disable a refused user, so that its old rights cannot be used. The item stays in `due_` until
-    // then.
+    // Redis has answered that command. Other items have nothing to disable, so a PING takes its
+    // place.
     const bool shut = name.kind == Kind::kUser && name != own_user();
     return send(shut ? Command{"ACL", "SETUSER", name.text, "reset"} : Command{"PING"},
                 [this, name, ordered, shut](const Reply& closed) {

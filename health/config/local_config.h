@@ -28,7 +28,8 @@ namespace azimuth::config {
 
 using Command = std::vector<std::string>;
 
-// The user on which the leader tries rules. It exists for a moment, and cannot log in.
+// A temporary ACL user. The leader gives it a list of rules, to check that they produce the same
+// rights as a real user has. It exists only for a moment, and cannot log in.
 inline constexpr const char* kTrialUser = "azimuth-trial";
 
 class LocalConfig {
@@ -58,7 +59,7 @@ class LocalConfig {
   void hold_passwords_while(std::function<bool()> holds) { holds_passwords_ = std::move(holds); }
 
   // --- the record
-  // Call for each item that has changed or gone.
+  // Call for each item of the record that has changed or was removed.
   void on_item(const Name& name);
   // Treats an item as applied. Call this if the item's value was read from this Redis.
   void adopt(const Name& name);
@@ -73,7 +74,7 @@ class LocalConfig {
   // reports about its data.
   enum class Allowed : std::uint8_t { kNothing, kUsers, kAll };
   void allow(Allowed allowed) { allowed_ = allowed; }
-  // Nothing is left to apply to the Redis process with this run id.
+  // Whether all items of the record have been applied to the Redis process with this run id.
   bool settled(std::string_view run_id) const;
   // Whether all users are applied to the Redis process `run_id`, and none was left with access that
   // the cluster forbids. Other items may still wait for an election.
@@ -89,7 +90,7 @@ class LocalConfig {
   const std::set<Name>& doubted() const { return doubted_; }
   // Recorded items that were changed directly at this Redis, with their values.
   const std::map<Name, Value>& drift() const { return drift_; }
-  // Whether Redis would start with another value than the cluster's.
+  // Whether Redis's file lacks the cluster's value of `name`, so that a restart would lose it.
   bool unsaved(const Name& name) const;
   // The settings where the cluster's value overrides Redis's startup argument or default. Empty if
   // Redis has a configuration file, because CONFIG REWRITE can then remove the difference.
@@ -113,7 +114,7 @@ class LocalConfig {
   // hashes, and is 0 until all were read.
   const std::map<Name, std::uint64_t>& present() const { return present_; }
   std::uint64_t digest() const { return surveyed_ ? (digest_ ^ digest_also_) | 1U : 0; }
-  // The users that Redis lacks, and that its files may have.
+  // Returns the users that Redis does not have now, but may load from its files at a restart.
   std::set<Name> filed_users() const;
   // Mixes `hash` into digest(), for other state that the members compare.
   void digest_also(std::uint64_t hash) { digest_also_ = hash; }
@@ -218,12 +219,16 @@ class LocalConfig {
 
   bool files_checked_ = false;  // check_files() has run since the last batch of work
   bool surveyed_ = false;       // a survey has finished on this connection
-  bool parked_ = false;         // Redis was parked (health/redis/parked.h) at the last survey
-  bool surveying_ = false;      // a survey is running, and has yet to read `unread_users_`
+  // True if the last survey found Redis parked, that is, started as a replica of a placeholder
+  // address (health/redis/parked.h).
+  bool parked_ = false;
+  bool surveying_ = false;  // a survey is running, and has yet to read `unread_users_`
   std::vector<std::string> unread_users_;
   Instant survey_at_{};
   Instant batch_sent_ = kNever;  // when the survey's unanswered batch was sent
-  // Redis's count of changes, and what it would be if nobody had made one directly.
+  // `changes_` is the number of ACL and CONFIG changes in Redis's statistics. `known_changes_` is
+  // the number that azimuth can account for. A difference suggests a direct change, and starts a
+  // survey.
   std::uint64_t changes_ = 0, known_changes_ = 0;
   Instant ask_users_at_{};  // when to retry ACL USERS after Redis has refused it
   // The kinds of items whose file was just saved or loaded, and so matches Redis's present values.

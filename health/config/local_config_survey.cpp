@@ -16,7 +16,8 @@ constexpr std::size_t kSurveyBatchMax = 10;
 constexpr Duration kSurveyInterval = seconds(2);
 // A refused ACL USERS is retried rarely, because each refusal adds an entry to Redis's ACL LOG.
 constexpr Duration kRefusedInterval = seconds(15);
-// How much longer the client's rules may be than Redis's description of the same user.
+// A user is recorded with the rules that clients gave, unless those are longer than Redis's own
+// description of the user by more than this.
 constexpr std::size_t kGivenExcessBytesMax = 16 * kKiB;
 constexpr std::size_t kUnexplainedUsersMax = 256, kUnexplainedArgumentsMax = 4096;
 
@@ -95,7 +96,8 @@ void LocalConfig::note(const Name& name, const Value& value) {
   doubted_.erase(name);
 }
 
-// Azimuth's own user may have another password now, or a right that was missing.
+// Called when azimuth's own user has changed in Redis. Its password may be new, so log in again. It
+// may also have gained a right, so retry the items that Redis refused with NOPERM.
 void LocalConfig::on_own_user() {
   login_due_ = login_due_ || passwords_.size() > 1;
   retry_refused("NOPERM");
@@ -113,8 +115,8 @@ void LocalConfig::check_files() {
   send({"INFO", "commandstats"}, [this](const Reply& reply) {
     files_checked_ = true;
     changes_ = changes_of(reply.text);
-    // The expected count is too high if a client's command was counted twice or never ran. Reset
-    // it, or the excess could hide a direct change.
+    // `known_changes_` is too high if a client's command was counted twice or never ran. The excess
+    // could hide a later direct change. So reset the count, which forces a survey.
     if (known_changes_ > changes_) known_changes_ = 0;
     const Memory::Saves before = memory_.saves(), saves = saves_of(reply.text, has_acl_file_);
     // Only a rising count means a save. CONFIG RESETSTAT makes the counts fall.
@@ -182,7 +184,8 @@ void LocalConfig::finish_survey(Instant now) {
   const bool restarted = run_id_ != memory_.run_id();
   if (restarted) begin_process();
   for (const Kind kind : std::exchange(to_refile_, {})) refile(kind, restarted);
-  retry_refused("MASTERDOWN");  // a replica without its link may refuse scripts
+  // A replica may refuse scripts while its link to the primary is down, so try those again.
+  retry_refused("MASTERDOWN");
 }
 
 void LocalConfig::begin_process() {
@@ -197,15 +200,17 @@ void LocalConfig::begin_process() {
   memory_.set_process(run_id_, version_);
 }
 
-// Whether Redis's value of `name` says nothing about its file. A parked Redis
-// (health/redis/parked.h) always starts with `appendonly no`.
+// Whether Redis's running value of `name` may differ from its file right after a start. That is the
+// case for `appendonly` if Redis was started parked (as a replica of a placeholder address, see
+// health/redis/parked.h), because it then always starts with `appendonly no`.
 bool LocalConfig::hides_file(const Name& name) const {
   return parked_ && name == Name{Kind::kSetting, "appendonly"};
 }
 
-// Whether a user was visibly edited in Redis's files during an upgrade: it is gone, or differs in
-// rules that all versions describe alike. Redis 6.0 allows all channels without saving `&*`, so
-// that difference is ignored.
+// Whether an operator has evidently edited this user in Redis's files during an upgrade of Redis.
+// That is so if the user is gone, or differs in rules that all versions describe alike. A missing
+// `&*` after an upgrade from 6.0 is no edit: that version allows all channels without saving the
+// rule.
 bool LocalConfig::shows_edit(const Name& name, const Item& item) const {
   const auto found = drift_.find(name);
   if (name.kind != Kind::kUser || !item.value || found == drift_.end()) return false;
@@ -223,8 +228,8 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   // differently, and has other defaults.
   const bool upgraded = read && !entry.kept && version_ != memory_.version();
   const bool unsaved = entry.filed != entry.seen || item.revised != item.ordered;
-  // A user from users_dir is always applied again, since Redis's arguments may hold an outdated
-  // copy of its files.
+  // A user that is defined in users_dir is always applied again after a restart. Redis's startup
+  // arguments may have been made from an outdated version of that user's files.
   const Name files{Kind::kUserFiles, name.text};
   const Item* const history = record_.find(files);
   const bool has_files =
@@ -314,8 +319,9 @@ void LocalConfig::try_rules(const std::string& description, Rules candidates,
   if (candidates.empty()) return take(description + '\n' + std::string(kNotUnderstood) + "rights");
   const std::string rules = std::move(candidates.front());
   candidates.erase(candidates.begin());
-  // Redis's own description needs no trial unless it contains `|`. For example, the single rule
-  // `+select|0 +set` is described like two rules.
+  // If the candidate is Redis's own description, accept it without a trial, unless it contains `|`.
+  // Such a description can be ambiguous. For example, Redis describes the single rule `+select|0
+  // +set` exactly like the two rules `+select|0` and `+set`.
   if (rules == description && rules.find('|') == rules.npos) return take(rules);
   Command command = split(rules, '\n');
   command.insert(command.begin(), {"ACL", "SETUSER", kTrialUser, "reset"});

@@ -20,12 +20,12 @@
 
 namespace azimuth::config {
 
-// A sentence for `azimuth status`.
+// A warning for operators, which `azimuth status` shows.
 struct Note {
   enum class Kind : std::uint8_t {
     kUsers,     // members differ in users, and the text names these
     kSettings,  // members differ in something else
-    kLimit,     // something is not shared, or a node may not have it
+    kLimit,     // some change cannot be replicated, or a node may have missed one
   };
   Kind kind = Kind::kLimit;
   std::string text;
@@ -36,7 +36,8 @@ struct Note {
 // A member or witness tells the leader which version of the record it has.
 struct Report {
   std::uint64_t epoch = 0;
-  std::uint64_t asked_ms = 0;  // the sender's clock; comes back in the Notice
+  // The send time on the sender's clock. The leader echoes it in its Notice.
+  std::uint64_t asked_ms = 0;
   RecordVersion version;
   std::uint64_t digest = 0;
   RecordVersion saved, applied;  // the versions on its disk and in its Redis
@@ -60,7 +61,7 @@ struct Notice {
 };
 
 using Datagram = std::variant<Report, Notice>;
-// Leaves out the notes that do not fit.
+// Encodes `datagram`, leaving out any warnings (`notes`) that would make it too large.
 std::string encode(const Datagram& datagram);
 std::optional<Datagram> decode_datagram(std::string_view bytes);
 
@@ -91,13 +92,14 @@ struct Verdict {
     kUncertain,  // the command has run, but other members may lack the change
   };
   Kind kind = Kind::kWait;
-  // The reason for the verdict. After a successful align, a report for the operator (empty from an
-  // older leader).
+  // The reason for the verdict. After a successful request with `Change::align`, this is instead a
+  // report for the operator, which a leader of an older release leaves empty.
   std::string why = {};
   std::string leader = {};
   std::uint64_t epoch = 0;
   std::uint64_t generation = 0;  // LocalConfig::generation() at the leader
-  // Azimuth's own Redis user. A change of any other user needs no kPrepare of its own.
+  // The name of the Redis user that azimuth logs in as. Pipelined changes of users share one
+  // kPrepare step, but a change of this user or of `default` needs its own.
   std::string own_user = {};
   bool takes_files = true;  // the leader's release knows Request::files
 };

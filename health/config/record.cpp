@@ -25,7 +25,8 @@ std::string forgotten_hash(const std::string& text) {
   return bytes;
 }
 
-// The hashed text contains a space, so it cannot equal a user's name.
+// Hashes a version for the list of dropped users, which also holds hashes of user names. The hashed
+// text contains a space, so it cannot equal a user's name.
 std::string forgotten_hash(RecordVersion record_version) {
   return forgotten_hash(std::to_string(record_version.epoch) + ' ' +
                         std::to_string(record_version.number));
@@ -33,7 +34,8 @@ std::string forgotten_hash(RecordVersion record_version) {
 
 }  // namespace
 
-// FNV-1a, and SplitMix64's finalizer so that sums of hashes do not cancel.
+// Uses FNV-1a, followed by SplitMix64's finalizer. The finalizer mixes the bits, so that hashes of
+// similar values do not cancel each other when they are combined into a digest.
 std::uint64_t hash_of(const Value& value) {
   if (!value) return 0;
   std::uint64_t hash = fnv1a(*value);
@@ -47,7 +49,8 @@ std::string Record::text_of(const Name& name) const {
   return item != nullptr ? item->value.value_or("") : "";
 }
 
-// A group that was founded anew may have inherited a record from a higher epoch.
+// Versions must never fall, so the higher of the two epochs is used. The record's epoch can exceed
+// the leader's if the group was founded anew and kept its old record.
 RecordVersion Record::next_version(std::uint64_t epoch) const {
   return {std::max(epoch, version_.epoch), version_.number + 1};
 }

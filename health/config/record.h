@@ -26,14 +26,17 @@ namespace azimuth::config {
 inline constexpr std::size_t kRecordBytesMax = 16 * kMiB;
 inline constexpr std::size_t kScriptsBytesMax = 4 * kMiB;
 
-// Stored and sent as a number: add at the end only.
+// The kind of an item in the record. Kinds are stored and sent as numbers, so add new ones only at
+// the end.
 enum class Kind : std::uint8_t {
-  kUser,       // value: its ACL rules, one a line (user_rules.h)
-  kSetting,    // value: as CONFIG GET gives it
-  kScript,     // named by its SHA1; value: its text
-  kCommand,    // a command that each member runs once, such as "ACL SAVE"
-  kPassword,   // the password of azimuth's own user; the name is empty
-  kUserFiles,  // named as a user; value: the digests of its last files (user_files.h)
+  kUser,      // value: its ACL rules, one a line (user_rules.h)
+  kSetting,   // value: as CONFIG GET gives it
+  kScript,    // named by its SHA1; value: its text
+  kCommand,   // a command that each member runs once, such as "ACL SAVE"
+  kPassword,  // the password of azimuth's own user; the name is empty
+  // The name is that of a user in users_dir. The value lists the digests of the latest versions of
+  // that user's files (user_files.h).
+  kUserFiles,
   kForgotten,  // lists the deleted users that were dropped from the record; the name is empty
   // Reports that a client has run the named script. It occurs only in a Change, never in the
   // record. A leader of an older release ignores it.
@@ -84,7 +87,7 @@ struct Delta {
 
 class Record {
  public:
-  // Null if there is none.
+  // Returns the item called `name`, or null if there is none.
   const Item* find(const Name& name) const { return find_in(items_, name); }
   // The value of the item called `name`; empty if the item is missing or has no value.
   std::string text_of(const Name& name) const;
@@ -100,12 +103,14 @@ class Record {
   // Returns the version for the next change by the leader of `epoch`.
   RecordVersion next_version(std::uint64_t epoch) const;
   void put(const Name& name, Item item);
-  // A delta does not carry removals, so the other nodes then need the whole record.
+  // Removes an item. A partial Delta cannot express a removal, so the other nodes must fetch the
+  // whole record afterwards.
   void erase(const Name& name);
 
   Delta since(RecordVersion version) const;
   Delta whole() const;
-  // Returns false, and changes nothing, if the delta is for another record.
+  // Applies `delta`. Returns false and changes nothing if the result would not match the delta's
+  // digest. The caller then needs the whole record.
   bool take(const Delta& delta);
 
  private:

@@ -29,11 +29,13 @@ constexpr std::string_view kMembersDirectives[] = {
 // The default `maxmemory`, as a share of the memory limit. The remainder is for azimuth, Redis's
 // buffers, and copy-on-write during a save.
 constexpr std::uint64_t kMaxmemoryPercent = 60;
-// A Redis that evicts takes writes while it is full, so a save can copy all its pages.
+// The lower share for a Redis with an eviction policy. Such a Redis keeps taking writes when it is
+// full, so copy-on-write during a save can double its memory.
 constexpr std::uint64_t kEvictingMaxmemoryPercent = 40;
 constexpr int kIncludeDepthMax = 8;
-// The header that earlier releases wrote. Only in such a file can a line that begins with `user "`
-// come from azimuth, and thus use quoting.
+// The first line of a file that an earlier azimuth release wrote. Those releases wrote `user` lines
+// with quoting, whereas Redis writes them without. So parse_conf() unquotes a line that begins with
+// `user "` only in a file with this header.
 constexpr std::string_view kEarlierHead = "# Written by azimuth at each start,";
 
 bool sets_user(const Directive& line) { return line[0] == "user" && line.size() > 1; }
@@ -50,7 +52,8 @@ bool is_ignored(const Directive& line, const RedisPlan& plan) {
          (line[0] == "requirepass" && !plan.redis.password.empty());
 }
 
-// Whether `azimuth wrap` (stand_in.h) acts on a directive that Redis itself does not get.
+// Whether `azimuth wrap` (stand_in.h) applies this directive to azimuth's own listeners, instead of
+// passing it to Redis.
 bool becomes_listener(std::string_view directive) {
   return directive == "port" || directive == "tls-port" || directive == "bind" ||
          directive.starts_with("unixsocket");
@@ -72,7 +75,8 @@ bool is_replicaof(const Directive& line) { return line[0] == "replicaof" || line
 
 bool is_default_user(const Directive& line) { return subject_of(line) == "user default"; }
 
-// A line for the default user overrides `requirepass`, so the password has to be in that line too.
+// The configuration of the user `default`, split into its password and its other rules. A `user
+// default` line overrides `requirepass`, so azimuth must put the password into that line too.
 struct DefaultUser {
   Directive rules;     // the line without `password`; empty if there is no line
   Directive password;  // the rules that replace all its passwords; empty if `rules` decide
@@ -97,8 +101,8 @@ void set_default_password(RedisConf& conf, const Directive& password) {
   line->insert(line->end(), password.begin(), password.end());
 }
 
-// Whether the user `default` gets redis.password. It does not if that password belongs to another
-// user and `default` has its own.
+// Whether azimuth gives the password from its setting redis.password to the user `default`. It
+// does, unless azimuth logs in as another user and `default` already has a password.
 bool takes_password(const RedisConf& users, const RedisSettings& redis) {
   return !redis.password.empty() &&
          (redis.username.empty() || redis.username == "default" || !has_default_password(users));
@@ -126,7 +130,8 @@ Outcome flatten(const RedisConf& conf, const ReadFiles& read, int depth, RedisCo
     if (line[1].empty()) continue;
     if (depth > kIncludeDepthMax)
       return system_fault(azimuth::printable(line[1]) + " includes itself");
-    // Redis changes its directory as soon as it reads `dir`.
+    // Redis changes its directory as soon as it reads `dir`. So look for a relative file in that
+    // directory first.
     const bool in_dir = !line[1].starts_with('/') && !value_in(out, "dir").empty();
     Result<std::string> text = in_dir ? read(value_in(out, "dir") + "/" + line[1]) : std::string();
     if (!text.ok() || text->empty()) text = read(line[1]);
@@ -177,8 +182,8 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   if (plan.as_stock()) {
     offer({"save", "300", "100"});
     offer({"save", "60", "10000"});
-    // Redis itself has `port 0`, which as a replica it would announce to its primary and the
-    // Sentinels.
+    // Announce the port on which azimuth listens for this server. Redis itself runs with `port 0`,
+    // and as a replica it would otherwise announce that to its primary and the Sentinels.
     const std::string port = value_in(users, "port", "6379");
     offer({"replica-announce-port", port == "0" ? value_in(users, "tls-port", "0") : port});
     // Priority 0 stops Sentinels from promoting this server: azimuth would refuse their REPLICAOF.
@@ -232,8 +237,9 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
   for (Directive& line : given) {
     if (line == Directive{"save"}) line.emplace_back();
     if (line.size() <= 2) continue;
-    // Azimuth drops these options, so Redis could not report a misplaced file name, as in `--port
-    // 6379 redis.conf`.
+    // Refuse extra values for an option that azimuth drops. In `--port 6379 redis.conf`, the
+    // misplaced file name would be dropped along with the option, and Redis could not report the
+    // mistake.
     if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
       return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
@@ -304,7 +310,9 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left, const RedisConf& unchanged) {
   if (before.empty() || left.empty()) return planned;
   std::map<std::string, RedisConf> as_given = by_subject(unchanged), found = by_subject(left);
-  // This setting changes what a user's line means.
+  // `as_given` holds the users that no client has changed, which get their original lines back. But
+  // if acl-pubsub-default has changed, those lines would grant other channels than before. So keep
+  // Redis's rewritten lines for all users then.
   if (value_in(left, "acl-pubsub-default") != value_in(before, "acl-pubsub-default")) as_given = {};
   // If `requirepass` was changed at run time, only the rewritten `user default` line is accurate.
   if (value_in(left, "requirepass") != value_in(before, "requirepass"))
@@ -449,8 +457,9 @@ std::string conf_text(const RedisConf& conf) {
   return text;
 }
 
-// Redis writes users without quotes, even if a name or a rule holds one. So conf_text() begins its
-// own lines with USER. Redis 6.0 writes `requirepass` without quotes, too.
+// Redis writes `user` lines without quoting, even if a name or a rule contains a quote character.
+// So such lines are simply split at spaces. conf_text() does use quoting, and writes USER in
+// capitals so that its lines can be told apart. Redis 6.0 also writes `requirepass` unquoted.
 Result<RedisConf> parse_conf(std::string_view text, const std::string& file, bool by_redis) {
   RedisConf conf;
   InlineArgs words;

@@ -58,7 +58,7 @@ struct RedisPlan {
 // Returns azimuth's defaults, then the user's directives (`users`), then the directives that
 // azimuth must set.
 RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan);
-// The names of the user's directives that planned_conf() leaves out, each once.
+// Returns the names of the user's directives that planned_conf() leaves out, without duplicates.
 std::vector<std::string> ignored_directives(const RedisConf& users, const RedisPlan& plan);
 
 // `described` holds Redis's descriptions of its users after a start with `conf`. Returns the
@@ -79,7 +79,8 @@ RedisConf conf_after_leave(RedisConf conf, const config::Record& record,
 
 struct DroppedRule {
   std::string user, rule;
-  bool closes = false;  // the rule may have denied something, so the user is switched off
+  // True if the user was also disabled, because dropping the rule might have given it more rights.
+  bool closes = false;
 };
 // Finds the ACL rule that made Redis fail to start, using Redis's `log`, and removes it from
 // `conf`. Lines from `planned` are never changed. Redis refuses some rules that another version has
@@ -90,8 +91,8 @@ std::vector<DroppedRule> drop_refused_rule(RedisConf& conf, const RedisConf& pla
 // Returns why azimuth refuses the ACL SETUSER command `args`, or "". Up to 7.0, Redis accepts
 // `+select|0 +@all` as one rule and saves it unquoted, so it would be loaded as two.
 std::string why_no_text(std::span<const std::string_view> args);
-// Why this CONFIG SET, given as the whole command, is refused outside a cluster; empty if it is
-// not.
+// Returns why azimuth refuses the CONFIG SET command `args` for a Redis that it runs outside a
+// cluster, or "" if the command is allowed. `args` includes the words CONFIG and SET.
 std::string why_supervised(std::span<const std::string_view> args);
 
 // Returns the value of the last directive called `name`, or `otherwise` if there is none.
@@ -109,8 +110,9 @@ constexpr bool keeps_data(bool appends, bool saves) { return appends || saves; }
 // Formats one line of the file, without the newline.
 std::string directive_text(Directive line);
 std::string conf_text(const RedisConf& conf);
-// Set `by_redis` if Redis or conf_text() wrote `text`: `user` and `requirepass` lines may then hold
-// unquoted values. `file` is only for error messages.
+// Parses the text of a redis.conf or an ACL file. Set `by_redis` if Redis or conf_text() wrote
+// `text`: `user` and `requirepass` lines may then hold unquoted values. `file` is only for error
+// messages.
 Result<RedisConf> parse_conf(std::string_view text, const std::string& file, bool by_redis = true);
 
 }  // namespace azimuth

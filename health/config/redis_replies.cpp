@@ -23,14 +23,17 @@ std::string not_understood(const std::string& name, const Reply& field) {
          std::to_string(hash_of(flattened_text(field)) % 1'000'000'000);
 }
 
-// Redis 6 lists bare patterns, and later versions give rules. Neither has spaces in a pattern.
+// Appends a rule for each pattern in `field`. Redis 6 gives an array of bare patterns, which need
+// the prefix `sign`. Later versions give one string of complete rules. Splitting that string at
+// spaces is safe, since a pattern cannot contain one.
 void add_patterns(Rules& rules, const Reply& field, char sign) {
   for (const Reply& each : field.elements) rules.push_back(sign + each.text);
   for (std::string& each : split(field.text, ' ')) rules.push_back(std::move(each));
 }
 
-// Before 7.2, single commands follow the categories in an order that differs between processes.
-// Sorted by name, a command still stands in front of its subcommands.
+// Sorts the rules for single commands that follow the last category, so that equal users compare
+// equal. Before Redis 7.2, their order differs between processes. Sorting by name keeps the
+// meaning, because a command still comes before its subcommands.
 void sort_commands(Rules& rules) {
   const auto is_command = [](const std::string& rule) {
     return (rule.starts_with('+') || rule.starts_with('-')) && !rule.substr(1).starts_with('@');

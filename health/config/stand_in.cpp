@@ -61,7 +61,8 @@ Result<ListenerKeys> tls_keys_of(const RedisConf& conf) {
   return keys;
 }
 
-// The server's ports, in the order plain, TLS, UNIX.
+// Returns the settings of one listener for each address on which the server would listen. Plain TCP
+// comes first, then TLS, then the UNIX socket.
 Result<std::vector<ListenerKeys>> ports_of(const RedisConf& conf,
                                            const std::vector<std::string>& hosts,
                                            std::uint16_t usual_port) {

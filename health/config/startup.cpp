@@ -25,7 +25,8 @@ constexpr std::size_t kSummaryBytes = 120;
 // These commands are not compared. A managed Redis service hides them, but a member needs them.
 constexpr std::string_view kNeverHidden[] = {"acl",   "config",   "hello",     "info",
                                              "psync", "replconf", "replicaof", "role"};
-// A primary sends these to its replicas, though no flag says so.
+// The commands that a primary sends to its replicas, although the command table flags them neither
+// as kWrite nor as kMayReplicate.
 constexpr std::string_view kAlsoReplicated[] = {"exec",   "function", "multi", "ping",
                                                 "script", "select",   "xgroup"};
 
@@ -65,7 +66,8 @@ Difference of_missing_module(const std::string& module, const Startup& model) {
           directive_text(line), line[1]};
 }
 
-// Another version of a server may come with other modules.
+// Describes a difference in the version of the server or of a module. If the servers' versions
+// differ, a different module is only a remark, since each version may bundle its own modules.
 Difference of_version(const std::string& key, const Startup& own, const Startup& model,
                       const std::string& name) {
   const std::string has = fact_of(own, key), wanted = fact_of(model, key);
@@ -84,8 +86,9 @@ Difference of_command(const std::string& command, const std::string& own, const 
   const bool replicated = row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0 ||
                           std::ranges::count(kAlsoReplicated, command) != 0;
   if (!model.empty()) {
-    // Azimuth needs CLIENT and SHUTDOWN, so a member need not hide them. A managed service also
-    // renames commands such as MIGRATE, and keeps the new names secret.
+    // The other server has disabled or renamed this command. Normally this Redis should do the
+    // same, with two exceptions. Azimuth itself needs CLIENT and SHUTDOWN. And a managed service
+    // renames commands such as MIGRATE to secret names, which the operator cannot copy.
     const bool needed = command == "client" || command == "shutdown";
     const bool lacks = !needed && (model == kDisabled || (replicated && command != "migrate"));
     return {lacks ? Weight::kLack : Weight::kExtra,
@@ -98,8 +101,9 @@ Difference of_command(const std::string& command, const std::string& own, const 
 
 }  // namespace
 
-// ACL CAT lists all commands of the server's version, each as fast or as slow. COMMAND lists those
-// that are not disabled, under their usual names. COMMAND INFO finds those that are not renamed.
+// Disabled and renamed commands are found by comparing three lists. ACL CAT fast and ACL CAT slow
+// together list every command of the server's version. COMMAND lists the commands that are not
+// disabled, under their original names. COMMAND INFO finds only those that are not renamed.
 std::vector<std::vector<std::string>> startup_questions() {
   std::vector<std::string> by_name = {"COMMAND", "INFO"};
   for (const CommandRow& row : all_commands()) {
@@ -125,7 +129,8 @@ Startup read_startup(std::span<const Reply> replies) {
   for (const Reply& each : field_of(hello, "modules").elements) {
     const std::string module = "module " + printable(field_of(each, "name").text, kNameBytesMax);
     Directive line = {"loadmodule", field_of(each, "path").text};
-    // Redis gives a built-in module an empty path. Valkey's Lua is a module, too.
+    // Skip built-in modules, which need no `loadmodule` line. Redis reports them with an empty
+    // path, and Valkey lists its Lua engine as a module.
     if (module == "module lua" || (line[1].empty() && each.elements.size() > 4)) continue;
     startup.facts[module] = std::to_string(leading_number(field_of(each, "ver").text));
     for (const Reply& word : field_of(each, "args").elements) line.push_back(word.text);

@@ -32,9 +32,9 @@ Startup read_startup(std::span<const Reply> replies);
 Startup without_file(Startup model);
 
 struct Difference {
-  // The severity. kRemark cannot be judged, or is normal during an upgrade. kExtra matters once
-  // this Redis is the primary. kLack means that it lacks something that the other has. With kFatal,
-  // it cannot load the data.
+  // The severity, in rising order. A kRemark cannot be judged, or is normal during an upgrade.
+  // kExtra matters only once this Redis becomes the primary. kLack means that this Redis lacks
+  // something that the other server has. kFatal means that this Redis cannot load the other's data.
   enum class Weight : std::uint8_t { kRemark, kExtra, kLack, kFatal };
   Weight weight = Weight::kRemark;
   // A message without secrets. It refers to this Redis as "it", and names the line to add.

@@ -37,7 +37,7 @@ class Memory {
 
     friend bool operator==(const Entry&, const Entry&) = default;
   };
-  // How often the process has read or written its files, by INFO commandstats.
+  // How often the Redis process has loaded or saved its files, according to INFO commandstats.
   struct Saves {
     std::uint64_t users = 0, settings = 0;
 
@@ -101,10 +101,12 @@ class Store {
 
   Record record;
   Memory memory;
-  // Passwords that the record has had, the latest first. A Redis may restart with any of them.
+  // The passwords that azimuth's own user has had, the latest first. They are kept because Redis
+  // may restart from an outdated file that requires any of them.
   std::vector<std::string> passwords;
 
-  // Call after an item was removed or the record replaced, and after a change of the cipher's key.
+  // Makes the next save replace the whole file, instead of appending to it. Call after an item was
+  // removed or the record replaced, and after a change of the cipher's key.
   void rewrite() { rewrite_ = true; }
   bool changed() const { return rewrite_ || memory.changed() || record.version() != saved_; }
   // The record's version on the disk.

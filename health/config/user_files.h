@@ -34,7 +34,8 @@ std::map<std::string, FiledUser> users_in(const Folder& folder, const PasswordHa
 // password.
 std::string rules_error(std::string_view error);
 
-// A member's files for one user have changed between these digests.
+// Says that a member's files for one user have changed. `from` and `to` are the old and the new
+// value of `FiledUser::digest`.
 struct FilesChange {
   std::uint64_t from = 0, to = 0;
 };

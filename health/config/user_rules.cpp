@@ -116,7 +116,9 @@ Rules rules_for(std::string_view user, std::string_view version) {
   for (std::string& rule : rules) {
     if (rule.starts_with('(') && rule.ends_with(" alldbs)")) rule.erase(rule.rfind(' ')) += ')';
   }
-  // Redis 6.0 has no rules for channels, and allows all.
+  // Redis 6.0 has no rules for channels, and allows all channels. So drop the rules that allow all
+  // channels when the target is 6.0. Conversely, add them if the user was recorded from 6.0, which
+  // shows in the missing `resetchannels`.
   if (version == "6.0") {
     if (std::erase(rules, "&*") != 0) std::erase(rules, "resetchannels");
   } else if (!is_in("resetchannels", rules)) {

@@ -25,7 +25,8 @@ struct Given {
   // True if all keys were granted by a rule such as `%R~*`. Redis describes `%R~* %W~*` as `~*`,
   // but only the first form may be followed by more patterns.
   bool all_keys_by_pattern = false;
-  // A rule was left out, since is_plain() is false for it.
+  // True if a command rule was left out because it contains white space or a quote (see
+  // is_plain()).
   bool odd = false;
 
   // Returns the state after further ACL SETUSER `arguments`, which Redis must have accepted.
@@ -50,11 +51,12 @@ Rules rules_for(std::string_view user, std::string_view version);
 bool reads_back(std::string_view user, std::string_view description, std::string_view version);
 // Whether two descriptions by one server differ only in how the user logs in.
 bool same_rights(std::string_view one, std::string_view other);
-// Returns `user` as earlier azimuth releases spell it. Hashes must use this spelling. Otherwise
-// such a release would consider the user changed and record its own description, which may allow
-// more.
+// Returns the rules of `user` as earlier azimuth releases spell them. Hashes of users must be
+// computed from this spelling. Otherwise a node of such a release would take the user for changed,
+// and record its own description of the user, which may grant more rights.
 std::string in_older_words(std::string_view user);
-// `user` without the text of its passwords and patterns.
+// Returns the rules of `user` with each password and pattern reduced to its prefix, such as `#` or
+// `~`. Users that differ only in those texts thus have the same shape.
 std::string shape_of(std::string_view user);
 
 }  // namespace azimuth::config
