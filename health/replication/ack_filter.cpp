@@ -10,7 +10,8 @@ namespace {
 constexpr std::string_view kNothing = "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n";
 constexpr std::string_view kNoWriteYet = "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n1\r\n";
 
-// PSYNC's further argument, FAILOVER, would promote the server.
+// Whether `frame` is a command that a replica normally sends to its primary. PSYNC must have
+// exactly two arguments, because a third one (FAILOVER) would promote the receiving server.
 bool is_of_replica(const RequestFrame& frame) {
   const auto is = [&](std::string_view name) { return same_word(frame.args[0], name); };
   return is("replconf") || is("ping") || is("auth") || is("sync") ||

@@ -12,20 +12,21 @@
 namespace azimuth {
 namespace {
 
-// The shortest delay that a writer notices: less than a round trip of loopback. The ramp begins
-// with multiples of this.
+// The scale of the delay curve, in microseconds: delays grow exponentially from about this value.
+// It is the shortest delay that a writer notices, a little less than a round trip over loopback.
 constexpr double kLeastUs = 100;
 // A lag of fewer bytes is ignored however long it lasts. It shows a pause, not a slow replica.
 constexpr std::uint64_t kLagBytesLeast = 64 * kKiB;
 
 // The longest delays if back_pressure.delay_ms_max is not set.
 constexpr std::uint32_t kNeededMsMax = 100, kSuccessorMsMax = 500;
-// At this pressure, the default curve gives a delay of just under 10 ms.
+// The highest pressure from a replica that `quorum` writes do not need. With the default settings,
+// this pressure gives a delay of just under 10 ms.
 constexpr double kStragglerPressureMax = 2.0 / 3;
 constexpr double kSuccessorDoublingMs = 200;
 
-// This position already counts as the ramp's end, because the delay makes the lag settle just below
-// 1.
+// From this value of ramp_position() on, a replica counts as unable to keep up. The threshold is
+// below 1, because the growing delay makes the lag of such a replica settle just short of 1.
 constexpr double kEndOfRamp = 0.9;
 constexpr std::size_t kLacksKeptMax = 256;
 
@@ -35,7 +36,8 @@ constexpr Duration kAskAgain = milliseconds(50);
 constexpr Duration kHeardWithin = seconds(1);
 constexpr Duration kSamplesKept = milliseconds(kOwnOffsetsKeptMs);
 constexpr Duration kStandsStill = seconds(1);
-// A replica that was given up counts again after being up to date for this long.
+// A replica that was given up as hopeless may delay writes again once it has been up to date for
+// this long.
 constexpr Duration kCurrentFor = seconds(1);
 constexpr double kPressurePerMs = 2.0 / 1000;
 constexpr double kWeightPerMs = 1.0 / 1000;

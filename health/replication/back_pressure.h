@@ -76,7 +76,7 @@ class BackPressure {
     friend class BackPressure;
     Instant asked{}, heard{};  // when the last report was requested, and when it arrived
     bool ready = false;        // the last report had both `in_sync` and `whole`
-    bool current = true;       // has been up to date since it was copied
+    bool current = true;       // the replica has caught up since its last full copy
     bool votes = true;
     bool impaired = false;
     bool hopeless = false;
@@ -84,18 +84,19 @@ class BackPressure {
     std::vector<Sample> lacks;
     std::uint64_t offset = 0;
     Instant moved{};  // when the replica's offset last changed
-    // Grows while the replica is stalled or near the ramp's end, and shrinks otherwise. At
-    // `give_up_ms`, the replica becomes hopeless.
+    // A timer that runs up while the replica is stalled or lags almost enough for the longest
+    // delay, and runs down otherwise. When it reaches `give_up_ms`, the replica becomes hopeless.
     Duration strain{};
     Instant current_since{};  // since when the replica has been up to date
     Instant asked_again{};
   };
   explicit BackPressure(const BackPressureSettings& ramp) : ramp_(ramp) {}
   void set_ramp(const BackPressureSettings& ramp) { ramp_ = ramp; }
-  // How many replicas a `quorum` write needs. Until this is called, all are needed.
+  // Sets how many replicas a `quorum` write needs. Before the first call, all count as needed.
   void set_needed(std::size_t replicas) { needed_ = replicas; }
-  // While a switchover waits for its successor, the delay doubles every 200 ms, from 1 ms up to
-  // `delay_ms_max`, or else 500 ms. The ramp would only keep the lag from growing.
+  // Sets whether a switchover is waiting for the next primary to catch up. During that wait, the
+  // delay starts at 1 ms and doubles every 200 ms, up to `delay_ms_max` (500 ms if unset). The
+  // normal delay would not do, since it only keeps the lag from growing.
   void set_awaits_successor(Instant now, bool awaits) {
     awaits_successor_since_ = awaits ? earlier_of(awaits_successor_since_, now) : kNever;
   }

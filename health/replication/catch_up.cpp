@@ -12,7 +12,8 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kTellEvery = seconds(5);
-// How long a kWaits note stays valid. The source repeats the note about once a second.
+// How long this replica counts as queued for a copy after the source last said so
+// (SyncNote::Kind::kWaits). The source repeats that message well within this time.
 constexpr Duration kWaitHolds = seconds(5);
 constexpr const char* kNotTaken = "what was copied was not taken over";
 constexpr Duration kRateEvery = milliseconds(200);
@@ -34,7 +35,8 @@ void CopyProgress::on_bytes(Instant now, std::uint64_t bytes, std::uint64_t tota
   if (passed < kRateEvery) return;
   const double rate =
       static_cast<double>(bytes_ - sampled_bytes_) * 1000 / static_cast<double>(passed.ms);
-  // The first measure stands for itself: there is nothing to smooth it with.
+  // The rate is an exponential moving average. The first sample gets the full weight, since there
+  // is no earlier value to average it with.
   const double weight = rate_ == 0 ? 1 : 1 - std::exp(-static_cast<double>(passed.ms) / kSmoothMs);
   rate_ += (rate - rate_) * weight;
   sampled_ = now;
@@ -81,8 +83,9 @@ void CatchUp::enter(Instant now, CatchUpState state) {
 
 void CatchUp::on_asked(Instant now, std::uint64_t connection, const std::string& source,
                        const SyncAsk& ask) {
-  // The previous connection is lost, even if its end was not reported. Any load is over too. It has
-  // succeeded if Redis now asks to continue from the copy's offset.
+  // A new PSYNC means that the previous connection is lost, even if its end was not reported. It
+  // also means that Redis is no longer loading a copy. That load has succeeded if Redis now asks to
+  // continue from the copy's offset.
   on_end(now, connection_);
   if (state_ == CatchUpState::kLoading) {
     const bool taken = ask.replid == replid_ && ask.offset > static_cast<std::int64_t>(offset_);
@@ -174,7 +177,8 @@ void CatchUp::on_end(Instant now, std::uint64_t connection, const std::string& w
     if (waited_) emit(now, SyncEvent::Kind::kBroken);
     return enter(now, CatchUpState::kBroken);
   }
-  // Redis loads a completely received copy even after the connection has ended.
+  // Redis loads a completely received copy even after the connection has ended. So a sync in the
+  // state kLoading has not failed.
   if (!under_way() || state_ == CatchUpState::kLoading) return;
   break_off(now, (why.empty() ? "the connection ended" : why) + ": " + reason_);
 }
@@ -194,7 +198,8 @@ void CatchUp::on_redis(Instant now, const LocalRedis& facts, bool abreast) {
   const bool promoted = facts.master && facts.replid2 == replid_ &&
                         facts.second_offset > static_cast<std::int64_t>(offset_);
   if (on_it || promoted) return finish(now);
-  // Wait before giving up, because early facts may date from before Redis became a replica.
+  // Redis is a primary without the copy's history, so it has apparently not loaded the copy. Wait a
+  // while before reporting that, because `facts` may date from before Redis became a replica.
   if (facts.master && now - over_ >= kTellEvery) break_off(now, kNotTaken);
 }
 

@@ -21,7 +21,7 @@ namespace azimuth {
 // while nothing arrives.
 class CopyProgress {
  public:
-  // `total_bytes`: 0 where it is not known.
+  // Starts measuring a new transfer. Pass 0 for `total_bytes` if the size is unknown.
   void begin(Instant now, std::uint64_t total_bytes = 0);
   // `bytes` is the total received so far. Call this even if nothing has arrived, so that the rate
   // falls.
@@ -110,9 +110,11 @@ class CatchUp {
   void on_refused(Instant now, std::uint64_t connection, const std::string& why);
   // Call when the connection has ended. `why` is the reason, if the tunnel knows one.
   void on_end(Instant now, std::uint64_t connection, const std::string& why = {});
-  // Redis has reconnected, but its next sync is held back for `wait` (copy_retry.h).
+  // Call when Redis has reconnected after a failed copy, and azimuth delays its next sync by `wait`
+  // (copy_retry.h).
   void on_held(Instant now, Duration wait);
-  // `abreast` says that Redis is known to be close to its primary's offset.
+  // Call with each new reading of the local Redis's state. Set `abreast` if Redis is known to be
+  // close to its primary's replication offset.
   void on_redis(Instant now, const LocalRedis& facts, bool abreast = false);
   void on_tick(Instant now);
   std::vector<SyncEvent> take_events();

@@ -13,15 +13,18 @@
 namespace azimuth {
 namespace {
 
-// Limits the checkpoints that hurry() writes ahead of the replicas. More would hardly speed up
-// `quorum` writes, and would slow other writes.
+// While hurry() is in effect, a checkpoint is written at once only if at most this many are in
+// `written_`, where they wait to be replicated. A higher limit would hardly speed up `quorum`
+// writes, and would slow other writes.
 constexpr std::size_t kHurriedUncopiedMax = 2;
 constexpr std::size_t kCheckpointsKeptMax = 256;
 constexpr std::size_t kQuietBytesMax = 4 * kKiB;
 constexpr Duration kCheckpointPause = milliseconds(20);
 constexpr unsigned kCheckpointLossesMax = 25;
 
-// A script that has called a write command may go on writing when memory is full.
+// A script that sets a key even when Redis has reached `maxmemory`. Once a script has called a
+// write command, Redis lets it go on writing. PERSIST serves as that first write, because it is
+// allowed when memory is full.
 constexpr const char* kSetDespiteFullMemory =
     "redis.call('persist',KEYS[1]) return redis.call('set',KEYS[1],ARGV[1])";
 
@@ -114,7 +117,8 @@ Checkpoints::Commands Checkpoints::take(Instant now) {
   }
   Commands commands =
       deletions_.empty() || step_ == Step::kIdentify ? commands_of_step(now) : deletions_;
-  // The reply needs a deadline. Up to Redis 7.0, a forked child keeps a closed connection open.
+  // Set a deadline for the reply, because a connection that Redis has closed may look open. Up to
+  // Redis 7.0, a forked child process keeps its copy of the socket open.
   reply_by_ = now + seconds(1 + std::int64_t{losses_});
   unanswered_ = commands.size();
   error_.clear();
@@ -143,12 +147,14 @@ bool Checkpoints::on_reply(Instant now, const RedisReply& reply) {
   if (unanswered_ == 0) return false;
   if (reply.kind == RedisReply::Kind::kError && error_.empty()) error_ = reply.text;
   if (--unanswered_ != 0) return true;
-  // Any other error of a deletion means that there was nothing to delete.
+  // The commands that delete unused checkpoints are repeated only after a temporary error. Any
+  // other error is harmless, and means that there was nothing to delete.
   if (!deletions_.empty() && step_ != Step::kIdentify && !refuses_all_for_now(error_)) {
     deletions_.clear();
     return true;
   }
-  // A Redis that has restarted may hold less than the next checkpoint would claim.
+  // Write no checkpoint if the run id has changed. A restarted Redis may have lost writes, and the
+  // checkpoint would wrongly claim that the data includes them.
   if (step_ == Step::kIdentify && !refuses_all_for_now(error_) &&
       info_value(reply.text, "run_id") != lead_.run_id)
     return false;
@@ -198,8 +204,9 @@ void Checkpoints::on_refused(Instant now, const std::string& error) {
     pause_until_ = now + kCheckpointPause;
     return;
   }
-  // Each denied command adds to ACL LOG, so a refused FUNCTION LIST is seldom retried while the key
-  // works.
+  // Fall back to the next way of storing a checkpoint, and try the preferred way again later. After
+  // a refused FUNCTION LIST, wait much longer, because each denied attempt adds an entry to ACL
+  // LOG.
   restart_at_ = now + (step_ == Step::kReadLibrary ? seconds(300) : kRetryAfter);
   if (step_ == Step::kReadLibrary || step_ == Step::kLibrary) {
     step_ = Step::kReadKey;

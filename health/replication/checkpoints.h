@@ -30,21 +30,23 @@ struct CheckpointNeeds {
 
   friend bool operator==(const CheckpointNeeds&, const CheckpointNeeds&) = default;
 };
-// `nodes` has this node and all others that gossip knows. While a voter's needs are unknown,
-// checkpoints stay wanted if they were `written_so_far`.
+// Combines the needs of all members. `nodes` holds this node and all others that gossip knows.
+// `written_so_far` says whether checkpoints have been written until now. If so, they stay wanted as
+// long as the needs of some voter are unknown.
 CheckpointNeeds checkpoint_needs(const std::vector<const NodeRecord*>& nodes,
                                  const std::vector<std::string>& voters, bool written_so_far);
 
-// Follows the replication stream from a checkpoint's offset, until the first write of a client.
+// Watches the replication stream after a checkpoint's offset, until the first write of a client.
+// Until then the data is unchanged, so no new checkpoint is needed.
 class QuietStream {
  public:
   // `own` is the command that stores the checkpoint. It runs in `database` or in database 0.
   QuietStream(std::uint64_t offset, const std::vector<std::string>& own, int database);
 
-  // `bytes` end at `offset`. Returns false if they may hold a client's write, or the stream has a
-  // gap.
+  // Takes the stream's next `bytes`, which end at `offset`. Returns false if they may hold a
+  // client's write, or if some bytes of the stream were missed.
   bool feed(std::uint64_t offset, std::string_view bytes);
-  // Up to here the data is the same as at the checkpoint's offset.
+  // Returns the replication offset up to which the data is the same as at the checkpoint.
   std::uint64_t end() const { return end_; }
 
  private:
@@ -77,8 +79,9 @@ class Checkpoints {
   Checkpoints(Lead lead, std::uint64_t offset) : lead_(std::move(lead)), seen_(offset) {}
 
   const Lead& lead() const { return lead_; }
-  // A form that some member could not store stays ruled out, because gossip loses that information
-  // when the member restarts.
+  // Updates the members' needs. Once a member was unable to store the function library, or lacked a
+  // database, that choice stays ruled out even if `needs` allows it again. The reason is that
+  // gossip loses this information when the member restarts.
   void set_needs(const CheckpointNeeds& needs);
   // Takes the next `bytes` of the replication stream, which end at `offset`.
   void on_stream(std::uint64_t offset, std::string_view bytes);
@@ -93,7 +96,7 @@ class Checkpoints {
   Commands take(Instant now);
   // Returns false if the connection is of no use. The owner then closes it, and calls on_lost().
   bool on_reply(Instant now, const RedisReply& reply);
-  // The connection has ended, or could not be made.
+  // Call when the connection to Redis has ended, or could not be made.
   void on_lost(Instant now, std::string_view reason);
 
   bool writes() const { return needs_.wanted && trouble_.empty(); }
@@ -106,11 +109,13 @@ class Checkpoints {
   Position last_covering(std::uint64_t offset) const;
 
  private:
-  // A form is used only if it can be read back. kScript sets the key when memory is full.
+  // The next request to Redis. kIdentify checks the run id. kReadLibrary and kReadKey test that a
+  // checkpoint in that form could be read back, before kLibrary or kKey writes one. kScript sets
+  // the key from a script, which works even when Redis's memory is full.
   enum class Step : std::uint8_t { kIdentify, kReadLibrary, kLibrary, kReadKey, kKey, kScript };
   struct Written {
     std::uint64_t offset = 0;  // the offset that the checkpoint names
-    std::uint64_t covers = 0;  // QuietStream::end()
+    std::uint64_t covers = 0;  // no client wrote between `offset` and this offset
     std::uint64_t end = 0;     // a replica that has reached this offset holds the checkpoint
   };
 
@@ -141,7 +146,8 @@ class Checkpoints {
   std::optional<Written> sent_;
   // The newest checkpoint that enough members hold, followed by all later ones.
   std::deque<Written> written_;
-  // Follows the stream after the newest checkpoint, sent or written. Unset if another one is due.
+  // Watches the stream for a client's write after the newest checkpoint, which may still await
+  // Redis's reply. Unset if a new checkpoint is needed.
   std::optional<QuietStream> quiet_;
 };
 

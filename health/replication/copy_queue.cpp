@@ -13,8 +13,9 @@ namespace {
 constexpr unsigned kVoterFailuresMax = 3;
 
 constexpr Duration kTellProgressEvery = seconds(5);
-// REDIS: a waiting connection needs regular traffic. A replica gives up after repl-timeout, which
-// may be a few seconds, and a primary closes an idle client after `timeout`.
+// How often a queued replica is told that it still waits. REDIS: the connection needs this regular
+// traffic. A replica gives up after repl-timeout, which may be a few seconds, and a primary closes
+// an idle client after `timeout`.
 constexpr Duration kTellWaitingEvery = milliseconds(500);
 // A copy that averages less than kUsefulBytesPerMs over kPatience no longer blocks other copies.
 constexpr Duration kPatience = seconds(60);
@@ -180,12 +181,14 @@ CopyQueue::Copy* CopyQueue::next_in_turn(Instant now) {
   return reader;
 }
 
-// Aborts the copies of non-voters (readers) if `next` is a voter that has waited long enough.
-// REDIS: it forks for one copy at a time, and a diskless copy keeps the fork until all is sent. So
-// admitting the voter beside a reader, even a `slow` one, would gain nothing.
+// Aborts the copies to non-voters (readers) if `next` is a voter that has waited long enough.
+// REDIS: the server runs only one forked child at a time, and the child of a diskless copy lives
+// until all data is sent. So the voter's copy cannot start while a reader's copy runs, however
+// slow.
 void CopyQueue::make_way(Instant now, const Copy& next) {
   if (readers_.contains(next.node) || next.progress.since(now) < kVoterWaits) return;
-  // A voter whose copies keep breaking would keep a reader from ever getting its own.
+  // Stop aborting copies for a voter whose own copies keep failing. Otherwise its retries would
+  // keep the non-voters from ever finishing a copy.
   if (failures_[next.node] >= kVoterFailuresMax) return;
   for (Copy& each : copies_) {
     const bool in_the_way = each.state != CopyState::kWaits && readers_.contains(each.node);

@@ -61,9 +61,10 @@ class CopyQueue {
     std::uint64_t waited = 0;
   };
 
-  // The members that have no vote and want none. All others count as voters.
+  // Sets the readers: the members that have no vote and want none. All others count as voters.
   void set_readers(std::set<std::string> nodes) { readers_ = std::move(nodes); }
-  // Whether too few replicas are in sync for a `quorum` write. No copy is put off then.
+  // Sets whether too few replicas are in sync for a `quorum` write. While that is so, even a
+  // replica that keeps falling out of the backlog gets its copy without the usual pause.
   void set_short_of_replicas(bool is_short) { short_of_replicas_ = is_short; }
   // A replica needs a full copy.
   void on_want(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
@@ -75,7 +76,8 @@ class CopyQueue {
   // `share` is the fraction (0 to 1) of the running copy that Redis has written. If Redis reports
   // none, pass 0. Progress is then estimated from `dataset_bytes`, the data's size in memory.
   void on_share(double share, std::uint64_t dataset_bytes = 0);
-  // These replicas have a nearer source, or may have one in a moment (tunnel_tree.h).
+  // Sets the replicas that get their copy from a nearer source, or may soon do so (tunnel_tree.h).
+  // The queue skips these replicas.
   void on_elsewhere(Instant now, std::set<std::string> nodes);
   // Sets the nodes whose Redis is too old to load a copy of this node's Redis.
   void on_too_old(Instant now, std::set<std::string> nodes);
@@ -125,7 +127,8 @@ class CopyQueue {
     Instant copied;
     Duration pause;  // the wait after `copied` if the replica falls out of the backlog again
   };
-  std::map<std::string, Fall> falls_;  // by node: its last copy after falling out of the backlog
+  // For each node, the last full copy that it needed because it had fallen out of the backlog.
+  std::map<std::string, Fall> falls_;
   bool short_of_replicas_ = false;
   std::uint64_t dataset_bytes_ = 0;
   double copied_per_byte_ = 1;  // the last copy's size divided by the data's size in memory

@@ -24,7 +24,8 @@ class CopyRetry {
     failures_ = 0;
     pauses_.reset();
   }
-  // The connection has ended, or been refused. `random`: any 64 random bits.
+  // Call when the connection has ended or was refused. That counts as a failure if a copy was under
+  // way. `random` is any 64 random bits, for the jitter of the pause.
   void on_end(Instant now, std::uint64_t random) {
     if (!std::exchange(under_way_, false)) return;
     if (++failures_ > 1) next_at_ = now + pauses_.next(random);

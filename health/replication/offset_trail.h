@@ -17,13 +17,14 @@ class OffsetTrail {
     std::uint64_t offset = 0;
   };
 
-  // `now` never goes back. Forgets the samples that are older than `kept`, but for the last two.
+  // Records that the primary is at `offset`. `now` must not decrease between calls. Samples older
+  // than `kept` are dropped, but the last two always remain.
   void add(Instant now, std::uint64_t offset, Duration kept) {
     samples_.push_back({now, offset});
     while (samples_.size() > 2 && samples_.front().at + kept < now) samples_.pop_front();
   }
   void clear() { samples_.clear(); }
-  // Null without a sample.
+  // Returns the newest sample, or null if there is none.
   const Sample* last() const { return samples_.empty() ? nullptr : &samples_.back(); }
   // Returns the last offset recorded up to `when`, or the oldest if all are later, or 0 if there is
   // none.

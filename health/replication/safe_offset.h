@@ -35,8 +35,9 @@ class SafeOffset {
   void forget(std::string_view node);
 
   std::uint64_t epoch() const { return epoch_; }
-  // Position{} until enough voters have reported in this epoch. Offset 0 is not safe by itself: a
-  // history may begin there with data that only the primary has, such as a backup or an AOF.
+  // Returns the safe offset with its epoch, or Position{} until enough voters have reported in this
+  // epoch. Even offset 0 needs those reports, because the primary may begin there with data that no
+  // replica has yet, loaded from a backup or an AOF.
   Position get() const { return safe_ ? Position{epoch_, *safe_} : Position{}; }
 
  private:
@@ -45,8 +46,8 @@ class SafeOffset {
   std::uint64_t epoch_ = 0;
   std::size_t replicas_ = 0;  // how many replicas must hold a write
   std::uint64_t written_ = 0;
-  // The offset of each node that counts. It is nullopt before a report, which sorts below any
-  // offset.
+  // The last reported offset of each node that counts for `quorum` writes. A node that has not
+  // reported has nullopt, which compares lower than any offset.
   std::map<std::string, std::optional<std::uint64_t>, std::less<>> applied_;
   std::optional<std::uint64_t> safe_;
 };

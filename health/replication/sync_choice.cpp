@@ -31,7 +31,8 @@ SyncChoice judge_sync(const SyncAsk& ask, const SyncHistory& history) {
     choice.reason = SyncReason::kFirstCopy;
   } else if (!equal_ignoring_case(ask.replid, history.replid) &&
              !equal_ignoring_case(ask.replid, history.replid2)) {
-    // A newly started Redis sends its own replication id with offset 1.
+    // A newly started Redis sends its own replication id with offset 1. That counts as a first
+    // copy, since such a replica has no history yet.
     choice.reason = ask.offset <= 1 ? SyncReason::kFirstCopy : SyncReason::kOtherHistory;
   } else if (!equal_ignoring_case(ask.replid, history.replid) &&
              ask.offset > history.second_offset) {

@@ -28,7 +28,7 @@ enum class SyncReason : std::uint8_t {
   kNoBacklog = 7,
 };
 
-// PSYNC's arguments. A bare SYNC asks for `replid` "?".
+// The arguments of a replica's PSYNC. The older command SYNC is represented by the `replid` "?".
 struct SyncAsk {
   std::string replid;
   std::int64_t offset = -1;  // the first byte that the replica lacks
@@ -42,7 +42,8 @@ struct SyncHistory {
   std::uint64_t first_byte = 0, held_bytes = 0;  // the backlog's first offset and its length
   std::uint64_t end = 0;                         // master_repl_offset
 };
-// `info`: INFO's reply, with or without its header.
+// Parses a reply to INFO, with or without its RESP header. Returns nothing if the reply lacks the
+// replication id or the offset.
 std::optional<SyncHistory> read_sync_history(std::string_view info);
 
 struct SyncChoice {
@@ -57,7 +58,8 @@ struct SyncChoice {
   friend bool operator==(const SyncChoice&, const SyncChoice&) = default;
 };
 SyncChoice judge_sync(const SyncAsk& ask, const SyncHistory& history);
-// For people: "offset 1200 is before the backlog's first byte 5000".
+// Returns the reason for `choice` as a text for operators, such as "offset 1200 is before the
+// backlog's first byte 5000".
 std::string explain(const SyncChoice& choice);
 
 // A status message from the primary's end of a tunnel to the replica's end, outside the stream.

@@ -104,9 +104,11 @@ void SyncGate::judge_copy() {
 void SyncGate::judge(std::string_view line) {
   if (verdict_ == SyncVerdict::kFull) return;
   if (line.ends_with('\r')) line.remove_suffix(1);
-  // PING comes before AUTH, so NOAUTH is a good answer to it.
+  // Record a refused login, but ignore the first reply. It answers the PING that a replica sends
+  // before AUTH, so NOAUTH is normal there.
   if (std::exchange(pinged_, true) && is_login_refusal(line)) login_error_ = line.substr(1);
-  // Compare only prefixes, as a replica does. It would take "+CONTINUED" for "+CONTINUE".
+  // Compare only prefixes, because a Redis replica does the same. For example, it would accept
+  // "+CONTINUED" as "+CONTINUE", so an exact comparison would let that line pass unchecked.
   if (line.starts_with(kFullSync)) {
     take_until(line, ' ');  // skip the first word, as Redis does; the replication id follows
     const std::string replid(take_until(line, ' '));

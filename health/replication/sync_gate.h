@@ -21,14 +21,15 @@ enum class SyncVerdict : unsigned char {
   kHandshake,  // PSYNC has not been answered
   kPartial,    // +CONTINUE was accepted
   kFull,       // +FULLRESYNC with the expected replication id was accepted
-  kRefused,    // cut the tunnel; why() says what was seen
+  kRefused,    // the caller must close the connection; why() gives the reason
 };
 
 class SyncGate {
  public:
   // `replid` is the epoch's replication id, the only one accepted. `announced` is the "host port"
-  // that the replica must announce, or empty to accept any replica. That check is needed because
-  // another node's Redis may still dial this loopback port, if its own tunnel had the port before.
+  // that the replica must announce, or empty to accept any replica. The address is checked because
+  // this loopback port may earlier have belonged to another node's tunnel on the same machine. That
+  // node's Redis may still connect to it.
   explicit SyncGate(std::string replid, std::string announced = {});
 
   // Reads the replica's commands to learn the address that it announces. All of `bytes` may pass.
@@ -36,7 +37,8 @@ class SyncGate {
   // Sets the newest RDB version that the replica loads (server_release.h), and its release's name
   // for messages.
   void set_release(unsigned copy_format, std::string name);
-  // A full copy that was taken before this replication offset is refused.
+  // Makes the gate refuse a full copy that was taken before this replication offset. Such a copy
+  // would erase writes that the replica has in its files.
   void set_offset_to_keep(std::uint64_t offset) { offset_to_keep_ = offset; }
   // Takes bytes from the primary, and returns how many may be forwarded now. That is fewer than all
   // after a refusal, or while a copy's header is held back. Once the header is accepted,

@@ -71,9 +71,9 @@ class SyncMeter {
  public:
   enum class Phase : std::uint8_t {
     kHandshake,
-    kPartial,  // +CONTINUE: bytes() of the stream have come since
+    kPartial,  // the primary has sent +CONTINUE; bytes() counts the stream since then
     kFull,     // +FULLRESYNC; the copy has not begun
-    kCopying,  // bytes() of total() (0: not known) have come
+    kCopying,  // the copy is arriving; total() is its size, or 0 if unknown
     kCopied,   // the whole copy has arrived
   };
   void feed(std::string_view bytes);

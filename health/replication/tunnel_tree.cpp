@@ -38,8 +38,9 @@ void TunnelTree::on_copy_wanted(Instant now, std::string_view node, std::uint64_
   const auto found = links_.find(node);
   if (found == links_.end() || !found->second.source.empty()) return;
   Link& link = found->second;
-  // A member that was just moved to the primary may turn out to need a full copy. Do not send it
-  // away to spare the primary, or it would move back and forth.
+  // A large copy normally comes from a replica, to spare the primary. Make an exception for a
+  // member that was just moved to the primary and then turned out to need a full copy. Otherwise
+  // that member would move back and forth.
   const bool sent_here = link.was_in_sync && now < link.since + times_.apart;
   link.asks = true;
   link.large = dataset_bytes >= kSparingCopyBytesMin && !sent_here;
@@ -68,12 +69,14 @@ void TunnelTree::take_in(Instant now) {
       link.since = now;
       link.maybe.insert(std::string());
     }
-    // A suspected member that still reports counts as present, since most suspicions are refuted.
+    // A member that gossip suspects of being down counts as present if it still reports to the
+    // leader, since most such suspicions turn out to be wrong.
     const bool present = node.alive || node.heard;
     if (present && !link.present && !fit(node)) link.placed = false;
     link.present = present;
     if (node.in_sync) link.held = node.votes ? node.offset : 0;
-    // While a request for a copy is open, a report of being in sync may be out of date.
+    // Forget the member's request for a copy once the member is in sync. But not while that request
+    // still awaits a source: the report of being in sync may then be older than the request.
     if (fit(node) && !link.asks) link.asked = kNever;
     if (!node.heard) {
       link.settled = false;
@@ -95,8 +98,9 @@ void TunnelTree::take_in(Instant now) {
   for (const TreeNode& node : sight_.nodes) watch(now, node);
 }
 
-// Tracks how long `node` has gone without data or a place in a moving queue, and counts its broken
-// copies.
+// Updates the two signs that the source of `node` is failing. `missing_since` tells how long the
+// node has neither received data nor waited in a queue that advances. `broken_before` is the
+// baseline for counting the node's interrupted copies.
 void TunnelTree::watch(Instant now, const TreeNode& node) {
   Link& link = links_.at(node.id);
   const bool there = fit(node) && link.settled;
@@ -113,9 +117,9 @@ void TunnelTree::watch(Instant now, const TreeNode& node) {
     link.broken_before = node.copies_broken;
 }
 
-// Whether `source` is sending a full copy to some member, or is about to. Queued members wait as
-// long as that holds. A member whose copy never begins times out itself, so a stuck queue is left
-// eventually.
+// Whether `source` is sending a full copy to some member, or is about to. While that is so, the
+// members queued at `source` do not time out. They still cannot wait forever: if the first member's
+// copy never begins, that member times out and leaves the source.
 bool TunnelTree::is_busy(const std::string& source) const {
   return std::ranges::any_of(sight_.nodes, [&](const TreeNode& each) {
     const Link& link = links_.at(each.id);
@@ -129,7 +133,8 @@ std::string TunnelTree::lost(Instant now, const std::string& source, bool copies
   if (node == nullptr || (!node->alive && !node->heard)) return source + " is gone";
   if (node->leaving) return source + " is about to leave";
   const Link& link = links_.at(source);
-  // The order, a new link, Redis's handshake and the report take about eight round trips.
+  // A source that was itself just moved gets time to come back in sync. Sending the order,
+  // connecting, Redis's handshake and reporting back take about eight round trips in total.
   const Duration moving = std::max(times_.moving, Duration{8 * node->round_trip.ms});
   const bool moves = link.version != 0 && now < link.since + moving;
   const bool just_begun = now < began_ + moving + moving;
@@ -162,18 +167,20 @@ std::string TunnelTree::why_no_data(Instant now, const TreeNode& node) const {
   return leads_to_itself(node.id) ? link.source + " feeds from it" : std::string();
 }
 
-// Whether `node` is out of sync and has more data than `source`, as a former primary may have.
-// A full sync from a lagging source would erase the `quorum` writes in a restarted voter's files
-// (I5). Such a voter reports its checkpoint. It may have none, or not have been heard yet, so the
-// offset that it reported when it was last in sync (`held`) counts as well.
+// Whether `node` is out of sync and has more data than `source`, as a former primary may have. A
+// full sync from a lagging source would erase the `quorum` writes in a restarted voter's files
+// (I5). Such a voter reports the offset of its last checkpoint. But the voter may have no
+// checkpoint, or may not have reported yet. So the offset that it reported when it was last in sync
+// (`held`) counts as well.
 bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const {
   const TreeNode* feeder = find(source);
   return !node.in_sync && !node.copying && feeder->heard &&
          std::max(node.offset, links_.at(node.id).held) > feeder->offset;
 }
 
-// Whether the chain of sources from `node` is a ring. Orders never create one, but a new leader
-// adopts the sources that members report, and all members of a ring report a working link.
+// Whether following the sources from `node` leads back to `node`. This leader's orders never create
+// such a ring, but a new leader adopts whatever sources the members report. No other check would
+// notice a ring, because all its members report a working link.
 bool TunnelTree::leads_to_itself(const std::string& node) const {
   std::string at = links_.at(node).source;
   for (std::size_t hops = 0; hops <= links_.size() && at != node; ++hops) {
@@ -185,8 +192,9 @@ bool TunnelTree::leads_to_itself(const std::string& node) const {
   return at == node;
 }
 
-// Picks the candidate that is to feed `dependants`. Voters are preferred, since some must replicate
-// from the primary anyway. Next comes the candidate that feeds the most already, so that few move.
+// Picks the candidate from which `dependants` are to replicate. Voters are preferred, since some
+// voters must replicate directly from the primary anyway. Among equals, the candidate that is
+// already the source of the most dependants wins, so that few of them have to move.
 std::string TunnelTree::head_of(const Names& candidates, const Names& dependants) const {
   const auto rank = [&](const std::string& id) {
     const auto is_fed = [&](const std::string& each) { return links_.at(each).source == id; };
@@ -218,7 +226,8 @@ TunnelTree::Wanted TunnelTree::wanted() const {
     if (region == sight_.region) continue;
     const std::string first = head_of(of_zones, of_zones);
     for (const std::string& id : of_zones) want[id] = id == first ? std::string() : first;
-    // Members of a zone without a fit member replicate from the region's head, `first`.
+    // If a zone has no healthy, in-sync member to act as its source, its members replicate from
+    // `first`, the member that receives the stream for the whole region.
     for (const TreeNode& node : sight_.nodes) {
       const bool alone = node.region == region && want[node.id].empty() && node.id != first;
       if (alone && node.able) want[node.id] = first;
@@ -238,7 +247,9 @@ TunnelTree::Names TunnelTree::fit_and_direct() const {
 }
 
 // Whether the voters in `direct` suffice for `quorum` writes after losing any one of them, or any
-// zone but the primary's. The check never demands more voters than are fit.
+// zone but the primary's. `direct` lists the voters that replicate directly from the primary. If
+// too few voters are alive and in sync for that goal, it is enough that all of them are in
+// `direct`.
 bool TunnelTree::enough_direct(const Names& direct) const {
   const std::size_t needed = sight_.direct_needed;
   if (needed == 0 || defective(Defect::kTooFewDirect)) return true;
@@ -272,8 +283,8 @@ void TunnelTree::keep_enough_direct(Wanted& want) const {
     return std::pair(!links_.at(node->id).source.empty(), node->region != sight_.region);
   };
   std::ranges::stable_sort(others, {}, rank);
-  // Prefer a voter that makes `direct` sufficient. Another voter from a well-covered zone would
-  // not.
+  // Add voters to `direct` until there are enough. Prefer a voter whose addition alone is enough.
+  // Not every voter helps: one more in the same zone does not protect against losing that zone.
   while (!enough_direct(direct) && !others.empty()) {
     auto chosen = std::ranges::find_if(others, [&](const TreeNode* each) {
       Names with_it = direct;
@@ -325,14 +336,16 @@ void TunnelTree::place(Instant now, const Wanted& want) {
   }
 }
 
-// Chooses a source for each member that asks for a full copy, regardless of its first placement. So
-// a Redis that restarts empty beside a healthy neighbour is not copied across regions.
+// Chooses a source for each member that asks for a full copy, even if place() has already handled
+// that member. For example, a Redis that restarts empty then gets its copy from a healthy member
+// nearby, and not from a primary in another region.
 void TunnelTree::place_copies(Instant now, const Wanted& want) {
   for (const TreeNode& node : sight_.nodes) {
     Link& link = links_.at(node.id);
     if (!link.asks) continue;
-    // Keep waiting while a neighbour receives its copy, since Redis itself ends a stalled one. Do
-    // not wait for a neighbour whose copy has broken before, as that may happen again.
+    // While a nearby member is receiving a copy, restart this member's wait, so that it can copy
+    // from that neighbour afterwards. This needs no timeout, since Redis itself aborts a stalled
+    // copy. Do not wait for a neighbour whose copy has broken before, as that may happen again.
     const auto is_copied = [&](const TreeNode& each) {
       const std::uint64_t broken = links_.at(each.id).broken_before.value_or(0);
       return each.copying && each.copies_broken <= broken && is_near(now, each, node);

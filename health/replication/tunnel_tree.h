@@ -18,6 +18,9 @@
 //     enough voters, those writes survive the loss of any one such voter, or of one other zone.
 //
 // Pure; used by the leader.
+//
+// A member's *source* is the node that it replicates from. An *order* (TreeOrder) tells a member to
+// change its source. A *head* is the member that passes the stream on within its zone or region.
 #pragma once
 
 #include <cstddef>
@@ -51,7 +54,7 @@ struct TreeNode {
   // leader.
   std::uint64_t version = 0;
   std::string source;     // the source that the member reports
-  Duration round_trip{};  // from the leader
+  Duration round_trip{};  // the round-trip time between the leader and this member
 };
 
 struct TreeSight {
@@ -59,7 +62,8 @@ struct TreeSight {
   std::vector<TreeNode> nodes;  // by id, each once
   // How many voters must be in sync directly from the primary for `quorum` writes to succeed.
   std::size_t direct_needed = 0;
-  // If false, all members move to the primary, provided that the move interrupts nothing.
+  // Whether members should replicate from each other at all. If false, each member is moved back to
+  // the primary as soon as that move is safe.
   bool wanted = true;
   // Set during a switchover or a change of voters. No member is then moved just to save traffic.
   bool quiet = false;
@@ -82,13 +86,13 @@ struct TreeTimes {
   Duration moving = milliseconds(500);  // How long a member may be without a link after a move.
   // How long a member may receive neither a stream nor a copy before it leaves its source.
   Duration patience = milliseconds(10'000);
-  // How long a member then avoids the source that has failed it.
+  // How long a member avoids a source that it has left because no data came from there.
   Duration shun = milliseconds(60'000);
 };
 
 class TunnelTree {
  public:
-  // `now`: when the epoch began.
+  // `now` is the time at which the epoch began.
   explicit TunnelTree(Instant now, TreeTimes times = {}) : times_(times), began_(now) {}
 
   std::vector<TreeChange> update(Instant now, const TreeSight& sight);
@@ -112,11 +116,13 @@ class TunnelTree {
     std::set<std::string, std::less<>> maybe;
     bool settled = false;
     bool present = false;
-    bool placed = false;     // place() has handled the member since it appeared
-    Instant asked = kNever;  // when the member first asked for a full copy since it was in sync
-    bool asks = false;       // the member needs a full copy whose source is not chosen yet
-    bool large = false;      // the copy is so large that a replica should provide it
-    // Since when the member has been out of sync with no copy in prospect.
+    bool placed = false;  // place() has handled the member since it appeared
+    // The time of the member's first request for a full copy since it was last in sync, or kNever.
+    Instant asked = kNever;
+    bool asks = false;   // the member needs a full copy whose source is not chosen yet
+    bool large = false;  // the copy is so large that a replica should provide it
+    // The time since which the member has been out of sync, while neither receiving a full copy nor
+    // waiting in a queue that advances. kNever if the member is in sync or suspected to be down.
     Instant missing_since = kNever;
     // The part of TreeNode::copies_broken that is not blamed on the current source.
     std::optional<std::uint64_t> broken_before;
