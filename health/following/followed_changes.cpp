@@ -7,13 +7,15 @@
 
 namespace azimuth {
 
-// slave0:ip=10.0.0.2,port=6379,state=online,offset=1234,lag=0
+// INFO lists each replica in a line such as
+// `slave0:ip=10.0.0.2,port=6379,state=online,offset=1234,lag=0`.
 std::vector<Endpoint> unknown_replicas(std::string_view info, const Topology& topology) {
   std::vector<Endpoint> unknown;
   const InfoFields fields(info);
   for (const auto& [key, line] : fields.all()) {
     if (!key.starts_with("slave")) continue;
-    // A tool such as redis-cli --replica has no users, and announces port 0.
+    // Skip an entry without a valid address. A tool such as `redis-cli --replica` announces port 0,
+    // and has no users that a change would need to reach.
     const auto at = announced_address(named_part(line, "ip", ','), named_part(line, "port", ','));
     if (at) unknown.push_back(*at);
   }
@@ -39,13 +41,16 @@ std::string why_follower_locked_out(const config::Value& user,
   const auto why_after = [&](const std::vector<std::string>& applied) {
     return config::why_locked_out(before, applied, {password}, hash);
   };
-  // Allow the change if the current rules already seem to reject the login, as with a cloud token.
-  // Such a login cannot be checked.
+  // Allow the change if it keeps the login working. Also allow it if even the current rules seem to
+  // reject the login. The server then authenticates azimuth in some other way, such as by a cloud
+  // provider's token, so the change's effect cannot be predicted.
   if (!why_after({}).empty() || why_after(rules).empty()) return {};
   std::vector<std::string> with_any_password = rules;
   with_any_password.emplace_back("nopass");
   if (std::string why = why_after(with_any_password); !why.empty()) return why;
-  // Unlike a cluster's members, followers do not learn a new password from the command.
+  // The change only removes azimuth's password. It is refused even if it gives a new one in plain
+  // text, because nodes in follow mode, unlike cluster members, do not learn passwords from
+  // commands.
   if (password.empty())
     return "azimuth has no password. First give it a user of its own (redis.username)";
   return "azimuth would know none of its passwords. Add the new one with ACL SETUSER, give it to "

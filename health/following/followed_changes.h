@@ -13,8 +13,9 @@
 namespace azimuth {
 
 // Returns the replicas that the primary's INFO replication (`info`) lists but `topology` lacks.
-// Behind NAT the addresses differ, and only the counts can be compared. So a non-empty result may
-// also contain known members.
+// Behind NAT, the primary lists a replica under another address than azimuth knows. So the result
+// is empty unless there are more unmatched addresses than unmatched members that are ready. A
+// non-empty result holds all unmatched addresses, some of which may belong to known members.
 std::vector<Endpoint> unknown_replicas(std::string_view info, const Topology& topology);
 
 // Returns why the ACL `rules` would lock azimuth out, or an empty string. Azimuth logs in with

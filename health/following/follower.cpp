@@ -13,8 +13,9 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kFollowedTextBytesMax = 200;
-// Nodes in follow mode do not know each other. Each assumes that this many nodes share the
-// primary's budget of kCountedReadsMax.
+// Nodes report reads at replicas to the primary, so that it does not evict those keys as unused.
+// All nodes together may report kCountedReadsMax keys per second. Nodes in follow mode do not know
+// each other, so each assumes that this many nodes share that budget.
 constexpr std::uint32_t kFollowersAssumed = 16;
 
 bool forks_from(const FollowedServer& later, const FollowedServer& earlier) {
@@ -98,10 +99,11 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
       server.promoted_at.reset();
       server.fed_by.reset();
     }
-    // CONFIG RESETSTAT clears total_net_repl_input_bytes, so a 0 counts only from a new process.
+    // A server whose total_net_repl_input_bytes is 0 has never been a replica. But CONFIG RESETSTAT
+    // also clears that counter, so trust a 0 only if it was there when the process was first seen.
     if (info.thorough) {
       // If the primary has long been silent, an operator may have promoted a replica by restarting
-      // it.
+      // it. Such a restart counts as a promotion, so it must not set `never_replicated`.
       const bool restarted = run_id != server.state.run_id && !long_silent(primary(), now);
       server.never_replicated = (server.never_replicated || restarted) &&
                                 info_value(info.reply, "total_net_repl_input_bytes") == "0";
@@ -200,7 +202,8 @@ void Follower::note_standings(const FollowedServer& chosen) {
 void Follower::adopt(const FollowedServer& server) {
   const RedisState& state = server.state;
   if (!continues(server)) {
-    // second_repl_offset is the first byte that differs.
+    // second_repl_offset is the first byte after the promotion, so the shared history ends one byte
+    // earlier.
     const std::int64_t fork = std::max<std::int64_t>(state.second_offset, 1) - 1;
     lineage_.begin(state.replid, state.replid2, static_cast<std::uint64_t>(fork));
     if (const auto& verdict = panel_.verdict()) last_.named = verdict->primary.address;
@@ -286,7 +289,8 @@ Topology Follower::topology() const {
   }
   topology.holding = holding_;
   topology.process = leader->state.run_id;
-  // A primary that runs a long script refuses INFO, and SCRIPT KILL must still get through.
+  // Do not verify new connections with INFO while the primary answers with errors. A primary that
+  // runs a long script refuses INFO, and a client's SCRIPT KILL must still get through.
   topology.provable =
       leader->provable && leader->contact != Contact::kRefuses && !lineage_.replid().empty();
   if (leader->state.evicts_unused) topology.counted_reads = kCountedReadsMax / kFollowersAssumed;
@@ -347,8 +351,8 @@ const FollowedServer* Follower::choose_with_sentinels(Instant now) {
     if (ahead && now - unsettled_at_ < kPatience) return current;
   }
   if (is_replaced(*named) && !panel_.confirmed()) return nullptr;
-  // Do not choose the named primary during its failover. It may have restarted empty, and is about
-  // to be replaced.
+  // Do not choose the primary that the Sentinels name while they are failing it over. That server
+  // may have restarted empty, and is about to be replaced.
   return named->leads() && !panel_.failing_over() ? named : nullptr;
 }
 
@@ -363,7 +367,8 @@ const FollowedServer* Follower::choose_among_nodes(Instant now) const {
   if (current != nullptr && (is_superseded(*current) || long_refusing(*current, now))) {
     current = nullptr;
   }
-  // A replaced primary is the last resort, but not while its successor is back or loads its data.
+  // If there has long been no primary, accept even one that was replaced earlier. Do not do so if
+  // its successor (`last`) answers as a primary again, even if that successor is still loading.
   const FollowedServer* const last = find(last_.address);
   const bool last_resort = current == nullptr && long_vacant(now) &&
                            (last == nullptr || !last->answers() ||
@@ -391,7 +396,8 @@ const FollowedServer* Follower::choose_among_nodes(Instant now) const {
 
   const FollowedServer* const lone = only(eligible);
   if (lone == nullptr || !credible(*lone)) return nullptr;
-  // A replica that holds another history may be promoted at any moment.
+  // Wait before choosing the only primary if another server holds a known history that differs from
+  // that primary's. The other server may be a replica that is about to be promoted.
   const bool rivals = any([&](const FollowedServer& each) {
     return each.answers() && each.state.replid != lone->state.replid &&
            lineage_.knows(each.state.replid);
@@ -399,8 +405,9 @@ const FollowedServer* Follower::choose_among_nodes(Instant now) const {
   return rivals && !long_vacant(now) ? nullptr : lone;
 }
 
-// Returns the primary of the current history, or null. A silent primary keeps its place, because a
-// slow command looks the same. Once dropped, a primary must answer to be chosen again.
+// Returns the primary of the current history, or null. A primary that does not answer is kept,
+// because it may only be running a slow command. Once dropped, a primary must answer to be chosen
+// again.
 const FollowedServer* Follower::incumbent() const {
   const FollowedServer* const last = primary();
   if (last != nullptr && last->contact != Contact::kDown &&
@@ -425,7 +432,8 @@ const FollowedServer* Follower::named_server() const {
 }
 
 // Whether the server is the last primary's process, with the same history. Its replication id may
-// differ: Redis takes a new one, without a parent, when it creates or frees its backlog.
+// differ: Redis takes a new one, without setting `master_replid2`, when it creates or frees its
+// backlog.
 bool Follower::continues(const FollowedServer& server) const {
   const RedisState& state = server.state;
   if (lineage_.starts().empty() || state.run_id != last_.run_id) return false;

@@ -36,7 +36,8 @@ struct FollowedServer {
   // The following fields come from the server's last answer.
   Instant answered_at = {};
   std::string reached = {};  // its numeric address
-  // Azimuth can verify a connection's server with INFO, and then log out again.
+  // True if azimuth can check which server a new connection has reached. For that it must be able
+  // to run INFO on the connection, and then log out again.
   bool provable = false;
   // The server is the only one configured, and its INFO replication has shown no role. Its history
   // is therefore unknown, and only a full INFO is useful.
@@ -47,8 +48,9 @@ struct FollowedServer {
   std::vector<std::uint64_t> acknowledged = {};
   // When the server was first seen as a primary. Cleared when the server restarts.
   std::optional<Instant> promoted_at = {};
-  // This process is known never to have been a replica. So it was not promoted, though from Redis 7
-  // on it names the history of the snapshot that it has loaded as its `master_replid2`.
+  // True if this process is known never to have been a replica, and so cannot have been promoted.
+  // `master_replid2` alone would mislead: since Redis 7, a server that restarts from a snapshot
+  // sets that field just as a promoted replica does.
   bool never_replicated = false;
   // Azimuth chose another primary over this server, and this server has not been a replica since.
   // Unlike a replication id, the flag survives the server's restart.
@@ -63,7 +65,8 @@ struct FollowedServer {
     return this == &other || (!state.run_id.empty() && state.run_id == other.state.run_id);
   }
   bool answers() const { return contact == Contact::kAnswers; }
-  // A loading server does not count, because it has not read its replication id yet.
+  // Whether the server answers and reports the primary role. A server that is still loading does
+  // not count, because it has not read its replication id yet.
   bool leads() const { return answers() && state.role == RedisRole::kMaster && !state.loading; }
   bool replicates(std::string_view replid) const {
     return answers() && state.role == RedisRole::kReplica && state.link_up && !replid.empty() &&
@@ -76,9 +79,9 @@ bool lacks_command(std::string_view reply);
 
 class Follower {
  public:
-  // How long to wait before resolving an unclear state. This applies to a primary that was
-  // replaced, has no replica or refuses the poll, and to a promotion that the Sentinels do not
-  // confirm.
+  // How long azimuth waits for an unclear state to resolve itself. After this time it accepts a
+  // primary that was once replaced or has no replica, if there is no other. It also drops a primary
+  // that keeps refusing the poll, or whose promotion the Sentinels have not confirmed.
   static constexpr Duration kPatience = seconds(10);
   // The longest that requests are held for a failover that Sentinel has begun.
   static constexpr Duration kFailoverHold = seconds(1);
@@ -104,7 +107,8 @@ class Follower {
   const FollowedServer* find(const Endpoint& address) const;
   // Returns null while there is no primary.
   const FollowedServer* primary() const { return vacant_since_ ? nullptr : find(last_.address); }
-  // The servers that say that they are primaries, each process once.
+  // Returns the servers that report the primary role. A process with several addresses appears
+  // once.
   std::vector<const FollowedServer*> claimants() const;
   // Whether this INFO reply comes from a new primary, rather than the current or a replaced one.
   bool shows_new_primary(std::string_view info) const;
@@ -156,8 +160,9 @@ class Follower {
   Reign last_;
   // Since when there has been no primary. kNever before the first decide().
   std::optional<Instant> vacant_since_ = kNever;
-  Instant unsettled_at_;         // The last time that a failover may have been in progress.
-  Instant hold_until_ = kNever;  // kNever: no failover is announced
+  Instant unsettled_at_;  // The last time that a failover may have been in progress.
+  // The time until which requests are held for Sentinel's failover; kNever if none is under way.
+  Instant hold_until_ = kNever;
   bool holding_ = false;
 };
 

@@ -13,7 +13,8 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kSentinelTextBytesMax = 200;
-// Leaves room for the Sentinels that others list, and for as many again that are no longer listed.
+// The most discovered Sentinel addresses to poll. This leaves room for kDiscoveredMax addresses in
+// the Sentinels' current lists, and for as many again that have dropped out of those lists.
 constexpr std::size_t kDiscoveredSeatsMax = 2 * kDiscoveredMax;
 
 bool is_same_sentinel(const SentinelPanel::Seat& one, const SentinelPanel::Seat& other) {
@@ -21,7 +22,7 @@ bool is_same_sentinel(const SentinelPanel::Seat& one, const SentinelPanel::Seat&
   return !one.reached.empty() && one.reached == other.reached;
 }
 
-// `entry` is from another Sentinel's list.
+// Whether the Sentinel polled at `seat` has the id of `entry`, an item of another Sentinel's list.
 bool has_id_of(const SentinelPanel::Seat& seat, const SentinelReport::Server& entry) {
   return !entry.run_id.empty() && seat.word.id == entry.run_id;
 }
@@ -30,7 +31,7 @@ bool is_at(const SentinelPanel::Seat& seat, const Endpoint& address) {
   return seat.address == address || seat.reached == to_string(address);
 }
 
-// Whether more than half of the addresses in the settings name the primary of `word`.
+// Whether more than half of the configured Sentinels name the same primary as the report `word`.
 bool most_listed_agree(const std::vector<SentinelPanel::Seat>& seats, const SentinelReport& word) {
   const auto agreeing = std::ranges::count_if(seats, [&](const SentinelPanel::Seat& each) {
     return each.listed && each.names(word.primary.address);
@@ -131,6 +132,7 @@ Result<SentinelReport> read_sentinel_report(std::span<const std::string> replies
   word.sentinels = thorough ? read_sentinel_list(replies[3]) : before.sentinels;
   word.id = thorough ? read_sentinel_id(replies[4]) : before.id;
   // From the promotion to the end of a failover, SENTINEL MASTER still describes the old primary.
+  // So use its run id and flags only if it describes the server that get-master-addr-by-name gives.
   if (announced_address(master->host, master->port) == named) {
     word.primary.run_id = master->run_id;
     word.primary_down = master->flags.find("_down") != std::string_view::npos;
@@ -187,7 +189,8 @@ void SentinelPanel::deliberate(Instant now, bool afresh) {
         seat.names(verdict_->primary.address) && seat.word.config_epoch == verdict_->config_epoch;
     if (confirms || seat.word.config_epoch > verdict_->config_epoch) verdict_ = seat.word;
   }
-  // Half is enough, because the other half cannot elect a Sentinel to lead a failover.
+  // It is enough that half of the Sentinels confirm the primary. A failover needs a leader elected
+  // by a majority of the Sentinels, which the other half cannot form.
   const std::size_t voters = count_sentinels([this](const Seat& each) { return is_voter(each); });
   calm_ = confirmed() && 2 * votes_for(*verdict_) >= voters;
   failing_over_ = false;
@@ -203,7 +206,7 @@ void SentinelPanel::deliberate(Instant now, bool afresh) {
 
 // --- votes -------------------------------------------------------------------------------------
 
-// How many different Sentinels have a seat that passes the test.
+// Counts the Sentinels that pass `test`. A Sentinel with several addresses (seats) counts once.
 std::size_t SentinelPanel::count_sentinels(const Test& test) const {
   return static_cast<std::size_t>(std::ranges::count_if(seats_, [&](const Seat& seat) {
     return test(seat) && std::none_of(seats_.data(), &seat, [&](const Seat& earlier) {
@@ -218,8 +221,9 @@ std::size_t SentinelPanel::votes_for(const SentinelReport& word) const {
 
 bool SentinelPanel::confirmed() const { return verdict_ && votes_for(*verdict_) != 0; }
 
-// A Sentinel that has fallen silent may be failing over on the other side of a network partition,
-// so it keeps its vote while another Sentinel lists it.
+// Whether this Sentinel belongs to the total of which calm() requires half. A Sentinel that has
+// stopped answering still does, as long as another Sentinel lists it. It may be running a failover
+// on the other side of a network partition.
 bool SentinelPanel::is_voter(const Seat& seat) const {
   if (seat.answers()) return is_ours(seat.word);
   const auto is_seat = [&](const SentinelReport::Server& entry) {
@@ -253,10 +257,13 @@ const SentinelReport* SentinelPanel::most_voted() const {
   return tied ? nullptr : best;
 }
 
-// Whether the report with the most votes becomes the verdict, even if its epoch is lower.
+// Whether `word`, the report with the most votes, replaces the current verdict. It may do so even
+// if its configuration epoch is lower than the verdict's.
 bool SentinelPanel::carries(const SentinelReport& word, bool afresh) const {
   const bool all_asked = find_by(seats_, &Seat::contact, Contact::kUnasked) == nullptr;
-  // On Kubernetes, all Sentinels and servers may get new addresses behind the listed name.
+  // Accept an entirely unknown group if most configured Sentinels name it and none names the old
+  // primary. On Kubernetes, all Sentinels and servers may get new addresses at once, while the
+  // configured host name stays the same.
   const bool rebuilt = !is_ours(word) && most_listed_agree(seats_, word) && !confirmed();
   if (all_asked && (!verdict_ || afresh || rebuilt)) return true;
   return 2 * votes_for(word) > count_sentinels([this](const Seat& each) {
@@ -277,8 +284,9 @@ void SentinelPanel::discover_servers() {
   servers_ = std::move(servers);
 }
 
-// Any Sentinel may lead a failover, so those that the settings leave out are asked, too. SENTINEL
-// RESET empties the lists, so a seat that has answered stays until its Sentinel is gone.
+// Updates the Sentinel addresses to poll (`seats_`). Any Sentinel may lead a failover, so those
+// that other Sentinels list are polled in addition to the configured ones. SENTINEL RESET empties
+// those lists. So an address that has answered is kept until it has been silent for kGoneAfter.
 void SentinelPanel::renew_seats(Instant now) {
   std::vector<Endpoint> wanted;
   for (Seat& seat : seats_) {

@@ -40,8 +40,8 @@ struct SentinelReport {
   std::vector<Server> sentinels;  // the other Sentinels that this Sentinel knows
 };
 
-// The requests of one round. The Sentinel's id and its lists of replicas and Sentinels are asked
-// for only if `thorough`.
+// Returns the requests for one poll of a Sentinel about the group `name`. Only a `thorough` poll
+// also asks for the Sentinel's id and its lists of replicas and other Sentinels.
 std::vector<std::string> sentinel_questions(std::string_view name, bool thorough);
 
 // Parses the replies to sentinel_questions(). If the round was not `thorough`, copies the id and
@@ -86,8 +86,9 @@ class SentinelPanel {
   void on_replies(const Endpoint& address, const std::string& reached,
                   std::span<const std::string> replies);
   void on_trouble(const Endpoint& address, Contact contact, const std::string& why);
-  // Recomputes the results of the getters below. Set `afresh` to vote again, if the verdict has
-  // long given no usable primary.
+  // Recomputes the results of the getters below. Set `afresh` if the current verdict has given no
+  // usable primary for a long time. The report with the most votes then wins even without a
+  // majority.
   void deliberate(Instant now, bool afresh);
 
   const std::vector<Seat>& seats() const { return seats_; }
@@ -96,7 +97,7 @@ class SentinelPanel {
   std::string why_no_verdict() const;
   // The servers of the group, the primary first.
   const std::vector<Endpoint>& servers() const { return servers_; }
-  // A Sentinel is about to replace the verdict's primary.
+  // Whether some Sentinel has begun a failover of the primary that verdict() names.
   bool failing_over() const { return failing_over_; }
   // Whether a Sentinel that currently answers names the verdict's primary.
   bool confirmed() const;
