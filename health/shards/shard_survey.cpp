@@ -14,13 +14,16 @@ constexpr Duration kRevisitTroubled = seconds(1);
 constexpr Duration kRevisitLeast = seconds(30);
 // A working home server is replaced only after another has been the better choice for this long.
 constexpr Duration kHomeSettles = seconds(5);
-// A newly joined server is the last choice as home server for this long. Afterwards all azimuth
-// nodes choose alike again, whenever they started.
+// For this long, a newly joined server is the last choice as home server, since it may still lack
+// the ACL users. The time is limited because an azimuth node that starts later cannot tell that the
+// server is new. Afterwards all nodes choose the same home server again.
 constexpr Duration kNewFor = seconds(3600);
-// If no view is accepted for this long, the seeds are polled again, and may lead to a new cluster.
+// If no view of the slots is accepted for this long, the configured addresses (seeds) are polled
+// again. They may lead to a rebuilt cluster by then.
 constexpr Duration kClusterLost = seconds(5);
-// After this long without a view, an older view is accepted. This is twice the default
-// cluster-node-timeout, so a partitioned server has noticed its isolation by then.
+// If no view of the slots was accepted for this long, even a view with lower epochs is accepted,
+// unless its server is cut off from the majority. The time is twice the default
+// cluster-node-timeout, so a server that is cut off has noticed that by then.
 constexpr Duration kViewExpires = seconds(30);
 
 std::string with_advice(std::string_view why) {
@@ -82,7 +85,8 @@ void ShardSurvey::on_replies(const Endpoint& asked, const std::string& reached,
   server.replicates = itself != nullptr ? itself->replicates : "";
   server.isolated = view->isolated;
   server.well = true;
-  // The interval grows with the cluster, which keeps the total to about one such poll a second.
+  // Schedule the server's next routine poll. The interval grows with the number of servers, so that
+  // the whole cluster gets at most about one routine poll a second.
   server.due = now + std::max(kRevisitLeast, seconds(std::ssize(servers_)));
   note_hearsay(*view);
   if (!chosen) {
@@ -124,13 +128,15 @@ void ShardSurvey::suspect(std::string_view id) {
 // Whether the unknown cluster in `view` has replaced the known cluster at the same addresses.
 // `teller` is the server that gave `view`.
 bool ShardSurvey::is_rebuilt(const ShardView& view, const Server& teller) const {
-  // A seed that never reported its id is assumed not to have left the cluster.
+  // `our_seed` means that `teller` is a configured address whose server was never removed from the
+  // known cluster. If that server never reported its node id, assume that it was not removed.
   const bool our_seed =
       teller.seed && teller.answered && (teller.own_id.empty() || knows(teller.own_id));
   if (our_seed && !teller.direct) return true;
   std::set<std::string> ours;
   for (const auto& [id, node] : nodes_) {
-    // The cluster forgets a reset node's address, so fall back to the last one listed.
+    // After CLUSTER RESET of a node, the other servers list it without an address. Then use the
+    // last address that they listed for it (`hearsay`).
     ours.insert(to_string(node.endpoint.port != 0 ? node.endpoint : node.hearsay));
   }
   std::size_t shared = 0;
@@ -142,7 +148,8 @@ bool ShardSurvey::is_rebuilt(const ShardView& view, const Server& teller) const 
 }
 
 bool ShardSurvey::believes(const ShardView& view, const Server& teller, Instant now) const {
-  // Behind one name there may be many servers, so the id must be the same too.
+  // Always believe the server that gave the current view. Compare its node id as well as the
+  // endpoint, because one host name may lead to many servers.
   if (teller.endpoint == source_ && view.teller == view_.teller) return true;
   const ViewAge age = compare_views(view, view_);
   if (age.newer && !age.older) return true;
@@ -169,16 +176,17 @@ void ShardSurvey::adopt(ShardView view, const Endpoint& teller, Instant now) {
     if (server != nullptr && !same) server->due = {};
   }
   note_hearsay(view_);
-  // A seed's name may lead to another of the cluster's servers by now.
+  // Poll an endpoint again at once if the node that last answered there has left the cluster. A
+  // configured host name may lead to another of the cluster's servers by now.
   for (auto& [name, server] : servers_) {
     if (server.well && !knows(server.own_id)) server.due = {};
   }
   choose_addresses();
 }
 
-// Waits for every seed's answer or failure, because a write to the wrong cluster cannot be undone.
-// A seed's view still counts after the seed goes down, so that an outage cannot decide between two
-// clusters.
+// Chooses the cluster to serve, from the first views of the configured addresses (seeds). Waits for
+// every seed's answer or failure, because a write to the wrong cluster cannot be undone. A seed's
+// view still counts after the seed goes down, so that an outage cannot decide between two clusters.
 void ShardSurvey::choose_cluster(Instant now) {
   const ShardView* best = nullptr;
   Endpoint teller;
@@ -228,8 +236,9 @@ std::vector<Endpoint> ShardSurvey::addresses_of(const ShardView::Node& node) con
   const bool by_hearsay = node.id == view_.teller && known.hearsay.port != 0;
   const Endpoint& listed = by_hearsay ? known.hearsay : node.endpoint;
   if (answers_at(known.endpoint)) return {known.endpoint, listed};
-  // Two servers that have swapped addresses list each other without an address, but the other
-  // servers reach both.
+  // The view has no address for this owner of slots. That happens when two servers have swapped
+  // addresses: each lists the other without one. The remaining servers reach both, so try the
+  // address that they list (`hearsay`).
   if (listed.port == 0 && !node.slots.empty()) {
     if (answers_at(known.hearsay)) return {known.hearsay};
     return {listed, known.hearsay};
@@ -310,7 +319,8 @@ ShardMap ShardSurvey::make_map() const {
     if (node.primary && node.slots.empty()) {
       if (node.failed && node.endpoint.port != 0) map.replaced.push_back(server_of(node));
       if (node.failed) continue;
-      // Others list a new replica as a primary until gossip has spread, so use its own report.
+      // A primary without slots may really be a new replica: other servers list it as a primary
+      // until the cluster's gossip has spread. So use the role that the server itself reports.
       if (const Server* const server = find(node)) primary = server->replicates;
     }
     if (!primary.empty()) {
@@ -330,9 +340,10 @@ ShardMap ShardSurvey::make_map() const {
   return map;
 }
 
-// Chooses the primary with the lowest configuration epoch, so that all azimuth nodes agree. That
-// avoids a new server, which may lack the ACL users and takes the highest epoch with its first
-// slot. If there is no better candidate, the home server stays, since it may only be busy.
+// Chooses the home server, which checks logins and answers commands without keys. The primary with
+// the lowest configuration epoch is chosen, so that all azimuth nodes agree. That rule also avoids
+// a new server, which may lack the ACL users, because a server takes the highest epoch when it gets
+// its first slot. An unresponsive home server is kept if there is no other candidate.
 void ShardSurvey::choose_home(Instant now) {
   if (const Server* const server = home_ ? find(home_->endpoint) : nullptr) {
     if (server->foreign) home_.reset();

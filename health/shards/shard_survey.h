@@ -23,9 +23,11 @@ namespace azimuth {
 
 class ShardSurvey {
  public:
-  // How many servers are polled constantly, besides the home server and the source of the map.
+  // How many servers are polled constantly, in addition to the home server and the server whose
+  // view of the slots is currently believed.
   static constexpr std::size_t kWatched = 3;
-  // How many further servers may be polled at once, each over a connection for a single poll.
+  // How many further servers may be polled at the same time. Each gets a temporary connection,
+  // which serves a single poll.
   static constexpr std::size_t kVisitsMax = 8;
 
   explicit ShardSurvey(const ShardSettings& settings);
@@ -46,7 +48,8 @@ class ShardSurvey {
 
   // Returns the servers that the caller should be polling now.
   std::vector<Endpoint> wanted(Instant now) const;
-  // The result's `shards` points to the same object until the map changes.
+  // Returns the current topology. Its `shards` points to the same object until the slot map
+  // changes, so callers can detect a change by comparing pointers.
   Topology topology() const;
   // Returns a description of each server's current problem, by endpoint.
   std::map<std::string, std::string> troubles() const;
@@ -65,7 +68,8 @@ class ShardSurvey {
     Instant due;            // When the next poll is due.
     bool answered = false;  // The server has answered at least once as a member of this cluster.
     bool foreign = false;   // its last view was of another cluster
-    // From its last answer as a part of the cluster:
+    // The following fields describe the server's latest poll. An answer from another cluster counts
+    // as a failed poll.
     std::string reached, trouble, own_id, zone, replicates;
     bool isolated = false;
     bool well = false;
@@ -108,7 +112,7 @@ class ShardSurvey {
   std::string conflict_;                    // why no cluster can be chosen
   std::shared_ptr<const ShardMap> map_;
   std::optional<ShardServer> home_;
-  std::string preferred_;  // the id of the primary that should be home
+  std::string preferred_;  // the id of the primary that is the best choice as home server
   Instant preferred_since_;
 };
 

@@ -69,7 +69,9 @@ bool read_slots(std::string_view text, NodesLine& line) {
   std::vector<SlotRange>& ranges = line.node.slots;
   while (!text.empty()) {
     std::string_view last = take_until(text, ' ');
-    if (last.starts_with('[')) {  // [slot->-id] or [slot-<-id]; the slot keeps its owner meanwhile
+    // A migrating slot is written as [slot->-id], and an importing one as [slot-<-id]. Neither
+    // entry changes who owns the slot.
+    if (last.starts_with('[')) {
       take_until(last, '-');
       if (take_until(last, '-') == "<") {
         line.imports = true;
@@ -158,7 +160,8 @@ Result<ShardView> view_of(std::vector<NodesLine> lines) {
 
 }  // namespace
 
-// id ip:port@bus-port[,host-name] flags primary ping pong epoch link slots...
+// A line has this format: `id ip:port@bus-port[,host-name] flags primary ping pong epoch link
+// slots...`
 std::optional<NodesLine> read_nodes_line(std::string_view text) {
   if (text.ends_with('\r')) text.remove_suffix(1);
   NodesLine line;
@@ -246,7 +249,8 @@ bool has_split_off(const ShardView& view, const ShardView& known) {
   }
   if (ousted.empty()) return false;
   const auto claims = slot_owners(view);
-  // A primary that was forgotten after its own replica took over has had an ordinary failover.
+  // Do not count a missing primary whose slots are unassigned, or have passed to its own replica.
+  // The latter is an ordinary failover, followed by CLUSTER FORGET.
   std::erase_if(ousted, [&](const ShardView::Node* owner) {
     const ShardView::Node* const heir = claims[owner->slots.front().first];
     if (heir == nullptr) return true;

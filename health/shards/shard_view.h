@@ -20,9 +20,9 @@ namespace azimuth {
 struct ShardView {
   struct Node {
     std::string id;
-    Endpoint endpoint;  // port 0: the cluster has lost its address
+    Endpoint endpoint;  // the port is 0 if the cluster no longer knows the node's address
     std::string ip;     // The IP address that the servers use among themselves.
-    std::string zone;   // Valkey 9 and later
+    std::string zone;   // the availability zone; only Valkey 9 and later report it
     bool primary = false;
     std::string replicates;  // For a replica, its primary's id.
     // A primary's configuration epoch. Of two claims to a slot, the higher epoch is newer.
@@ -35,9 +35,11 @@ struct ShardView {
 
   // Sorted by id. At least one node has slots, and no slot has two owners.
   std::vector<Node> nodes;
-  std::string teller;       // The id of the server that gave this view, or empty if unknown.
-  std::string teller_zone;  // Valkey 8 and later
-  bool isolated = false;    // the teller does not reach a majority of the primaries
+  std::string teller;  // The id of the server that gave this view, or empty if unknown.
+  // The availability zone of the server that gave this view. Only Valkey 8 and later report it.
+  std::string teller_zone;
+  // True if the server that gave this view cannot reach a majority of the primaries.
+  bool isolated = false;
 
   // Returns the node with this id, or null.
   const Node* find(std::string_view id) const;
@@ -62,10 +64,12 @@ std::vector<std::string> shard_questions();
 // error's message describes the server, as in "it lists one server twice".
 Result<ShardView> read_shard_view(std::span<const std::string> replies, const Endpoint& asked);
 
-// Whether a server that has slots in `view` is part of `known`.
+// Whether both views describe the same cluster. They do if some server that owns slots in `view`
+// also appears in `known`, by its node id.
 bool is_same_cluster(const ShardView& view, const ShardView& known);
-// Whether `view` lacks most primaries of `known`, and gives their slots to servers other than their
-// replicas. CLUSTER RESET SOFT keeps a server's id, so two clusters can have an id in common.
+// Whether `view` describes another cluster, although it may share a node id with `known`. That can
+// happen because CLUSTER RESET SOFT keeps a server's id. The sign is that `view` lacks most
+// primaries of `known`, and gives their slots to servers that were not their replicas.
 bool has_split_off(const ShardView& view, const ShardView& known);
 
 // How a view compares with the known one. It may be newer for some slots and older for others. A
