@@ -10,8 +10,9 @@ constexpr Duration kWindow = seconds(10);
 constexpr Duration kLateBy = milliseconds(50);
 constexpr Duration kStoppedAfter = seconds(2);
 constexpr Duration kDay = seconds(86'400);
-// While large probes are being lost, this interval makes every fourth quick probe large. That share
-// is enough to find a member impaired, so large packets need no separate rule.
+// The time after which an unanswered large (packet-sized) probe is repeated. A doubtful path is
+// probed every 100 ms, so every fourth probe is then large. If a path drops only large packets, a
+// quarter of its probes are thus bad, which is enough for the normal rule to find the impairment.
 constexpr Duration kLargeAgain = milliseconds(400);
 
 }  // namespace
@@ -79,7 +80,8 @@ Tally Path::count(Instant now, Instant lost_before) const {
   return tally;
 }
 
-// Only a later answer shows that the other process was running when a probe got lost.
+// An unanswered probe counts as lost only once a later probe has been answered. Until then, the
+// other process may simply have stopped, which is not an impairment.
 Tally Path::tally(Instant now) const { return count(now, answered_); }
 
 bool Path::is_doubtful(Instant now) const {

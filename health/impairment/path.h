@@ -1,8 +1,9 @@
-// This node's probes to one other node, and what has become of them.
+// Tracks the probes that this node sends to one other node, and their results.
 //
 // A probe is bad if it is lost, or answered 50 ms later than is usual for the path. Two kinds of
-// probes do not count: those of a silence of over two seconds, as from a process that was stopped,
-// and large ones on a path that has never carried one. Pure.
+// probes are ignored. Probes sent during a silence of over two seconds are ignored, because the
+// other process may have been stopped. Large (packet-sized) probes are ignored until one has been
+// answered, because some healthy networks always drop them. Pure.
 #pragma once
 
 #include <cstdint>
@@ -33,11 +34,13 @@ class Path {
 
   Usual usual() const;
   Tally tally(Instant now) const;
-  // Whether the path is worth more probes: a twentieth of the last ones are bad or overdue.
+  // Whether at least 5 % of the recent probes are bad or overdue. The caller should then probe this
+  // path more often.
   bool is_doubtful(Instant now) const;
   // Whether an extra large probe is due, because none was sent yet or the last one was lost.
   bool needs_large(Instant now) const;
-  Instant last_large() const { return large_sent_; }  // kNever before the first
+  // Returns the time at which the last large probe was sent, or kNever if none was sent yet.
+  Instant last_large() const { return large_sent_; }
 
  private:
   struct Sent {
@@ -50,7 +53,8 @@ class Path {
 
   void note_round_trip(Instant now, Duration taken);
   bool is_late(Duration taken) const;
-  // Counts an overdue probe as lost only if it was sent before `lost_before`.
+  // Tallies the recent probes. An overdue probe counts as lost if it was sent before `lost_before`,
+  // and is left out otherwise.
   Tally count(Instant now, Instant lost_before) const;
 
   static constexpr Duration kUnmeasured{Usual{}.round_trip_ms};

@@ -9,17 +9,20 @@
 namespace azimuth::impairment {
 namespace {
 
-// While all is well: the time between two probes of this node, and between two large ones.
+// While all paths are healthy, this node sends one probe every kCalmEvery, to each target in turn.
+// Once every kCalmLargeEvery, the probe is padded to fill a whole packet.
 constexpr Duration kCalmEvery = milliseconds(500);
 constexpr Duration kCalmLargeEvery = seconds(8);
-// While a path is doubtful: the time between two probes, and two large ones, on each path.
+// While some path shows bad probes, this node probes every target every kQuickEvery. Each target
+// gets a packet-sized probe every kQuickLargeEvery.
 constexpr Duration kQuickEvery = milliseconds(100);
 constexpr Duration kQuickLargeEvery = seconds(2);
 constexpr Duration kQuickAfterDoubt = seconds(2);
 constexpr Duration kReportEvery = milliseconds(500);
 constexpr Duration kReportLasts = seconds(3);
 
-// A verdict must stand for this long, so that reports of different ages cannot bring it about.
+// This node declares itself impaired only after judge() has said so continuously for this long. The
+// voters' reports arrive at different times, so a mix of old and new ones can briefly mislead.
 constexpr Duration kConfirmedAfter = seconds(2);
 // A member stays impaired for this long after the evidence ends. Otherwise a voter's death, which
 // stops its reports, would clear the verdict just when an election needs it.
@@ -59,13 +62,15 @@ void Prober::set_nodes(const NodeRecord& self, std::vector<const NodeRecord*> ot
     return !matters || !node->answers_probes || node->region != self.region;
   });
   std::stable_partition(others.begin(), others.end(), votes);
-  // A verdict needs three nodes.
+  // Probe nobody if there are fewer than two other nodes, since a verdict needs two observers.
   others.resize(others.size() < 2 ? 0 : std::min(others.size(), kTargetsMax));
 
   auto before = std::exchange(targets_, {});
   for (const NodeRecord* node : others) {
     Target& target = targets_[node->id];
-    // A node that has moved may be at another distance, so its path begins anew.
+    // Keep a path's measurements only if the node is probably as far away as before: it has the
+    // same address, or is still in the same remote zone. Otherwise the old round-trip time may not
+    // apply.
     Target& known = before[node->id];
     if (known.address == node->address || (known.zone == node->zone && node->zone != zone_))
       target = std::move(known);

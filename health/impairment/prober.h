@@ -28,8 +28,8 @@ struct Message {
   std::uint16_t number = 0;  // identifies a probe; the answer repeats it
   bool large = false;        // the sender pads the probe or answer with zeros, to fill a packet
   bool doubtful = false;     // in a report: one of the sender's own paths is doubtful
-  Tallies tallies = {};      // in a report
-  Usual usual = {};          // in an answer: the path as the sender knows it
+  Tallies tallies = {};      // in a report: the results of the sender's probes
+  Usual usual = {};          // in an answer: the sender's baseline for this path
 
   friend bool operator==(const Message&, const Message&) = default;
 };
@@ -54,7 +54,8 @@ class Prober {
   // cluster, including dead ones. With no `voters`, the node only answers probes.
   void set_nodes(const NodeRecord& self, std::vector<const NodeRecord*> others,
                  const std::vector<std::string>& voters);
-  // The setting cluster.avoid_impaired.
+  // Passes on the setting cluster.avoid_impaired, which says whether the cluster should avoid this
+  // node while it is impaired.
   void set_avoided(bool avoided) { avoided_ = avoided; }
   void on_message(Instant now, std::string_view from, const Message& message);
   void on_tick(Instant now);
@@ -72,7 +73,7 @@ class Prober {
     std::uint64_t boot = 0;
     bool alive = false, votes = false;
     Path path;
-    Tallies report;  // the last one that the node has sent
+    Tallies report;  // the probe results that this target last reported
     Instant report_ends{};
   };
 

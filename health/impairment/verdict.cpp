@@ -11,7 +11,8 @@ namespace {
 
 constexpr int kBadPercentLeast = 10;
 constexpr int kTimesWorseLeast = 4;
-// With fewer probes, equally lossy paths would often differ fourfold by chance.
+// A tally with fewer probes than this is ignored. With so few samples, one of two equally lossy
+// paths would often look kTimesWorseLeast times worse by chance.
 constexpr int kProbesLeast = 50;
 // Bad probes must occur in this many different seconds, so that one pause or outage is not enough.
 // A short outage touches at most three seconds, and Path ignores longer ones.
@@ -40,8 +41,9 @@ Impairment::Cause main_cause(const Tally& tally) {
 }  // namespace
 
 Verdict judge(const std::string& member, std::span<const Voter> voters) {
-  // Voters in one sick zone see each other well and everybody else badly, so they count as one.
-  // With fewer than three zones no zone could be outvoted, and each voter counts by itself.
+  // Count complaints by zone, not by voter. Voters in one impaired zone reach each other well and
+  // everybody else badly, so together they could have healthy members declared impaired. With fewer
+  // than three zones, no zone could be outvoted, so each voter then counts as its own zone.
   std::set<std::string_view> zones;
   for (const Voter& voter : voters) zones.insert(voter.zone);
   const auto zone_of = [&](const Voter& voter) -> std::string_view {

@@ -19,7 +19,8 @@ namespace azimuth::impairment {
 struct Tally {
   std::uint16_t probes = 0;
   std::uint16_t late = 0, lost = 0, large_lost = 0;  // a bad probe is counted in one of these
-  std::uint16_t bad_seconds = 0;                     // in how many of the seconds a probe was bad
+  // The number of different seconds in which at least one probe was bad.
+  std::uint16_t bad_seconds = 0;
 
   int bad() const { return late + lost + large_lost; }
   friend bool operator==(const Tally&, const Tally&) = default;
@@ -30,7 +31,8 @@ using Tallies = std::map<std::string, Tally, std::less<>>;  // by the id of the 
 struct Voter {
   std::string id, zone;
   bool alive = true;
-  Tallies tallies = {};  // from its last report; empty if that is not recent
+  // The probe results from this voter's last report; empty if that report is too old.
+  Tallies tallies = {};
 };
 
 struct Verdict {
