@@ -17,13 +17,14 @@
 namespace azimuth::merge {
 namespace {
 
-// A batch is one transaction, for which the primary's clients wait. A key or a unit is never split.
+// The limits of one batch. A batch runs as one transaction, which blocks the primary's clients. It
+// may exceed these limits, because one key or one of the loser's transactions is never divided.
 constexpr std::size_t kBatchKeysMax = 200;
 constexpr std::size_t kBatchBytesMax = 512 * kKiB;
 // Added to each write's size, to account for the time that Redis takes to run it.
 constexpr std::size_t kBytesPerWrite = 256;
-// A larger unit (transaction or script) would block the primary for about a second, so it goes to
-// the conflict log.
+// The limits of one unit (a transaction or script). A larger unit would block the primary for about
+// a second, so it goes to the conflict log.
 constexpr std::size_t kUnitKeysMax = 120'000;
 constexpr std::size_t kUnitBytesMax = 64 * kMiB;
 // How long to wait for a quorum before other merges get their turn.
@@ -72,7 +73,8 @@ class Applier {
     for (const auto& [unit, why] : losers_.units()) planner_.file(unit, why);
   }
 
-  // Returns why the tail was not merged; empty if it was.
+  // Runs the merge. Returns "" on success, or else the reason why the remaining writes went to the
+  // conflict log. Throws Failure if the caller should retry.
   std::string run(bool last_attempt) {
     publish();
     try {
@@ -85,8 +87,9 @@ class Applier {
     }
   }
 
-  // Returns whether a quorum holds the merged writes. Until then the file is needed: if the primary
-  // is replaced, its own merge will leave these writes out.
+  // Waits for a quorum to hold the merged writes, and returns false on a timeout. The tail file
+  // must be kept until a quorum has them. If the primary loses a failover before that, it merges
+  // only its own clients' writes, so this node has to merge the file again.
   bool confirm(bool last_attempt) {
     status_.stage = Stage::kConfirming;
     publish();
@@ -95,7 +98,8 @@ class Applier {
       return is_replicated(primary_.server, primary_.forks.back().replid, split_, primary_.replicas,
                            kConfirmSeconds);
     } catch (const LastingFailure&) {
-      // Retry, because a primary that has just stepped down also refuses WAIT.
+      // The primary has refused a command such as WAIT. Let the caller retry although the error
+      // looks permanent, because a primary that has just stepped down gives such an error too.
       if (!last_attempt) throw;
       return true;  // this primary always refuses WAIT, so no confirmation will ever come
     }
@@ -151,8 +155,10 @@ class Applier {
     const bool compares = next_ && next_->maybe_same && next_->share.unit != 0;
     const auto others = compares ? winner.track_other_keys() : std::vector<const Touch*>();
     read_history(winner);
-    // If the loser lacks a key that the winner has not written since the fork, the loser deleted
-    // it. That deletion may belong with any other write, so the whole unit counts as a conflict.
+    // `others` holds the keys that only the winner has, if whole data sets are compared as one
+    // unit. If the loser lacks a key that the winner has not written since the fork, the loser
+    // deleted it. That deletion may belong with any other write, so the whole unit counts as a
+    // conflict.
     const auto is_old = [](const Touch* touch) { return touch->written == 0; };
     if (winner.has_tail() && (!others || std::any_of(others->begin(), others->end(), is_old))) {
       planner_.file(next_->share.unit, reason::kConflict);

@@ -21,10 +21,10 @@ struct Primary {
   std::vector<std::string> keys = {"*"};  // patterns of the keys to merge (the setting merge.keys)
 };
 
-// Merges the tail in `file`. If that can never succeed, or fails with `last_attempt` set, the
-// values go to the conflict log and the reason is logged. Throws Failure and keeps the file if a
-// retry may help. The file also stays if no quorum has the result after a minute; the next call
-// waits again.
+// Merges the tail in `file` into `primary`. If an attempt fails and a retry may help, throws
+// Failure and keeps the file. If no retry can help, or `last_attempt` is set, writes the remaining
+// values to the conflict log instead and logs the reason. After merging, waits up to a minute for a
+// quorum to hold the result. On a timeout the file is kept, and the next call waits again.
 void apply_tail(const std::filesystem::path& file, const Primary& primary, bool last_attempt,
                 Progress& progress);
 

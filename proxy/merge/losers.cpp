@@ -127,7 +127,8 @@ void LosersFile::open() {
   in_newer_ = each_line(kLosersName, recall) != 0;
   std::ifstream earlier(data_dir_ / kLosersName);
   const bool is_torn = earlier.seekg(-1, std::ios::end) && earlier.get() != '\n';
-  if (is_torn) file_->append("\n");  // a crash has cut the last line short
+  // A crash may have cut the last line short. End that line, so that the next one stays readable.
+  if (is_torn) file_->append("\n");
 }
 
 std::map<UnitId, std::string> LosersFile::units() const {

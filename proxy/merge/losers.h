@@ -50,11 +50,11 @@ class LosersFile {
 
   void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss, UnitId unit = 0);
   void add(const Change& change, const std::vector<Loss>& losses, UnitId unit = 0);
-  // Returns when all that was added is on the disk.
+  // Blocks until all added lines are on disk.
   void sync();
   // Returns this merge's units that are already in the log, each with its reason.
   std::map<UnitId, std::string> units() const;
-  // How many lines of this merge the files have, once they are synced.
+  // Counts this merge's lines in both files. Call sync() first, or buffered lines are missed.
   std::uint64_t lines() const;
   // How many lines this object has written.
   std::uint64_t added() const { return added_; }

@@ -24,7 +24,8 @@
 namespace azimuth::merge {
 namespace {
 
-// Earlier releases wrote the same reason under another name.
+// Returns the current name of the reason `why`. Earlier releases logged kQuorumListeners under the
+// name kUnacknowledged.
 std::string_view present_name(std::string_view why) {
   return why == reason::kUnacknowledged ? reason::kQuorumListeners : why;
 }
@@ -87,8 +88,9 @@ std::string listing(const Loser& loser) {
   return line;
 }
 
-// Reads the files twice: first to learn where the lines of each unit are, then to print them. It
-// holds one value at a time. The files stay open in between, since a merge may rename them.
+// Prints the conflict log. It reads the files twice: first to find the lines of each unit (a
+// transaction), then to print them together. So only one value is in memory at a time. The files
+// stay open between the passes, since a running merge may rename them.
 class LosersPrinter {
  public:
   explicit LosersPrinter(const LosersOptions& options) : options_(options) {}
@@ -139,7 +141,9 @@ class LosersPrinter {
   // The lines of one unit (a transaction), or a single line outside any unit.
   struct Group {
     std::vector<Place> places;
-    std::size_t inherited = 0;  // lines that are left out of `places`
+    // Counts the lines with the reason `inherited` that are not restored, and so are not in
+    // `places`.
+    std::size_t inherited = 0;
     bool is_unit = false;
     bool wanted = false;
     bool has_commands = false;
@@ -222,7 +226,9 @@ class LosersPrinter {
       }
     }
     if (in_multi) std::cout << encode({whole ? "EXEC" : "DISCARD"});
-    if (selected_in_multi) selected_ = -1;  // if the transaction is aborted, so is its SELECT
+    // Redis may abort the transaction, and then skips a SELECT inside it. So treat the selected
+    // database as unknown, which makes the next command select its own.
+    if (selected_in_multi) selected_ = -1;
   }
 
   const LosersOptions& options_;

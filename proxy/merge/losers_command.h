@@ -18,8 +18,8 @@ struct LosersOptions {
   int db = -1;        // also used as the database of lines whose database is unknown
   bool json = false;
   bool restore = false;
-  // Prints nothing, and instead lets the node overwrite the data that the merge `merge` cannot
-  // save.
+  // If true, the command prints nothing. Instead it permits the node to overwrite its Redis,
+  // although the merge with the id `merge` has failed to save that Redis's data.
   bool discard = false;
 };
 

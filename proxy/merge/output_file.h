@@ -16,12 +16,12 @@ class OutputFile {
   explicit OutputFile(std::filesystem::path path);
 
   void append(std::string_view bytes);
-  // Returns when the contents and the name are on the disk.
+  // Blocks until the file's contents and its directory entry are on disk.
   void sync();
-  // Replaces `path` atomically and durably.
+  // Syncs the file and renames it to `path`, atomically and durably replacing any file there.
   void rename(const std::filesystem::path& path);
-  // Throws if the file is larger than the remaining free space, so that the node can still save its
-  // state.
+  // Throws if the file has grown larger than the disk's remaining free space. This keeps the file
+  // from filling the disk, on which the node must still save its own state.
   void check_room() const;
   std::uint64_t size() const { return size_; }
 

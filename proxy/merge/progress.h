@@ -48,7 +48,7 @@ struct MergeReport {
   MergedTail merged;  // the last merge that left no write out
 };
 
-// Thread-safe.
+// Shares a MergeReport between the merging thread and its readers. Thread-safe.
 class Progress {
  public:
   MergeReport get() const {

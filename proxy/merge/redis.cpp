@@ -270,7 +270,8 @@ std::string FullCopy::ask(const Command& command) {
   return {};
 }
 
-// Redis sends nothing after the EOF delimiter, since this client never acknowledges the copy.
+// It is enough to look for the EOF delimiter at the end of the received bytes. Redis sends nothing
+// after the delimiter until the copy is acknowledged, which this client never does.
 void FullCopy::read(const std::function<void(std::string_view bytes)>& take) {
   for (std::uint64_t left = size_;; buffer_ += channel_->receive()) {
     const std::size_t count =

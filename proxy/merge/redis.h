@@ -30,11 +30,11 @@ inline constexpr std::size_t kTouchesBytesMax = 256 * kMiB;
 inline constexpr std::string_view kMergeRights =
     "~* +@read +@write +@transaction +select +eval +wait +time";
 
-// Another attempt may succeed.
+// An error during a merge. Unless it is a LastingFailure, another attempt may succeed.
 struct Failure : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
-// Another attempt would fail in the same way.
+// A permanent error: another attempt would fail in the same way.
 struct LastingFailure : Failure {
   using Failure::Failure;
 };
@@ -111,8 +111,8 @@ class Redis {
   std::vector<KeyFacts> look_up(const std::vector<std::string>& keys,
                                 const std::vector<Command>& first = {});
 
-  // Calls `take` with each key of each database, at least once, until it returns false. Skips the
-  // checkpoint.
+  // Calls `take` at least once with each key of each database, and stops if `take` returns false.
+  // Skips the key in which azimuth stores its checkpoint.
   void scan(const std::function<bool(int db, const std::string& key)>& take);
 
   std::unique_ptr<Channel> release() && { return std::move(channel_); }
@@ -156,8 +156,8 @@ class Feed {
   std::uint64_t offset_;  // the replication offset of the last byte consumed
 };
 
-// Reads the RDB file that Redis sends in answer to SYNC or PSYNC, which needs no access to Redis's
-// own folder. It holds one read's bytes at a time.
+// Reads the RDB file that Redis sends in answer to SYNC or PSYNC. Getting the file this way needs
+// no access to Redis's folder. The file is streamed, so it is never in memory as a whole.
 class FullCopy {
  public:
   explicit FullCopy(Redis redis) : channel_(std::move(redis).release()) {}

@@ -25,10 +25,12 @@ namespace azimuth::merge {
 namespace {
 
 constexpr std::size_t kKeysPerRead = 200;
-// A collection with more elements is read by DUMP. Reading the elements takes about 700 bytes each.
+// A collection with more elements than this is read by DUMP, because reading it element by element
+// takes about 700 bytes of memory per element.
 constexpr std::int64_t kBulkyAbove = 50'000;
-// If the backlog has lost the unreplicated writes (the tail), the whole data set is compared. Its
-// size is limited, because the member cannot rejoin meanwhile.
+// If the backlog has lost the unreplicated writes (the tail), the whole data set is compared. These
+// constants limit the size of that data set, because the member cannot rejoin the cluster while its
+// data is being read.
 constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
 
@@ -129,8 +131,8 @@ class Saver {
     if (!db) db = survey.guess_database(loser_.server);
     if (!db) throw LastingFailure("the database of the unreplicated writes is unknown");
     first_db_ = *db;
-    // An earlier primary must merge the inherited writes. It may never return, so log them here
-    // too.
+    // This Redis may also hold unshared writes that it replicated from an earlier primary. Merging
+    // them is that primary's job. But it may never return, so put them into the conflict log here.
     if (split_.inherits() && info_.backlog_reaches(split_.inherited_from())) {
       file_all(split_.inherited_from(), split_.begin, reason::kInherited);
     }
@@ -158,7 +160,8 @@ class Saver {
   // Used if the backlog has lost the writes. Treats every key as replaced, with the lowest
   // timestamp, so that it overrides no known write.
   Touches list_all_keys() {
-    // Redis subtracts an estimate of its overhead, which wraps around for a small data set.
+    // Redis computes used_memory_dataset by subtracting an estimate of its overhead. For a small
+    // data set the result can wrap around to a huge number, so cap it at used_memory.
     const std::uint64_t bytes =
         std::min(info_.number("used_memory_dataset"), info_.number("used_memory"));
     if (info_.keys() > kComparedKeysMax || bytes > kComparedBytesMax) {
@@ -187,7 +190,8 @@ class Saver {
     }
     if (total == 0 && touches.skipped().empty()) {
       if (header.history.empty() || split_.shared_replid.empty()) return;
-      // Sessions that have only read on this side have lost nothing.
+      // No client wrote anything after the histories diverged. Report a finished merge anyway, so
+      // that sessions that read from this Redis are not told that data was lost.
       return progress_.update([&](MergeReport& report) {
         report.merged = {header.history, loser_.successor};
       });
@@ -404,7 +408,8 @@ class Saver {
   // selected at `begin`. A transaction's commands are logged as one unit.
   void file_commands(std::uint64_t begin, std::uint64_t end, int db, const LabelOf& label_of) {
     UnitId unit = 0;  // the number of the open transaction, or 0
-    // the open transaction came from another member's merge, which will repeat it
+    // True if the open transaction came from another member's merge. It is not logged, because that
+    // member will merge the same writes again.
     bool merged = false;
     each_command(begin, end, [&](const Words& words, std::uint64_t offset) {
       const std::string name = lower_case(words[0]);
@@ -416,7 +421,7 @@ class Saver {
       }
       merged = merged || (unit != 0 && first.starts_with(kMarkerPrefix));
       if (merged) return;
-      // A command that the table lacks is listed under its first argument.
+      // If effects_of() does not know the command, assume that its first argument is the key.
       const Effect unknown{.op = Op::kUnknown, .db = db, .key = std::string(first)};
       for (const Effect& effect : effects_of(words, db).value_or(std::vector{unknown})) {
         const Label label = label_of(effect.db, effect.key);

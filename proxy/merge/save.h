@@ -19,12 +19,15 @@ struct FormerPrimary {
   std::string run_id;  // identifies the Redis process in which `split` was found
   Split split;
   // True if all listeners of this node use `quorum` durability. Clients then got no success reply
-  // for the tail's writes and have retried them, unless their session or sidecar chose `async`.
+  // for the tail's writes and have retried them, unless their session or sidecar chose `async`. So
+  // the writes go to the conflict log, since merging them could apply them twice.
   bool quorum_only = false;
-  std::vector<EpochStart> history;  // its last epochs
-  EpochStart successor;             // the epoch that it is about to follow
-  Checkpoint checkpoint = {};   // the latest checkpoint in its data from the history that it led
-  std::uint64_t last_seen = 0;  // the offset at which this node saw its stream end, or 0
+  std::vector<EpochStart> history;  // the former primary's last epochs
+  EpochStart successor;             // the epoch of the new primary
+  // The latest checkpoint in the local Redis's data, among those of the history that it led.
+  Checkpoint checkpoint = {};
+  // The replication offset at which this node saw the local Redis's stream end; 0 if unknown.
+  std::uint64_t last_seen = 0;
 
   // Returns INFO from the connection `redis`. Throws Failure if Redis has restarted or become a
   // replica.

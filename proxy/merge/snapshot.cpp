@@ -1,8 +1,9 @@
-// `data_dir/merge-ID.rdb`: all data of a Redis whose own writes can be neither merged nor filed.
-// It is the last resort before that Redis is overwritten, and only an operator reads it.
+// Saves all data of the local Redis as `data_dir/merge-ID.rdb`. This is the last resort before that
+// Redis is overwritten, if its unreplicated writes can be neither merged nor put into the conflict
+// log. Only an operator reads the file.
 //
-// Invariants: a file has its name only once it is whole and durable. It takes half of the free
-// space at most. An older one is removed only after a newer one is whole.
+// Invariants: a snapshot gets its final name only once it is complete and durable. It takes at most
+// half of the free disk space. An older snapshot is removed only after a newer one is complete.
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -18,7 +19,8 @@
 namespace azimuth::merge {
 namespace {
 
-// Whether the backlog proves that the primary lacks only checkpoints and pings.
+// Whether the local backlog proves that the new primary lacks none of this Redis's writes, but only
+// checkpoints and pings. No snapshot is needed then.
 bool has_no_write_to_keep(const FormerPrimary& loser) {
   const Split& split = loser.split;
   if (split.evidence != Evidence::kUnplaced || split.shared_replid.empty()) return false;
@@ -32,7 +34,9 @@ bool has_no_write_to_keep(const FormerPrimary& loser) {
           writes = writes || !effects || !effects->empty();
         });
   } catch (const Failure&) {
-    return false;  // a checkpoint's offset may lie inside a write
+    // A failure is expected if `split.fork` comes from a checkpoint, whose offset may lie in the
+    // middle of a command. Nothing is proven then, so the caller takes the snapshot.
+    return false;
   }
   return !writes;
 }

@@ -12,7 +12,8 @@
 namespace azimuth::merge {
 namespace {
 
-constexpr std::size_t kSpoolHeaderBytes = 512;  // one sector, so it is overwritten whole
+// The header fills one disk sector, so that a crash cannot leave it half overwritten.
+constexpr std::size_t kSpoolHeaderBytes = 512;
 constexpr std::size_t kSpoolChunkBytes = 256 * kKiB;
 
 void note_fields(auto& visit, auto& notes) {
@@ -59,7 +60,8 @@ void Spool::set_notes(const SpoolNotes& notes) {
 }
 
 // Truncates the file at the replication offset `offset`. The truncation must be durable before the
-// header names another primary.
+// header names another primary. Otherwise a crash could leave the old primary's commands under the
+// new replication id.
 void Spool::cut_at(std::uint64_t offset) {
   end_ = offset;
   const std::uint64_t size = kSpoolHeaderBytes + end_ - begin_;

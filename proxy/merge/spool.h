@@ -22,7 +22,8 @@ namespace azimuth::merge {
 // The state that one merge attempt saves for the next. An offset is 0 until it is known.
 struct SpoolNotes {
   int first_db = kUnknownDb;
-  std::uint64_t met = 0;       // the primary's offset when this merge first reached it
+  // The primary's replication offset when this merge first connected to the primary.
+  std::uint64_t met = 0;
   std::uint64_t finished = 0;  // the primary's offset when all keys were merged
   KeyCounts counts{};          // valid once `finished` is set
 };

@@ -18,8 +18,8 @@ void Survey::add(const Words& words) {
   if (selected_) return;
   has_clock_record_ = has_clock_record_ || is_clock_record(words);
   if (keys_.size() >= kKeysMax) return;
-  // An unknown command adds an empty key: it depends on the database too, but cannot help to
-  // identify it.
+  // For an unknown command, insert an empty key as a placeholder. `keys_` is then not empty, which
+  // tells find_database() that some write depends on the database.
   for (const Effect& effect : effects_of(words, 0).value_or(std::vector<Effect>(1))) {
     keys_.insert(effect.key);
   }

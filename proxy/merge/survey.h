@@ -18,9 +18,10 @@ class Survey {
   void add(const Words& words);
 
   const Timeline& timeline() const { return timeline_; }
-  // Returns the database that is selected where the stream begins, after `offset` at `server`. It
-  // is inferred from a clock record (timeline.h), or from the last earlier SELECT in the backlog.
-  // Returns kUnknownDb if no write depends on it, and nothing if it cannot be found.
+  // Returns the database that is selected where the stream begins, which is after `offset` in the
+  // backlog of `server`. A clock record (timeline.h) before the first SELECT implies database 0.
+  // Otherwise the backlog is searched for an earlier SELECT. Returns kUnknownDb if the answer does
+  // not matter, because no write precedes the first SELECT. Returns nothing if the search fails.
   std::optional<int> find_database(const Server& server, std::uint64_t offset) const;
   // A fallback for find_database(). Returns the only database that holds any of the stream's first
   // keys, or nothing if there is not exactly one.

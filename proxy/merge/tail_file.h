@@ -45,7 +45,7 @@ std::vector<std::filesystem::path> pending_tails(const std::filesystem::path& da
 class TailWriter {
  public:
   TailWriter(const std::filesystem::path& data_dir, const TailHeader& header);
-  // Leaves nothing behind unless commit() has succeeded.
+  // Deletes the unfinished file, unless commit() has succeeded.
   ~TailWriter();
 
   // Appends one or more changes, each encoded by encode(to_record(change)).
@@ -61,7 +61,7 @@ class TailWriter {
   std::string chunk_;
 };
 
-// Throws DamagedFile.
+// Reads a tail file. The constructor and next() throw DamagedFile if the content is invalid.
 class TailReader {
  public:
   explicit TailReader(const std::filesystem::path& path);

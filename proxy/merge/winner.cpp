@@ -11,7 +11,8 @@
 namespace azimuth::merge {
 namespace {
 
-// How often a single unit is tried with WATCH. After that, a script guards its busy keys instead.
+// How often one unit (a transaction of the former primary) is tried with WATCH alone. If clients
+// keep writing its keys, the further attempts check those keys with kGuardedScript instead.
 constexpr int kWatchedAttempts = 3;
 constexpr int kGuardedAttempts = 30;
 // WATCH takes quadratic time, since Redis compares each new key with all the client's watched keys.
@@ -29,7 +30,9 @@ std::unique_ptr<Redis> connect_to_primary(const Server& server, const std::strin
   return redis;
 }
 
-// A backlog that was never full has dropped nothing, so it must have been created after the fork.
+// Explains to the operator why the primary's backlog does not reach back to where the histories
+// diverged. A backlog that is far from full has dropped nothing, so it must have been created
+// later.
 std::string why_backlog_is_short(const Info& info) {
   const bool ran_over = info.number("repl_backlog_histlen") >= info.number("repl_backlog_size") / 2;
   return ran_over ? "the primary's backlog no longer reaches the fork; raise "
@@ -67,7 +70,8 @@ while at <= #ARGV do
 end
 return results)";
 
-// Lua's unpack() fails at about 8,000 words, which would end the script halfway.
+// Whether kGuardedScript can run `command`. Lua's unpack() fails at about 8,000 words, which would
+// abort the script after only some of its writes.
 bool fits_script(const Command& command) { return command.size() <= 7000; }
 
 std::string expectation(const Command& guard, const Reply& reply) {
@@ -121,8 +125,10 @@ class Transaction {
     frame({"DEL", marker_});
   }
 
-  // Returns false, and has written nothing, if a watched key or a guard has changed, or if a
-  // command is too long to be guarded. A command that Redis refuses joins the losses of its item.
+  // Runs the transaction. Returns false without writing anything in three cases: a watched key has
+  // changed, a read in `Plan::guards` gives a different reply, or a command is too long for
+  // kGuardedScript. If Redis refuses a single command, that command is added to its item's
+  // `Plan::losses`, for the conflict log.
   bool run(Redis& redis) {
     std::optional<std::vector<Reply>> replies;
     if (!has_guards_) {
@@ -160,7 +166,9 @@ class Transaction {
     }
   }
 
-  // The marker is written in each database, since it is watched in each.
+  // Switches the transaction to database `db`, and writes the marker key there. Each attempt
+  // watches the marker in the databases that it reads. So this write aborts any other attempt that
+  // is still in flight, which would merge the same keys twice.
   void select(int db) {
     if (db == db_) return;
     if (db_ != kUnknownDb) frame({"DEL", marker_});
@@ -336,7 +344,8 @@ void Winner::merge_unit(Items unit) {
     }
   } catch (const Forbidden&) {
     redis_ = connect_to_primary(server_, replid_);
-    // This throws if the marker itself is the forbidden key, since nothing can be merged then.
+    // Test whether the ACL forbids the merge's marker key, rather than one of the unit's keys. If
+    // so, this call throws and ends the merge, because every transaction needs the marker.
     redis_->ask({"WATCH", marker_});
     why = reason::kForbidden;
   }
@@ -348,14 +357,16 @@ void Winner::merge_unit(Items unit) {
   }
 }
 
-// Returns false if clients have written some of the keys meanwhile.
+// Makes one attempt to read, plan and commit `items`. Returns false if nothing was committed,
+// usually because clients have written some of the keys meanwhile.
 bool Winner::attempt(Items items) {
   for (int round = 0; round < kReadRoundsMax; ++round) {
     read(items);
     catch_up();
     const bool complete = planner_.plan(items);
     for (Item& item : items) {
-      // A key that is settled need not be watched in the next attempt.
+      // Finish an item at once if it needs no write and belongs to no unit. If this attempt fails,
+      // the next one then has fewer keys to watch.
       const bool is_settled = item.plan.complete && item.plan.commands.empty();
       if (is_settled && item.change.share.unit == 0) finish(item);
     }
@@ -427,7 +438,8 @@ void Winner::read_in(int db, std::span<Item* const> items, std::size_t received_
     for (const Command& command : items[i]->plan.reads) {
       const Reply& reply = present.answers[command] = redis_->read();
       check_size(redis_->received() - received_before);
-      // A key that is gone, or whose type has changed, gets another plan.
+      // Two errors are harmless: the key was deleted, or has changed its type, since this read was
+      // planned. The key is planned again from its new state. Any other error throws.
       const std::string error = reply.error ? reply.text.value_or("") : "";
       if (!error.starts_with("WRONGTYPE") && error != "ERR no such key") expect(reply, command[0]);
     }

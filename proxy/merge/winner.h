@@ -1,17 +1,22 @@
-// The primary that a tail is merged into. It takes changes in batches, each in one transaction:
+// Writes a former primary's unreplicated writes (its tail) to the present primary, the winner. The
+// changes are applied in batches, each in one transaction:
 //
 //   WATCH -> read the keys -> ROLE -> follow the stream that far -> plan -> MULTI ... EXEC
 //
+// A unit is one of the former primary's transactions or scripts. The marker is a temporary key
+// named after the merge. The spool is a copy of the winner's replication stream on disk.
+//
 // Invariants:
-//   - A plan has seen every write before its EXEC. For a key that is too busy for WATCH, or one of
-//     too many, a script checks instead that what the plan overwrites still has the value that was
-//     read.
+//   - A plan takes into account every write to its keys before its EXEC. WATCH normally ensures
+//     that. If a key is written too often, or there are too many keys to watch, a script checks
+//     instead that the values to be overwritten are still those that were read.
 //   - A unit is never divided among transactions (I11).
-//   - A key changes only in a transaction that sets the merge's marker, so the stream tells a later
-//     attempt, also at another primary, which keys and units are done (I6).
-//   - Every transaction watches the marker, so one that an earlier attempt left on its way cannot
-//     run in addition to its repetition.
-//   - A key's losses are on disk before it changes, because it is not looked at again (I10).
+//   - Every transaction sets the marker. So the replication stream shows a later attempt which keys
+//     and units are already merged, even after a failover (I6).
+//   - Every transaction also watches the marker. So if an earlier attempt's transaction is still in
+//     flight, that transaction and its retry cannot both run.
+//   - The values that a merge gives up are synced to the conflict log before their key changes,
+//     because a later attempt skips the keys that are already merged (I10).
 #pragma once
 
 #include <cstdint>
@@ -56,8 +61,9 @@ class Winner {
   // Merges `items`. Each unit must be complete, unless it is already bound for the conflict log.
   // After an exception, some items may be done.
   void merge(Items items);
-  // Used when a whole data set is merged as one unit; `items` is a part of it. Finishes the keys
-  // that are equal on both sides. A conflict sends the unit to the conflict log.
+  // Compares `items` with the primary's keys, without writing to the primary. This is used when the
+  // former primary's backlog is lost, so that its whole data set is merged as one unit. Sets `done`
+  // on the items that are equal on both sides. One conflict sends the unit to the conflict log.
   void compare(Items items);
   // The primary's replication offset.
   std::uint64_t offset();
