@@ -14,7 +14,8 @@
 
 namespace azimuth {
 
-// Binary safe. The time is at most proportional to the product of the two lengths.
+// Returns true if `pattern` matches all of `key`. Both may contain any bytes. The running time is
+// at most proportional to the product of the two lengths.
 bool matches_pattern(std::string_view pattern, std::string_view key);
 
 // Returns true if `key` matches at least one plain pattern, and no pattern that begins with `!`.

@@ -42,13 +42,15 @@ Result<std::string> place_name(std::string_view bytes);
 // Looks a variable up and returns null if it is not set, like getenv.
 using Environment = char* (*)(const char* name);
 
-// The value of the variable if `text` is "env:NAME", otherwise `text` itself. An empty or unset
-// variable is an error. With `may_be_literal`, an unset one whose name has lower-case letters is
-// not: the text is then a password that happens to begin with "env:".
+// Returns the value of the environment variable if `text` is "env:NAME", and otherwise `text`
+// itself. An empty or unset variable is an error, with one exception. If `may_be_literal` is true
+// and the unset variable's name has lower-case letters, `text` is taken for a password that happens
+// to begin with "env:", and is returned unchanged.
 Result<std::string> from_environment(std::string_view text, Environment environment,
                                      bool may_be_literal);
 
-// The password in a file: its only line, in any of the encodings that utf8_text() knows.
+// Returns the password in a file whose content is `bytes`. The file must have exactly one line, and
+// may use any encoding that utf8_text() knows.
 Result<std::string> password_in_file(std::string_view bytes,
                                      std::size_t bytes_max = kSettingTextBytesMax);
 

@@ -37,7 +37,8 @@ std::string from_utf16(std::string_view bytes, bool little_endian) {
 }  // namespace
 
 void append_utf8(std::string& out, std::uint32_t letter) {
-  // The first byte tells how many follow. Each of those holds six bits.
+  // In UTF-8, the first byte tells how many continuation bytes follow. Each continuation byte holds
+  // six bits of the code point.
   constexpr std::array<std::uint32_t, 4> kFirstByte = {0, 0xC0, 0xE0, 0xF0};
   unsigned tail = letter < 0x80 ? 0 : letter < 0x800 ? 1 : letter < 0x10000 ? 2 : 3;
   out += static_cast<char>(kFirstByte[tail] | letter >> (6 * tail));

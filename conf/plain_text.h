@@ -23,7 +23,8 @@ std::string utf8_text(std::string_view bytes);
 // Returns `text` without leading and trailing `blanks`.
 std::string_view trimmed(std::string_view text, std::string_view blanks = " \t\r\n") noexcept;
 
-// Whether the text begins with a quote that word processors and chats put in the place of " or '.
+// Returns true if `text` begins with a typographic quote, such as the curly quotes that word
+// processors and chat programs substitute for straight ones.
 bool has_typographic_quotes(std::string_view text) noexcept;
 
 // Returns `text` without surrounding quotes, straight or typographic.

@@ -13,7 +13,8 @@ inline std::string pod_name(std::string_view set, std::uint32_t ordinal) {
   return std::string(set) + "-" + std::to_string(ordinal);
 }
 
-// Nothing if `node` is not the name of a pod of `set`, or if `set` is empty.
+// Returns the number at the end of the pod name `node`, such as 2 for "redis-2". Returns nullopt if
+// `node` is not a pod of the StatefulSet `set`, or if `set` is empty.
 inline std::optional<std::uint32_t> pod_ordinal(std::string_view set, std::string_view node) {
   if (set.empty() || node.size() <= set.size()) return std::nullopt;
   std::uint32_t ordinal = 0;

@@ -15,13 +15,15 @@ namespace azimuth {
 // Whether the row's addresses may be written as URLs.
 bool takes_url(const SettingRow& row);
 
-// The address that the row gets from the URL. It is empty for sentinel:// and cluster://, which set
-// a table instead. An error's message is a phrase that follows the key's name.
+// Parses the URL `text`, and returns the address to store in the setting `row`. The address is
+// empty for sentinel:// and cluster:// URLs, whose addresses go into [follow] or [shards] instead.
+// An error's message is worded to be printed after the setting's name.
 Result<Endpoint> address_in_url(const SettingRow& row, std::string_view text);
 
 struct ImpliedSetting {
   const SettingRow* row;
-  // The format is that of override_value(), except that strings are never quoted.
+  // The setting's value as text, in the format that override_value() parses. The one difference is
+  // that strings are never quoted here.
   std::string value;
 };
 

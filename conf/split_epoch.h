@@ -11,7 +11,8 @@
 
 namespace azimuth {
 
-// Without a split, a cluster would need one election a second for three years to reach this epoch.
+// The lowest split epoch. It is so high that ordinary elections do not reach it by accident: a
+// cluster would need one election a second for three years.
 inline constexpr std::uint64_t kFirstSplitEpoch = 100'000'000;
 inline constexpr std::uint64_t kSplitEpochStep = 1000;
 inline constexpr std::uint64_t kSplitSides = 1000;

@@ -20,7 +20,8 @@ bool needs_stand_in(std::uint32_t letter) {
 // The smallest code point for each encoded length. A smaller one is overlong, and so invalid UTF-8.
 constexpr std::uint32_t kLeastLetter[] = {0, 0, 0x80, 0x800, 0x10000};
 
-// Moves the letters that need a stand-in from the plane that begins at `from` to that at `to`.
+// Returns `text` with each character that needs a stand-in moved from one Unicode plane to another.
+// `from` and `to` are the first code points of the two planes.
 std::string moved_to_plane(std::string_view text, std::uint32_t from, std::uint32_t to) {
   std::string moved;
   // Avoid a reallocation, which would leave a copy of a secret in freed memory.

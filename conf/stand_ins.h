@@ -14,10 +14,11 @@ namespace azimuth {
 // Replaces each affected character with its stand-in. Invalid UTF-8 is left unchanged.
 std::string with_stand_ins(std::string_view text);
 
-// Restores a key or a string.
+// Undoes with_stand_ins() for a key or a string that toml++ has parsed.
 std::string without_stand_ins(std::string_view text);
 
-// Restores an error message, in which a stand-in may also be escaped.
+// Undoes with_stand_ins() for an error message of toml++. In a message, a stand-in may also appear
+// as a \U escape sequence.
 std::string message_without_stand_ins(std::string_view message);
 
 }  // namespace azimuth

@@ -57,7 +57,8 @@ std::string without_separators(std::string_view typed) {
   return digits;
 }
 
-// Whether `word` is one of the words of the key: "ms" of lag_ms_max.
+// Returns true if `word` is one of the underscore-separated parts of `key`. For example, "ms" is a
+// part of "lag_ms_max".
 bool has_word(std::string_view key, std::string_view word) {
   while (!key.empty()) {
     if (take_until(key, '_') == word) return true;
@@ -75,7 +76,8 @@ std::optional<std::uint64_t> count_of(std::string_view key, std::string_view tex
       std::from_chars(typed.data(), typed.data() + typed.size(), number, std::chars_format::fixed);
   if (fault != std::errc{}) return std::nullopt;
   std::string_view behind(rest, typed.data() + typed.size());
-  // Web pages keep a number and its unit together by a no-break space.
+  // A value that was pasted from a web page may have a no-break space between the number and its
+  // unit. Skip that space.
   for (const std::string_view blank : {"\u00A0", "\u202F"}) {
     if (behind.starts_with(blank)) behind.remove_prefix(blank.size());
   }

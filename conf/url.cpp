@@ -51,7 +51,8 @@ bool holds_option(std::string_view text) {
   return false;
 }
 
-// Reads what follows the scheme, and keeps the first mistake.
+// Parses the part of a URL after "scheme://". If there are several mistakes, only the first is
+// reported.
 class UrlReader {
  public:
   explicit UrlReader(const Scheme& scheme) : default_port_(scheme.port) {
@@ -176,7 +177,8 @@ class UrlReader {
 
 bool is_url(std::string_view text) {
   if (!text.starts_with("unix:")) return text.find(kSchemeEnd) != kNowhere;
-  // Without a login or options, the path is taken literally.
+  // A "unix:" address counts as a URL only if it has a login or options. Otherwise its path is
+  // taken literally, without percent-decoding.
   return text.starts_with("unix://") && (text.find("@/") != kNowhere || text.find('?') != kNowhere);
 }
 
@@ -199,7 +201,8 @@ Result<Url> parse_url(std::string_view text) {
 
 bool may_hold_password(std::string_view text) {
   if (text.find('@') != kNowhere || with_passwords_masked(text) != text) return true;
-  // If the @ was forgotten, the password stands where a port should.
+  // If the user forgot the @, as in "redis://user:secret", the password looks like a port. So any
+  // URL with a port or with options may hold a password.
   const std::size_t scheme = text.find(kSchemeEnd);
   return scheme != kNowhere && text.find_first_of(":?", scheme + 1) != kNowhere;
 }

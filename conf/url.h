@@ -20,7 +20,7 @@
 
 namespace azimuth {
 
-// All texts are percent-decoded, and empty where the URL has none.
+// A parsed URL. All strings are percent-decoded. A string is empty if the URL lacks that part.
 struct Url {
   enum class Kind : std::uint8_t { kRedis, kUnix, kSentinel, kCluster, kHttp };
 
@@ -37,14 +37,16 @@ struct Url {
 // Whether the text is for parse_url() rather than for parse_endpoint().
 bool is_url(std::string_view text);
 
-// An error's message is a phrase that follows the key's name, and says what to write instead.
+// Parses a URL in one of the forms above. An error's message is worded to be printed after the
+// setting's name, and says what to write instead.
 Result<Url> parse_url(std::string_view text);
 
 // Returns true if `text`, typed as an address or a setting, may contain a password. Messages must
 // not quote such text.
 bool may_hold_password(std::string_view text);
 
-// A command-line argument with stars in the place of its passwords. The length stays the same.
+// Returns the command-line `argument` with each character of a password replaced by '*', so that
+// its length stays the same.
 std::string with_passwords_masked(std::string_view argument);
 
 }  // namespace azimuth
