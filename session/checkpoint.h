@@ -14,19 +14,22 @@
 
 namespace azimuth {
 
-// The name of the function library that stores a checkpoint. The name of its only function is the
-// checkpoint's text.
+// The name of the function library that stores a checkpoint. The library has a single empty
+// function, and the checkpoint's text is stored as that function's name.
 inline constexpr const char* kCheckpointLibrary = "azimuth_checkpoint";
-// The string key that stores the checkpoint's text if Redis accepts no library. It is in the
-// highest database that all members have, up to kCheckpointDatabaseMax.
+// If Redis does not accept the function library, the checkpoint's text is stored in this string key
+// instead. The key is in the highest-numbered database that all members have, but at most in
+// database kCheckpointDatabaseMax.
 inline constexpr const char* kCheckpointKey = "azimuth:checkpoint";
 inline constexpr int kCheckpointDatabaseMax = 15;
 
-// Data that contains a checkpoint has all writes of the history `replid` up to `offset`.
+// A checkpoint proves that the data set which contains it has all writes of the replication id
+// `replid` up to `offset`.
 struct Checkpoint {
   std::uint32_t founding = 0;  // Identifies the cluster that wrote the checkpoint.
-  // The position that elections compare. It is the epoch with `offset`, or the base position of a
-  // split.
+  // The position that elections compare. Normally this is the primary's epoch together with
+  // `offset`. On the minority side of a network split, it is the position from which that side
+  // branched off.
   Position position;
   std::string replid;
   std::uint64_t offset = 0;
@@ -34,7 +37,8 @@ struct Checkpoint {
   friend bool operator==(const Checkpoint&, const Checkpoint&) = default;
 };
 
-// "azimuth_FOUNDING_EPOCH_OFFSET_REPLID_OFFSET". A later release may append further parts.
+// Formats a checkpoint as "azimuth_FOUNDING_EPOCH_OFFSET_REPLID_OFFSET". The first OFFSET is
+// `position.offset`, and the second is `offset`. A later release may append further parts.
 std::string to_text(const Checkpoint& checkpoint);
 // Parses the result of to_text(). Returns nullopt for any other text.
 std::optional<Checkpoint> checkpoint_from(std::string_view text);
@@ -42,7 +46,8 @@ std::optional<Checkpoint> checkpoint_from(std::string_view text);
 // The commands that store a checkpoint's `text`.
 std::vector<std::string> load_checkpoint_library(const std::string& text);
 std::vector<std::string> set_checkpoint_key(const std::string& text);
-// Whether a command of a replication stream stores or deletes a checkpoint, and nothing else.
+// Returns true if the only effect of `command`, taken from a replication stream, is to store or
+// delete a checkpoint.
 bool is_about_checkpoint(std::span<const std::string_view> command);
 
 }  // namespace azimuth

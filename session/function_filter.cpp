@@ -59,7 +59,8 @@ std::string lzf_head(std::string_view packed) {
   return head;
 }
 
-// Returns the beginning of the next library's code, or nothing if no library is next.
+// Consumes the next library of a dump from `bytes`, and returns the beginning of its source code.
+// Returns nullopt if `bytes` does not begin with a library.
 std::optional<std::string> take_library(std::string_view& bytes) {
   if (!bytes.starts_with(kLibraryOpcode)) return std::nullopt;
   bytes.remove_prefix(kLibraryOpcode.size());
@@ -127,8 +128,8 @@ std::string dump_without_checkpoint(std::string_view payload) {
 
 std::string stats_without_checkpoint(std::string_view reply) {
   std::string out(reply);
-  // Search from the end, because the engines' counts follow a running function's arguments, which
-  // may contain any text.
+  // Search for the Lua engine's section from the end of the reply. The reply begins with the
+  // arguments of any running function, and those could contain the same text.
   const std::size_t engine = out.rfind("\r\nLUA\r\n");
   count_one_less(out, engine, "\nlibraries_count\r\n:");
   count_one_less(out, engine, "\nfunctions_count\r\n:");

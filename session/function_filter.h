@@ -14,8 +14,9 @@ std::string libraries_without_checkpoint(std::string_view reply);
 // Filters the payload of FUNCTION DUMP or RESTORE. A corrupt payload is returned unchanged.
 std::string dump_without_checkpoint(std::string_view payload);
 
-// Subtracts the library from the counts in a complete reply to FUNCTION STATS. Call only if Redis
-// has the library, since the counts do not show that.
+// Subtracts the checkpoint's library and its function from the counts in a complete reply to
+// FUNCTION STATS. The caller must know that Redis has this library, because the reply does not show
+// which libraries it counts.
 std::string stats_without_checkpoint(std::string_view reply);
 // Like stats_without_checkpoint(), for the text of INFO.
 std::string info_without_checkpoint(std::string_view info);

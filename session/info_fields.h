@@ -18,7 +18,8 @@ namespace azimuth {
 // Returns the value of `key`, or an empty view if it is missing. Does not allocate.
 std::string_view info_value(std::string_view info, std::string_view key) noexcept;
 
-// The value of `name` in a list such as "keys=2,expires=0" or a line of CLIENT LIST; or empty.
+// Returns the value of `name` in a list of name=value pairs, such as "keys=2,expires=0" or a line
+// of CLIENT LIST. Returns an empty view if the name is missing.
 std::string_view named_part(std::string_view list, std::string_view name, char separator) noexcept;
 
 // Parses an INFO reply once, for looking up many fields. Keeps a copy of the reply.
@@ -39,7 +40,8 @@ class InfoFields {
   std::map<int, std::uint64_t> keyspace() const;
   std::uint64_t keys() const;
 
-  // These leave `out` as it was if there is no such field. A text is cut after 256 bytes.
+  // These store the field `key` in `out`, and leave `out` unchanged if the field is missing. read()
+  // truncates the text to 256 bytes. read_flag() stores whether the value equals `yes`.
   void read(std::string_view key, std::string& out) const;
   void read_flag(std::string_view key, bool& out, std::string_view yes = "1") const;
   // Returns false if the field is missing, or is not an integer that fits T.

@@ -20,7 +20,9 @@ bool is_replid(std::string_view text) noexcept {
 }
 
 void Lineage::begin(std::string_view replid, std::string_view parent, std::uint64_t fork) {
-  // The group may return to a history that it had left, as after an aborted failover.
+  // Find the offset up to which the new history equals the current one. Usually they are related
+  // through `parent`. But `replid` itself may be known already, because the servers can return to
+  // an earlier history, as after an aborted failover.
   const std::uint64_t shared = std::max(shared_with(digest_of(replid)).value_or(0),
                                         std::min(shared_with(digest_of(parent)).value_or(0), fork));
   for (Past& each : past_) each.shared = std::min(each.shared, shared);
@@ -28,8 +30,9 @@ void Lineage::begin(std::string_view replid, std::string_view parent, std::uint6
   remember(digest_of(parent), fork);
 
   const std::uint64_t epoch = starts_.empty() ? 1 : starts_.back().epoch + 1;
-  // Forget all earlier epochs if nothing is shared. A primary without replicas stays at offset 0
-  // whatever it writes, so even a position at offset 0 must count as lost.
+  // Forget all earlier epochs if the new history has nothing in common with the previous one. A
+  // primary without replicas stays at offset 0 whatever it writes, so even a position at offset 0
+  // must count as lost.
   if (shared == 0) starts_.clear();
   if (starts_.size() == kKeptMax) starts_.erase(starts_.begin());
   starts_.push_back({epoch, shared});

@@ -26,8 +26,9 @@ class Lineage {
   // The most histories, and the most epochs, that are remembered.
   static constexpr std::size_t kKeptMax = 16;
 
-  // Begins an epoch with a new primary. Its history `replid` equals the history `parent` up to the
-  // offset `fork`. Either id may be empty or all zeros.
+  // Begins an epoch with a new primary, whose replication id is `replid`. `parent` is that server's
+  // previous replication id, and the two histories are identical up to the offset `fork`. Either id
+  // may be empty or all zeros.
   void begin(std::string_view replid, std::string_view parent, std::uint64_t fork);
   // Records that the primary took a new id at `offset` without losing data, as when its first
   // replica connects.
@@ -44,8 +45,9 @@ class Lineage {
   // Returns the position for a client's token. Epoch numbers differ between nodes, so a digest of
   // the replication id replaces the epoch.
   Position to_token(std::uint64_t offset) const;
-  // Converts a token back to a floor, or returns nullopt if its history is unknown. If the token's
-  // writes were lost, carry() reports the returned floor as lost.
+  // Converts the position in a client's token back to a floor in this node's epochs. Returns
+  // nullopt if the token's replication id is unknown. If a failover has lost the token's writes,
+  // returns a position that carry() in floor.h reports as lost.
   std::optional<Position> from_token(Position token) const;
 
   friend bool operator==(const Lineage&, const Lineage&) = default;
@@ -66,7 +68,8 @@ class Lineage {
   std::vector<EpochStart> starts_;
 };
 
-// False for the empty text and for the zeros by which Redis says "none".
+// Returns true if `text` names a replication id. Returns false if it is empty or all zeros, which
+// is how Redis says that there is none.
 bool is_replid(std::string_view text) noexcept;
 
 }  // namespace azimuth

@@ -23,7 +23,7 @@ void append_monitor_line(std::string& out, std::int64_t unix_us, int db, std::st
   out.append("+").append(std::to_string(unix_us / kMillion)).append(".");
   out.append(std::to_string(kMillion + unix_us % kMillion), 1);
   out.append(" [").append(std::to_string(db)).append(" ");
-  // The address of a UNIX socket is "PATH:0" in CLIENT LIST, and "unix:PATH" here.
+  // `address` gives a UNIX socket as "PATH:0", like CLIENT LIST. MONITOR shows it as "unix:PATH".
   if (address.find('/') != address.npos) {
     out += "unix:";
     address = address.substr(0, address.rfind(':'));

@@ -9,8 +9,8 @@
 namespace azimuth {
 namespace {
 
-// Bounds the start of a MONITOR line: the timestamp, the database, and the client's address or
-// socket path.
+// The command's name is looked for in this many bytes at the start of a MONITOR line. That leaves
+// room for the timestamp, the database, and the client's address or socket path before it.
 constexpr std::size_t kHeadBytesMax = 512;
 
 // The commands that azimuth sends for itself, and leaves out of MONITOR.
@@ -35,8 +35,9 @@ std::optional<bool> is_own_line(std::string_view bytes) noexcept {
   if (to != head.npos) {
     const std::string_view name = head.substr(from, to - from);
     if (!head.substr(0, before).ends_with(" lua")) return is_own_name(name);
-    // A client's script could imitate azimuth's spelling, so azimuth's own script is recognised by
-    // its key instead.
+    // This line shows a command that a script has called. Its spelling proves nothing, because a
+    // client's script could imitate azimuth's. So azimuth's own script is recognised by its use of
+    // the checkpoint key.
     if (name != "persist" && name != "set") return false;
     const std::string key = std::string("\" \"") + kCheckpointKey + '"';
     if (head.size() - to >= key.size()) return head.substr(to).starts_with(key);

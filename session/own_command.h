@@ -18,8 +18,9 @@ namespace azimuth {
 std::string own_name(std::string_view name);
 // Whether `name` is one of the commands that azimuth itself sends, in azimuth's spelling.
 bool is_own_name(std::string_view name) noexcept;
-// The name under which a client's command goes to Redis: in lower case if the client has copied
-// azimuth's spelling, which would hide the command from MONITOR. Any other name is unchanged.
+// Returns the name under which a client's command is sent to Redis. This is normally `name` itself.
+// If the client has used azimuth's spelling, the name is returned in lower case, because the
+// command would otherwise be hidden from MONITOR.
 std::string_view forwarded_name(std::string_view name) noexcept;
 
 // These encode a request like append_request(), with the command's name in azimuth's spelling.
@@ -27,9 +28,9 @@ void append_own_request(std::string& out, std::span<const std::string_view> args
 std::string own_request(std::span<const std::string_view> args);
 std::string own_request(std::initializer_list<std::string_view> args);
 
-// The one place that builds AUTH.
-// An empty `user` gives the form with one argument. That logs in as the default user, and unlike
-// `AUTH default SECRET` it fails where this user has no password.
+// Returns the arguments of an AUTH command. All of azimuth's AUTH commands are built here. An empty
+// `user` gives `AUTH SECRET`, which logs in as the default user. Unlike `AUTH default SECRET`, that
+// form fails if the default user has no password.
 inline std::vector<std::string> auth_words(std::string_view user, std::string_view secret) {
   if (user.empty()) return {"AUTH", std::string(secret)};
   return {"AUTH", std::string(user), std::string(secret)};

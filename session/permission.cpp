@@ -27,7 +27,8 @@ constexpr Row kRows[] = {
     {"client", "getname", "", {"CLIENT", "GETNAME"}, {"$", "_"}},
     {"client", "info", "", {"CLIENT", "INFO"}, {"$", "="}},
     {"client", "list", "", {"CLIENT", "LIST", "TYPE", "master"}, {"$", "="}},
-    // A server that allows blanks in names, such as Dragonfly, runs this probe and answers +OK.
+    // Redis rejects this name because of the blank, so the probe changes nothing. A server that
+    // allows blanks in names, such as Dragonfly, answers +OK instead.
     {"client", "setname", "", {"CLIENT", "SETNAME", "a b"}, {kNoName, "+OK"}},
     {"client", "unblock", "", {"CLIENT", "UNBLOCK", "0"}, {":0\r"}},
     {"client", "reply", "", {"CLIENT", "REPLY", "?"}, {"-ERR syntax error"}},
@@ -39,19 +40,22 @@ constexpr Row kRows[] = {
     {"client", "kill", "", {}, {":0\r", "-ERR No such client"}},
     {"azimuth", "slowlog", "get", {"SLOWLOG", "GET", "0"}, {"*"}},
     {"azimuth", "slowlog", "len", {"SLOWLOG", "LEN"}, {":"}},
-    // If the user may not run MULTI, the probe really resets Redis's slow log, and answers +OK.
+    // This probe is normally queued inside MULTI and discarded. If the user may not run MULTI, it
+    // really resets Redis's slow log, and the reply is +OK.
     {"azimuth", "slowlog", "reset", {"SLOWLOG", "RESET"}, {"+QUEUED", "+OK"}, true},
-    // A user who may move the primary in Redis may also do so here. The probe fails harmlessly,
-    // because "?" is neither an option of FAILOVER nor a port for REPLICAOF.
+    // These four subcommands are allowed to a user who may run FAILOVER (REPLICAOF on Redis 6.0).
+    // The probe fails harmlessly, because "?" is neither an option of FAILOVER nor a port for
+    // REPLICAOF.
     {"azimuth", "switchover", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "elect", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "region", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "member", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
-    // Any user whose login is still valid may ask, but sees less without the right to INFO. Only a
-    // permitted user gets BUSY. The probe names no section, because an ACL could allow just that
+    // Any user with a valid login may run AZIMUTH STATUS, so even -NOPERM counts as permitted, but
+    // that user sees fewer details. -BUSY counts too, because Redis sends it only after the ACL
+    // check has passed. The probe names no section of INFO, because an ACL could allow just that
     // section.
     {"azimuth", "status", "", {"INFO"}, {"$", "=", "-BUSY ", "-NOPERM "}},
-    // No ACL forbids HELLO.
+    // No ACL can forbid HELLO, so this probe only checks that the user's login is still valid.
     {"azimuth", "members", "", {"HELLO", "2"}, {"*", "%"}},
 };
 
@@ -68,7 +72,7 @@ const Row* row_for(std::span<const std::string_view> args) {
 }
 
 // Returns the client's CLIENT KILL, changed to match no client. Every id is replaced, because some
-// versions use the last id and others use all.
+// server versions match only the last id in the command, and others match all of them.
 std::vector<std::string_view> kill_nobody(std::span<const std::string_view> args) {
   if (args.size() == 3) return {args[0], "KILL", "0.0.0.0:0"};
   std::vector<std::string_view> words(args.begin(), args.end());
@@ -89,7 +93,8 @@ std::vector<std::string_view> kill_nobody(std::span<const std::string_view> args
 
 AclQuestion question_for(std::span<const std::string_view> args, bool has_failover) {
   const Row* const row = row_for(args);
-  // says_yes() denies a subcommand without a row, but the caller still needs some reply from Redis.
+  // If the subcommand has no row, send just the command's name. says_yes() will deny the request
+  // whatever Redis answers, but the caller needs some reply in order to continue.
   if (row == nullptr) return {{args[0]}};
   if (row->question[0].empty()) return {kill_nobody(args)};
   if (row->question[0] == "FAILOVER" && !has_failover) return {{"REPLICAOF", "azimuth", "?"}};
@@ -126,7 +131,8 @@ std::string_view local_only_setting(std::string_view command,
 
 std::string_view local_only_setting_of_unnamed(std::span<const std::string_view> args,
                                                bool debug_hidden) {
-  // DEBUG has no KILL, and a renamed SCRIPT KILL must get through while Redis is BUSY.
+  // A command with the subcommand KILL is never restricted. It cannot be DEBUG, which has no such
+  // subcommand. It may be a renamed SCRIPT KILL, which must get through while Redis is BUSY.
   if (args.size() < 2 || same_word(args[1], "kill")) return {};
   for (const char* command : {"module|", "config|"}) {
     const std::string name = command + lower_case(until_nul(args[1]));

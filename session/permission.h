@@ -19,14 +19,14 @@ namespace azimuth {
 struct AclQuestion {
   // The command to send. The views point into `args` or to literals.
   std::vector<std::string_view> words;
-  // Send the question inside MULTI, and then discard it. Redis checks the ACL when it queues a
-  // command.
+  // If true, the caller must send the probe inside MULTI, and then send DISCARD. Redis checks the
+  // ACL when it queues a command, so the right is tested without running the command.
   bool queued = false;
 };
 
-// Returns the question for `args`, a complete CLIENT or AZIMUTH command. If CLIENT is renamed,
-// `args` and the question use the new name. Pass false for `has_failover` on Redis 6.0, where the
-// right to REPLICAOF is checked instead of FAILOVER.
+// Returns the probe that tests the user's right to run `args`, a complete CLIENT or AZIMUTH
+// command. If CLIENT is renamed, `args` and the question use the new name. Pass false for
+// `has_failover` on Redis 6.0, where the right to REPLICAOF is checked instead of FAILOVER.
 AclQuestion question_for(std::span<const std::string_view> args, bool has_failover = true);
 // Whether `reply`, the complete reply to question_for(args), shows that the user is permitted.
 bool says_yes(std::span<const std::string_view> args, std::string_view reply);
@@ -36,13 +36,13 @@ bool says_yes(std::span<const std::string_view> args, std::string_view reply);
 // azimuth as a local client. `command` is the real name with its subcommand, such as "config|set".
 std::string_view local_only_setting(std::string_view command,
                                     std::span<const std::string_view> args);
-// Like local_only_setting(), but guesses a renamed command from its arguments. DEBUG has too many
-// forms to recognise. So if Redis has no command named DEBUG (`debug_hidden`), any command may
-// count as DEBUG.
+// Like local_only_setting(), for a command whose real name is unknown because it may be renamed.
+// MODULE and CONFIG are guessed from the arguments, but DEBUG has too many forms for that. So if
+// Redis has no command named DEBUG (`debug_hidden`), almost any command is treated as DEBUG.
 std::string_view local_only_setting_of_unnamed(std::span<const std::string_view> args,
                                                bool debug_hidden);
-// Whether the reply to CONFIG GET of a local_only_setting() shows that local and remote clients are
-// treated alike.
+// `reply` is Redis's reply to CONFIG GET for a setting from local_only_setting(). Returns true if
+// it shows that Redis treats local and remote clients alike.
 bool is_same_for_all(std::string_view reply);
 
 }  // namespace azimuth

@@ -17,12 +17,14 @@ std::optional<std::uint64_t> parse_offset(std::string_view text) {
   return static_cast<std::uint64_t>(*number);
 }
 
-// slave0:ip=127.0.0.1,port=0,state=online,offset=14,lag=0
+// Returns true for a line of INFO that describes a replica, such as
+// "slave0:ip=127.0.0.1,port=0,state=online,offset=14,lag=0".
 bool is_replica(std::string_view line) {
   return line.starts_with("slave") && line.size() > 5 && is_digit(line[5]);
 }
 
-// Whether to show the next replica. Decrements `counted.most`, which turns negative once the limit
+// Returns true if the next replica in the list should be shown to the client. Each replica that is
+// not filtered out decrements `counted.most`, so a negative value afterwards means that this limit
 // has hidden a replica.
 bool takes_replica(CountedReplicas& counted, bool at_offset_0) {
   return !(counted.filtered && at_offset_0) && --counted.most >= 0;
@@ -51,7 +53,8 @@ std::optional<std::uint64_t> applied_offset(std::string_view info,
   return follows ? parse_offset(info_value(info, "slave_repl_offset")) : std::nullopt;
 }
 
-// slave0:ip=10.0.0.2,port=6379,state=online,offset=1234,lag=0
+// The offsets come from lines such as
+// "slave0:ip=10.0.0.2,port=6379,state=online,offset=1234,lag=0".
 std::vector<std::uint64_t> acknowledged_offsets(std::string_view info) {
   constexpr std::string_view kOnline = ",state=online,offset=";
   const bool has_written = written_offset(info) != 0U;
@@ -60,7 +63,8 @@ std::vector<std::uint64_t> acknowledged_offsets(std::string_view info) {
     info.remove_prefix(at + kOnline.size());
     offsets.push_back(parse_offset(info.substr(0, info.find_first_of(",\r"))).value_or(0));
   }
-  // Redis calls a replica online once the snapshot is sent, although loading it may take minutes.
+  // Drop the replicas that have acknowledged nothing yet. Redis calls a replica online once the
+  // snapshot is sent, although loading it may take minutes.
   if (has_written) std::erase(offsets, 0U);
   return offsets;
 }
@@ -111,8 +115,8 @@ void ReadGate::require(std::uint64_t at_least, bool any_will_do, bool detached_w
 }
 
 GateVerdict judge(std::string_view role, const ReadGate& gate, std::uint16_t port) noexcept {
-  // This injected defect skips the check, and trusts the offset that was known when the read was
-  // sent.
+  // This is a deliberate defect that only the simulator enables (conf/defects.h). It skips the
+  // check, and trusts the offset that was known when the read was sent.
   if (defective(Defect::kTapOfAnotherProcess)) return {true, gate.offset};
   const std::optional<ReplicaRole> found = replica_role(role);
   if (!found) return {};

@@ -22,7 +22,8 @@ std::optional<std::uint64_t> applied_offset(std::string_view info,
                                             std::string_view replid) noexcept;
 
 // Returns the offset that each online replica has acknowledged, which may be a second old. A
-// replica that has acknowledged nothing is left out, unless the primary has written nothing.
+// replica at offset 0 is left out, because it may still be loading its snapshot. It is included
+// only if the primary's offset is 0 too.
 std::vector<std::uint64_t> acknowledged_offsets(std::string_view info);
 
 // --- ROLE ---------------------------------------------------------------------------------------
@@ -53,8 +54,9 @@ std::optional<ReplicaRole> replica_role(std::string_view role) noexcept;
 struct ReadGate {
   std::uint64_t offset = 0;  // The replica must have applied at least this offset.
   bool any = true;           // Any replica is acceptable, whatever its offset and link state.
-  // A replica of this epoch is also acceptable if it has lost its link. ROLE then shows no offset,
-  // so the replica's node must guarantee the offset (Readiness::kDetached).
+  // If true, a replica of this epoch's primary is acceptable even if its replication link is down.
+  // ROLE then shows no offset, so the replica's node must guarantee the offset instead
+  // (Readiness::kDetached).
   bool detached = false;
   void require(std::uint64_t at_least, bool any_will_do, bool detached_will_do = false) noexcept;
 };
@@ -77,8 +79,8 @@ GateVerdict judge(std::string_view info, const ReadGate& gate, std::string_view 
 
 struct CountedReplicas {
   std::ptrdiff_t most = PTRDIFF_MAX;
-  // Hide the replicas at offset 0, whose acknowledgements are filtered
-  // (health/replication/ack_filter.h).
+  // If true, replicas at offset 0 are hidden. A replica stays at that offset when azimuth filters
+  // its acknowledgements so that WAIT does not count it (health/replication/ack_filter.h).
   bool filtered = false;
 };
 

@@ -17,13 +17,17 @@ constexpr std::uint64_t kLowestShort = kOwnInLong;
 constexpr std::uint64_t kLowestLong = std::uint64_t{3} << 43U;
 constexpr std::uint64_t kLookalikeShift = std::uint64_t{1} << 52U;
 
-// A scan's state is restarts * kMarks + mark, plus kShortScan if its cursor is short.
+// A scan's state is packed into one number, as restarts * kMarks + mark. The mark identifies the
+// server that issued the cursor. kShortScan is added if the cursor has the short format (see
+// scan_cursor.h).
 constexpr std::uint32_t kMarks = 1U << 14U;
 constexpr std::uint32_t kRestartsMax = 7;
 constexpr std::uint32_t kUnchecked = (kRestartsMax + 1) * kMarks;
 constexpr std::uint32_t kShortScan = 16 * kMarks;
 
-// A short cursor's mark is its code (see scan_cursor.h) plus 1.
+// These constants define the ranges of the code that identifies the server in a short cursor (see
+// the table in scan_cursor.h). The mark in a scan's state is that code plus 1, because 0 means no
+// mark.
 constexpr std::uint32_t kDistinctEpochs = 64;
 constexpr std::uint32_t kFirstServerCode = kDistinctEpochs + 1;
 constexpr std::uint32_t kServerCodes = 63;
@@ -33,7 +37,8 @@ constexpr std::uint32_t kCodes = kFirstRestartCode + kRestartsMax * kCodesPerRes
 static_assert(kLowestShort + kCodes * kOwnInShort <= std::uint64_t{1} << 31U);
 static_assert(kFormerPrimaryMark / kMarks == kFirstServerCode && kLongScanBegins == 2 * kShortScan);
 
-// "*2\r\n$20\r\n", the digits of the largest cursor, and "\r\n".
+// The greatest length of a scan reply up to the end of its cursor. It consists of "*2\r\n$20\r\n",
+// the 20 digits of the largest cursor, and "\r\n".
 constexpr std::size_t kScanHeadBytesMax = 31;
 
 bool read_cursor(std::string_view text, std::uint64_t& cursor) {
@@ -65,8 +70,9 @@ CursorMark both_marks(std::uint64_t long_mark, std::uint64_t code) {
   return static_cast<CursorMark>((code + 1) * kMarks + long_mark);
 }
 
-// Returns the marked form of the server's cursor `own`. Returns 0 if the scan has ended, or
-// continues without marks.
+// Returns the cursor for the client, which combines the server's cursor `own` with the mark that
+// identifies the server. If the server has changed, the returned cursor restarts the scan. Returns
+// 0 if the scan has ended, or has to continue with unmarked cursors.
 std::uint64_t marked_cursor(std::uint64_t own, std::uint32_t state, CursorMark server) {
   const bool is_short = state == 0 || (state & kShortScan) != 0;
   const std::uint32_t needed = state % kMarks;
@@ -98,7 +104,9 @@ CursorMark mark_of_server(std::string_view name) {
 CursorMark mark_of_primary(std::string_view replid, std::uint64_t epoch) {
   const std::uint64_t hash = fnv1a(replid) % (kMarks / kDistinctEpochs - 1) + 1;
   const std::uint64_t turn = epoch % kDistinctEpochs;
-  // A split or a lost region makes the epoch jump, often by a multiple of 64.
+  // A network split or a lost region makes the epoch jump, often by a multiple of 64. `turn` alone
+  // would then give the old and the new primary the same code, so the epoch's higher digits are
+  // mixed in.
   const std::uint64_t jump =
       epoch < kFirstSplitEpoch ? 0 : epoch / kSplitEpochStep % kServerCodes + 1;
   const std::uint64_t code =

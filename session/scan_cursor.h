@@ -27,18 +27,21 @@
 
 namespace azimuth {
 
-// A server's mark. The low 14 bits are used in long cursors, and the higher bits in short cursors.
-// 0 means no mark.
+// A mark is a small number that identifies the server which issued a cursor. This type holds both
+// forms of a server's mark: the low 14 bits are used in long cursors, and the higher bits in short
+// cursors. The value 0 means that there is no mark.
 using CursorMark = std::uint32_t;
 
-// The mark of a primary that was replaced before its own mark was recorded.
+// A placeholder mark for a cursor from a former primary. It is used if that primary was replaced
+// before azimuth had recorded its real mark.
 inline constexpr CursorMark kFormerPrimaryMark = (65U << 14U) + 1;
 
-// The state of a scan that begins with long cursors.
+// The value of ScanRequest::state for a new scan that should use the long cursor format from the
+// start.
 inline constexpr std::uint32_t kLongScanBegins = 32U << 14U;
 
-// Returns the mark of the server called `name`, which is the same in every build. Returns 0 for an
-// empty name.
+// Returns the mark of the server called `name`, or 0 if the name is empty. Every build of azimuth
+// computes the same mark for a name.
 CursorMark mark_of_server(std::string_view name);
 // Returns the mark of a cluster's primary. The marks of 64 consecutive epochs all differ.
 CursorMark mark_of_primary(std::string_view replid, std::uint64_t epoch);
@@ -50,6 +53,7 @@ struct ScanRequest {
   // The request with the server's own cursor. Empty if the client's request needs no change.
   std::string bytes = {};
 };
+// Splits the cursor in a client's scan `request` into azimuth's state and the server's own cursor.
 // `request` must be complete. Set `keyed` if a key precedes the cursor, as in HSCAN, SSCAN and
 // ZSCAN.
 ScanRequest read_scan_request(std::string_view request, bool keyed);
@@ -60,9 +64,9 @@ struct ScanHead {
   std::size_t size = 0;     // 0: this reply has no cursor
   std::uint64_t cursor = 0;
 
-  // Returns this head with a marked cursor, for the client. `state` is ScanRequest::state. `server`
-  // is the mark of the server that answered. If that is unknown (0), the scan keeps its current
-  // mark.
+  // Returns the beginning of the reply as the client should get it, with the server's mark added to
+  // the cursor. `state` is the request's ScanRequest::state. `server` is the mark of the server
+  // that answered, or 0 if that is unknown, in which case the scan keeps its current mark.
   std::string marked(std::uint32_t state, CursorMark server) const;
 };
 ScanHead read_scan_head(std::string_view reply);

@@ -24,25 +24,27 @@ class SentinelWriter {
     return out;
   }
 
-  // If no node serves, answers with an error. With the flag s_down, node-redis would keep asking
-  // this node.
+  // Answers SENTINEL MASTER. If no node is serving, the reply is an error, which makes the client
+  // try its next Sentinel. If the reply only flagged the master as s_down, node-redis would keep
+  // asking this node.
   std::string master(std::string_view name) const {
     return view_.serving ? describe_master(name) : std::string(kNotServingReply);
   }
 
   std::string master_address(std::string_view name) const {
     if (!knows(name)) return protocol_ == 3 ? "_\r\n" : "*-1\r\n";
-    if (!view_.serving) return std::string(kNotServingReply);  // nil would mean "no such name"
+    // Answer with an error, because clients would take nil to mean that the master name is unknown.
+    if (!view_.serving) return std::string(kNotServingReply);
     const Endpoint& address = view_.master.address;
     return "*2\r\n" + bulk_reply(address.host) + bulk_reply(std::to_string(address.port));
   }
 
-  // SENTINEL SLAVES lists nothing, because every node's ROLE says "master" and Predis fails on such
-  // a replica. Libraries that use this subcommand then read from the master.
+  // SENTINEL SLAVES returns an empty list. Every node answers ROLE with "master", and Predis fails
+  // if a listed replica does that. Libraries that use this subcommand then read from the master.
   std::string slaves(std::string_view) const { return "*0\r\n"; }
 
-  // SENTINEL REPLICAS lists the master as a replica. Node-redis and Lettuce may require one, but do
-  // not check its ROLE.
+  // SENTINEL REPLICAS lists the master as its own replica. Node-redis and Lettuce may require at
+  // least one replica, and they do not check what it answers to ROLE.
   std::string replicas(std::string_view) const {
     const Endpoint& address = view_.master.address;
     return "*1\r\n" + describe(to_string(address), view_.master,
@@ -87,7 +89,8 @@ class SentinelWriter {
                      {"quorum", std::to_string((view_.sentinels.size() + 1) / 2 + 1)}});
   }
 
-  // The fields begin in Sentinel's order, for clients that read them by position.
+  // Returns the fields that describe `node`. The first fields are in the same order as in a real
+  // Sentinel's reply, because some clients read them by position.
   std::string describe(std::string_view name, const SentinelView::Node& node, Fields more) const {
     const std::string port = std::to_string(node.address.port);
     const Fields common = {
@@ -138,8 +141,9 @@ std::string sentinel_reply(const SentinelView& view, std::span<const std::string
     opening =
         same_word(args[1], "sentinels") ? SentinelOpening::kSentinels : SentinelOpening::kOther;
   }
-  // If its master has just died, node-redis keeps dialling it without asking again. So name this
-  // node, the only one that is certainly alive.
+  // A connection that began with SENTINELS is probably node-redis. If that library is given a
+  // master that has just died, it keeps connecting there without asking again. So name this node as
+  // the master, since it is the only one that is certainly alive.
   SentinelView told = view;
   if (opening == SentinelOpening::kSentinels && view.self_serving &&
       (same_word(args[1], "master") || same_word(args[1], "replicas"))) {

@@ -30,7 +30,8 @@ struct SentinelView {
   std::vector<Node> sentinels;     // the other nodes
 };
 
-// A connection's first SENTINEL subcommand. Node-redis begins with SENTINELS.
+// Records which SENTINEL subcommand a connection sent first. This serves to recognize node-redis,
+// which begins with SENTINELS and needs different answers.
 enum class SentinelOpening : std::uint8_t { kNone, kSentinels, kOther };
 
 // Returns the complete reply. `args` begins with "SENTINEL", and `protocol` is 2 or 3. The caller
@@ -41,7 +42,8 @@ std::string sentinel_reply(const SentinelView& view, std::span<const std::string
 // The text of a Sentinel's INFO.
 std::string sentinel_info(const SentinelView& view);
 
-// The release of Redis Sentinel that these answers follow. Clients choose their commands by it.
+// The version of Redis Sentinel that azimuth imitates and reports. Clients use the version to
+// decide which commands to send.
 inline constexpr std::string_view kSentinelVersion = "7.0.0";
 
 }  // namespace azimuth
