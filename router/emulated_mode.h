@@ -18,10 +18,11 @@ enum class EmulatedMode : std::uint8_t {
   kSingle,   // a single Redis, although a Redis Cluster is behind the listener
   kCluster,  // listen.cluster_mode: a cluster whose one node has all slots
 };
-// `listener` indexes Settings::listen.
+// Returns the mode that a listener claims. `listener` is an index into Settings::listen.
 EmulatedMode emulated_mode_of(const Settings& settings, std::size_t listener);
 
-// The text of INFO, and the whole reply to HELLO, changed to claim `mode`.
+// These rewrite the text of INFO, or the complete reply to HELLO, so that the server appears to run
+// in `mode`.
 std::string emulated_info(std::string text, EmulatedMode mode);
 std::string emulated_hello(std::string reply, EmulatedMode mode);
 
@@ -33,8 +34,9 @@ struct EmulatedNode {
   Endpoint address;
   bool tls = false;
 };
-// Returns the whole reply, in EmulatedMode::kCluster, to a subcommand of CLUSTER, READONLY,
-// READWRITE, ASKING or CLUSTERSCAN. `args` must fit the row's arity. `protocol` is 2 or 3.
+// Returns the complete reply that a listener in EmulatedMode::kCluster gives to a CLUSTER
+// subcommand, or to READONLY, READWRITE, ASKING or CLUSTERSCAN. The number of `args` must be valid
+// for the command. `protocol` is the RESP version, 2 or 3.
 std::string emulated_cluster_reply(const CommandRow& row, std::span<const std::string_view> args,
                                    const EmulatedNode& node, int protocol);
 

@@ -10,10 +10,12 @@
 namespace azimuth {
 namespace {
 
-// Enough keys to justify the overhead of a command, but too few to delay other clients.
+// The intended number of keys in one TOUCH. It is large enough to justify the overhead of a
+// command, and small enough not to delay other clients.
 constexpr std::uint32_t kTouchKeys = 64;
 constexpr std::uint32_t kPeriodMsMin = 50;
-// A key costs one more unit for each this many bytes, since it takes longer to read and compare.
+// A long key takes Redis longer to read and compare. So every kBytesOfOneKey bytes of its name are
+// charged to the budget as one extra key.
 constexpr std::uint32_t kBytesOfOneKey = 64;
 
 std::uint64_t cost_of_key(std::string_view key) { return 1 + key.size() / kBytesOfOneKey; }
@@ -36,7 +38,8 @@ void ReadSample::set_share(std::uint32_t keys_per_s) {
   room_ = static_cast<std::uint32_t>(std::uint64_t{share_} * period_ms_ / 1000);
 }
 
-// Knuth's generator: quick, and good enough to draw a sample. The seed comes from the caller.
+// Returns a pseudo-random number from Knuth's linear congruential generator, which is fast and good
+// enough for sampling. The seed is passed to the constructor.
 std::uint32_t ReadSample::next_number() {
   state_ = state_ * 6364136223846793005U + 1442695040888963407U;
   return static_cast<std::uint32_t>(state_ >> 32);

@@ -20,9 +20,9 @@
 
 namespace azimuth {
 
-// The budget of all nodes together, in keys per second, which is 0.8 % of a Redis's time. A key
-// that misses the CPU cache costs a microsecond, and the command itself up to kTouchCost
-// microseconds.
+// All nodes together may touch kCountedReadsMax keys per second. A key that misses the CPU cache
+// costs Redis a microsecond, so this budget is 0.8 % of the primary's time. Each TOUCH command has
+// an overhead of up to kTouchCost microseconds, and is charged as that many extra keys.
 inline constexpr std::uint32_t kCountedReadsMax = 8'000;
 inline constexpr std::uint32_t kTouchCost = 64;
 
@@ -48,7 +48,8 @@ class ReadSample {
     }
     return true;
   }
-  // A key that alone costs more than a period's share is left out.
+  // Queues the keys of a sampled `request` to be touched. Skips a key that is so long that it alone
+  // would exceed the budget of one period.
   void add(const Reader& reader, std::string_view request);
 
   struct Touch {
@@ -72,7 +73,7 @@ class ReadSample {
   std::uint32_t period_ms_ = 0;
   std::uint32_t room_ = 0;  // the budget of one period, in keys
   std::uint64_t due_ms_ = 0;
-  std::uint64_t every_ = 1;  // one read in so many is drawn
+  std::uint64_t every_ = 1;  // on average, one in `every_` reads is sampled
   std::uint64_t skip_ = UINT64_MAX;
   std::uint64_t seen_ = 0;  // reads in this period
   std::vector<Key> waiting_;

@@ -32,7 +32,7 @@ struct SlotRange {
 };
 
 std::size_t count_slots(const std::vector<SlotRange>& ranges);
-// For people: "0-99, 205", or "none". A long list is cut short.
+// Formats slot ranges for display, such as "0-99, 205" or "none". A long list is abbreviated.
 std::string slots_text(const std::vector<SlotRange>& ranges);
 
 struct Shard {
@@ -45,7 +45,8 @@ struct Shard {
 
 struct ShardMap {
   std::vector<Shard> shards;  // sorted by first slot; shards without slots come last
-  // Primaries that have failed and have no slots, as after a failover. They may return as replicas.
+  // Failed primaries that no longer own any slots, usually because a failover has replaced them.
+  // They may come back as replicas.
   std::vector<ShardServer> replaced = {};
 
   // Returns an index into `shards`, or nothing if the slot is unassigned. Too slow for the data

@@ -51,7 +51,8 @@ void add_fixed_keys(const CommandRow& row, KeyArgs args, FoundKeys& keys) {
   }
 }
 
-// "numkeys key ...", with numkeys at `at`.
+// Adds the keys of a command of the form "numkeys key ...". `at` is the index of numkeys in `args`,
+// and `step` is the distance between two keys.
 void add_counted_keys(KeyArgs args, std::size_t at, std::size_t step, FoundKeys& keys) {
   if (at >= args.size()) return;
   const auto count = static_cast<std::uint64_t>(parse_integer(args[at]).value_or(0));
@@ -59,14 +60,16 @@ void add_counted_keys(KeyArgs args, std::size_t at, std::size_t step, FoundKeys&
   for (std::size_t i = 0; i < count; ++i) keys.push_back(args[at + 1 + i * step]);
 }
 
-// An option, and how many values follow it. A value may be spelled like an option.
+// An option's name, and the number of values that follow it. The values must be skipped when
+// searching for an option, because a value may be spelled like one.
 using ValuedOption = std::pair<std::string_view, std::size_t>;
 constexpr ValuedOption kXreadOptions[] = {{"GROUP", 2}, {"COUNT", 1},    {"BLOCK", 1},
                                           {"CLAIM", 1}, {"MAXCOUNT", 1}, {"MAXSIZE", 1}};
 constexpr ValuedOption kSortOptions[] = {{"LIMIT", 2}, {"BY", 1}, {"GET", 1}};
 constexpr ValuedOption kMigrateOptions[] = {{"AUTH", 1}, {"AUTH2", 2}};
 
-// The arguments behind the first `option` at or after `from`; empty if there is none.
+// Searches `args` for `option`, starting at index `from` and skipping the values of the `others`.
+// Returns the arguments after the option, or an empty span if it is absent.
 KeyArgs behind_option(KeyArgs args, std::size_t from, std::string_view option,
                       std::span<const ValuedOption> others) {
   for (std::size_t i = from; i < args.size(); ++i) {
@@ -77,7 +80,7 @@ KeyArgs behind_option(KeyArgs args, std::size_t from, std::string_view option,
   return {};
 }
 
-// Of several destinations, the last one counts.
+// Adds the key after SORT's STORE option. If STORE is given several times, the last one counts.
 void add_sort_destination(KeyArgs args, FoundKeys& keys) {
   for (KeyArgs rest = behind_option(args, 2, "STORE", kSortOptions); !rest.empty();
        rest = behind_option(rest, 1, "STORE", kSortOptions)) {
@@ -91,7 +94,8 @@ void add_geo_destination(KeyArgs args, FoundKeys& keys) {
   }
 }
 
-// Adds nothing for SORT_RO, and for a module's command.
+// Adds the keys whose positions depend on the other arguments (Redis's flag `movablekeys`). SORT_RO
+// and a module's command may have that flag too, but nothing is added for them.
 void add_movable_keys(const CommandRow& row, KeyArgs args, FoundKeys& keys) {
   using enum CommandId;
   if (row.key_count_at != 0) {
@@ -140,7 +144,7 @@ std::uint16_t slot_of(std::string_view key) noexcept {
 void find_keys(const CommandRow& row, std::span<const std::string_view> args,
                std::vector<std::string_view>& keys) {
   keys.clear();
-  // COMMAND lists the cursor of CLUSTERSCAN as a key, but it is none.
+  // COMMAND lists the cursor of CLUSTERSCAN as a key, but the cursor is not a real key.
   if (is(row, CommandId::kClusterscan)) return;
   if (row.key_specs != nullptr) return row.key_specs->find(args, keys);
   add_fixed_keys(row, args, keys);

@@ -16,7 +16,8 @@ namespace azimuth {
 
 inline constexpr std::size_t kSlotCount = 16384;
 
-// Below kSlotCount. Only the hash tag counts, if the key has one: "{user1}:cart".
+// Returns the hash slot of `key`, which is below kSlotCount. If the key has a hash tag, like
+// "user1" in "{user1}:cart", only the tag is hashed.
 std::uint16_t slot_of(std::string_view key) noexcept;
 
 // Fills `keys` with the request's keys or shard channels. `args` is the whole request, starting
@@ -25,15 +26,15 @@ std::uint16_t slot_of(std::string_view key) noexcept;
 void find_keys(const CommandRow& row, std::span<const std::string_view> args,
                std::vector<std::string_view>& keys);
 
-// What AZIMUTH ROUTE says of a request's first key.
+// The slot and the shard of a request's first key, as AZIMUTH ROUTE reports them.
 struct SlotRoute {
-  int slot = -1;   // -1: it has no key
+  int slot = -1;   // -1 if the request has no key
   int shard = -1;  // an index into ShardMap::shards; -1 if no shard has the slot
   std::string primary;
   std::string_view reason = "no-key";  // or "slot", "several-slots", "unassigned"
   bool one_key = false;
 };
-// `row` is null for an unknown command.
+// Looks up the slot and the shard of the first key in `args`. `row` is null for an unknown command.
 SlotRoute route_by_slot(const ShardMap& map, const CommandRow* row,
                         std::span<const std::string_view> args);
 
@@ -43,9 +44,9 @@ std::string cross_slot_reply(std::string_view first, std::string_view second);
 // A parsed -MOVED or -ASK error; the request did not run. Other refusals are in transient.h.
 struct Redirect {
   enum class Kind : std::uint8_t {
-    kNone,   // it is no redirect
+    kNone,   // the reply is not a redirect
     kMoved,  // the slot belongs to another server
-    kAsk,    // the key has gone ahead to another server
+    kAsk,    // the slot is migrating; ask the importing server for this key
   };
   Kind kind = Kind::kNone;
   // `host` points into the reply, without IPv6 brackets. If empty, it means the host that replied.
@@ -53,7 +54,8 @@ struct Redirect {
   std::string_view host;
   std::uint16_t port = 0;
 };
-// Only the servers' exact wordings count, since a script that has run may return a similar error.
+// Parses a -MOVED or -ASK error, and returns Kind::kNone for any other reply. Only Redis's exact
+// format is accepted, because a script that has already run may return a similar error of its own.
 Redirect redirect_of(std::string_view reply) noexcept;
 
 }  // namespace azimuth

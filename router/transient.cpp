@@ -6,8 +6,8 @@ namespace {
 struct TransientRow {
   std::string_view text;
   Transient kind;
-  // Match only the error's first word, because servers word the rest differently and no other error
-  // starts with that word.
+  // If true, any error with the same first word as `text` matches. This is set where servers word
+  // the rest differently, and no other error starts with that word.
   bool by_first_word = false;
 };
 
@@ -30,8 +30,8 @@ constexpr TransientRow kTransients[] = {
     {"TRYAGAIN Multiple keys request during rehashing of slot", Transient::kTryAgain},
 };
 
-// A held command is tried again every 100 ms, so this long a gap between refusals means that the
-// command was served.
+// An outage counts as over after this long without a refusal. Azimuth retries a refused command
+// every 100 ms, so a gap of this length means that the server has accepted the command.
 constexpr std::uint64_t kRefusalGapMsMax = 1000;
 
 std::string_view first_word_of(std::string_view text) { return text.substr(0, text.find(' ')); }

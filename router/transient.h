@@ -10,27 +10,28 @@ namespace azimuth {
 
 enum class Transient : std::uint8_t {
   kNone,         // an ordinary error, for the client
-  kLoading,      // the server reads its data
-  kNotPrimary,   // it has become a replica
-  kNoReplicas,   // it has fewer replicas than min-replicas-to-write
+  kLoading,      // the server is loading its data set
+  kNotPrimary,   // the server has become a replica
+  kNoReplicas,   // the server has fewer replicas than min-replicas-to-write
   kClusterDown,  // a Redis Cluster serves no slot
   kUnserved,     // no server has the slot
-  kTryAgain,     // the slot is moving, and the keys are on both sides
+  kTryAgain,     // the slot is migrating, and only some of the keys have moved
 };
 
-// `reply` is a whole reply, also that of a refused EXEC. A script that has run may return a similar
-// error of its own, so with `of_script` only the servers' exact wordings count.
+// Classifies a complete `reply`. It also recognizes these errors inside the -EXECABORT of a refused
+// EXEC. Set `of_script` for the reply to a script. Only the servers' exact wordings then count,
+// because a script that has already run may return a similar error of its own.
 Transient transient_of(std::string_view reply, bool of_script) noexcept;
 
-// Tracks how long a server has been refusing commands. The hold timeout runs from the first
-// refusal. If it restarted for each command, each would delay those after it by a full timeout
-// (I14).
+// Tracks how long a server has been refusing commands. The hold timeout, which limits how long
+// azimuth retries, is measured from the first refusal of the outage. If the timeout restarted for
+// each command, every command would delay the later ones by a full timeout (I14).
 class Outage {
  public:
   // Records a refusal. Returns true if the outage has lasted `hold_ms`, so that the caller should
   // stop waiting. Times are milliseconds of one monotonic clock.
   bool outlasts(std::uint64_t hold_ms, std::uint64_t now_ms) noexcept;
-  // The last refusal is recent.
+  // Returns true if the last refusal is so recent that the outage counts as still going on.
   bool lasts(std::uint64_t now_ms) const noexcept { return now_ms < ends_ms_; }
 
  private:
