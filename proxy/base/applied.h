@@ -48,7 +48,8 @@ class Applied {
     const std::uint64_t epoch = epoch_.load();
     return {epoch, of(epoch)};
   }
-  // Wakes `worker` when `offset` is reached. Only the worker's lowest pending offset is kept.
+  // Asks for `worker` to be woken when the published offset reaches `offset`. If a worker asks for
+  // several offsets, only the lowest is remembered.
   void want(unsigned worker, std::uint64_t offset) {
     if (offset < wake_at_[worker].load()) wake_at_[worker].store(offset);
   }

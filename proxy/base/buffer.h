@@ -117,13 +117,15 @@ class OutQueue {
 
   // Call when the socket is full and the remaining bytes must wait. Copies each slice that uses
   // less than a quarter of its block, so that a slow reader does not pin large shared blocks. Pass
-  // `tightly` for a long queue, to raise that threshold to 7/8 for new slices.
+  // `tightly` if the queue is long. Slices that were added since the last call are then copied
+  // unless they use at least 7/8 of their block.
   void settle(bool tightly = false) {
     const auto wastes = [&](const Slice& slice, size_t index) {
       const size_t eighths = tightly && index >= settled_ && index != head_ ? 7 : 2;
       return slice.block.get() != tail_.get() && slice.size * 8 < slice.block->capacity * eighths;
     };
-    // Skip the slices checked earlier, unless a partial write has since made the first one small.
+    // Skip the slices that an earlier call has checked. Start at the front instead if a partial
+    // write has shrunk the first slice so much that it now wastes its block.
     size_t i = settled_ > head_ + 1 && !wastes(slices_[head_], head_) ? settled_ : head_;
     while (i < slices_.size() && !wastes(slices_[i], i)) ++i;
     std::vector<Slice> rest(std::make_move_iterator(slices_.begin() + static_cast<ptrdiff_t>(i)),

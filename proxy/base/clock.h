@@ -27,8 +27,9 @@ inline Duration clock_day() noexcept {
   return Instant{day.tv_sec * 1000 + day.tv_nsec / 1'000'000} - clock_now();
 }
 
-// Reads the event loops' clock, which stops during a suspend. Not inlined, because the local
-// `timespec` would add the cost of the stack protector to every caller.
+// Returns CLOCK_MONOTONIC in nanoseconds. This is the clock of the event loops, and it stops while
+// the machine is suspended. Not inlined, because the local `timespec` would add the cost of the
+// stack protector to every caller.
 [[gnu::noinline]] inline std::uint64_t monotonic_ns() noexcept {
   timespec now{};
   ::clock_gettime(CLOCK_MONOTONIC, &now);

@@ -24,8 +24,10 @@ int nearness_of(std::string_view node_ip, std::string_view client_ip) {
   return node_ip == client_ip ? bits : std::min(bits, v4 ? 24 : 64);
 }
 
-// Whether a client that can use `own` can probably use `other`. A certificate may need the host
-// name, and a node behind NAT may be the only one with a public address.
+// Returns true if a client that reaches this node at `own` can probably also reach another node at
+// `other`. That is assumed if `other` has a host name. Otherwise `own` must have none either, since
+// the client may need a name to verify a certificate. The two IP addresses must also share their
+// first 8 bits, since behind NAT only this node may have a public address.
 bool is_reached_alike(const ServiceAddress& own, const ServiceAddress& other) {
   return !other.name.empty() || (own.name.empty() && common_prefix_bits(own.ip, other.ip) >= 8);
 }
@@ -39,7 +41,8 @@ std::uint64_t rendezvous_hash(std::string_view node_id, std::string_view client_
   return hash ^ (hash >> 33U);
 }
 
-// Each address is a length-prefixed block, so that a later release can add fields and services.
+// Encodes `entry` in at most `bytes_max` bytes, with host names only if `names` is true. Each
+// address is a length-prefixed block, so that a later release can add fields and services.
 std::string listing_of(const DirectoryEntry& entry, std::size_t bytes_max, bool names) {
   WireWriter out;
   out.boolean(entry.serving);
@@ -154,8 +157,9 @@ const DirectoryEntry* node_for(const Directory& directory, Service service,
     const ServiceAddress* const address = node.find(service);
     if (!node.serving || address == nullptr) return;
     const int nearness = nearness_of(address->ip, client_ip);
-    // If this node is avoided, prefer another node in its region. If the hash picked another
-    // region, the check at the end would fall back to this node after all.
+    // If clients should avoid this node, prefer another node in the same region. Without this
+    // preference the hash might pick a node in another region. The check at the end of the function
+    // would reject that node, and return this one after all.
     const bool replaces_self =
         directory.self.avoided && nearness == 0 && node.region == directory.self.region;
     const std::tuple rank(address->ip == client_ip, !node.avoided, nearness, replaces_self,

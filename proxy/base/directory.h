@@ -17,7 +17,8 @@
 
 namespace azimuth {
 
-// What an address offers. The numbers are sent between nodes.
+// The protocol that is served at an address. The numeric values are sent between nodes, so they
+// must not change.
 enum class Service : std::uint8_t {
   kRedis = 0,
   kRedisTls = 1,
@@ -46,12 +47,13 @@ struct DirectoryEntry {
   // failover.
   bool serving = false;
   std::vector<ServiceAddress> addresses;
-  // The node runs an older release, which names itself as every client's master and lists no host
-  // names.
+  // True if the node runs an older release. In SENTINEL replies, that release always names itself
+  // as the master. It also lists no host names with its addresses.
   bool older = false;
   std::string region = {};
   bool has_redis = true;
-  // The node is impaired and in the worst zone (I17), so clients are sent elsewhere if possible.
+  // True if clients should be sent to another node where possible, because this node is impaired
+  // and is in the zone that is worst affected (I17).
   bool avoided = false;
 
   // Returns the first address of that service, or null.

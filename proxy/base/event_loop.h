@@ -13,7 +13,7 @@ namespace azimuth {
 class EventLoop : public uv_loop_t {
  public:
   explicit EventLoop(void* owner);
-  // Everything on the loop must be closed by now.
+  // All timers and sockets on the loop must be closed before the loop is destroyed.
   ~EventLoop();
   EventLoop(const EventLoop&) = delete;
   EventLoop& operator=(const EventLoop&) = delete;
@@ -44,7 +44,7 @@ class Timer {
   Timer(const Timer&) = delete;
   Timer& operator=(const Timer&) = delete;
 
-  // Does nothing to an open timer.
+  // Attaches the timer to `loop`, without starting it. Does nothing if the timer is already open.
   void open(uv_loop_t* loop, std::function<void()> on_due);
   bool is_open() const { return handle_ != nullptr; }
   // The calls below do nothing to a closed timer.
@@ -60,7 +60,7 @@ class Timer {
   struct Handle : uv_timer_t {
     std::function<void()> on_due;
   };
-  Handle* handle_ = nullptr;  // freed by the loop
+  Handle* handle_ = nullptr;  // After close(), a callback of the loop frees the handle.
 };
 
 }  // namespace azimuth

@@ -23,8 +23,8 @@ class Lease {
   static constexpr std::uint64_t kAnyProcess = 0;  // the process is not checked
   static constexpr std::uint64_t kNoProcess = 1;   // no process has been promoted yet
 
-  // For a node in front of a single Redis, which has no elections: the lease never expires, and
-  // covers whichever process answers.
+  // Grants a lease that never expires, and that covers any redis-server process. This is for a node
+  // in front of a single Redis, where there are no elections.
   void grant_for_ever() {
     set(0, kNever);
     set_process(kAnyProcess);
@@ -39,7 +39,8 @@ class Lease {
   bool holds(std::uint64_t epoch) const {
     const std::int64_t until_ms = until_ms_.load();
     if (until_ms == kNever.ms) return true;
-    // Read the epoch after the expiry, because the expiry may already belong to a newer epoch.
+    // Read the epoch after the expiry. If set() has just stored the expiry of a newer epoch, this
+    // order sees that newer epoch too, and so does not apply its expiry to the old one.
     return clock_now().ms < until_ms && epoch_.load() == epoch;
   }
 
@@ -52,11 +53,13 @@ class Lease {
   QuorumCount quorum;
   // The offset that a quorum of voters holds. `quorum` writes up to it may be acknowledged.
   Applied safe;
-  // When a worker last waited for replicas to confirm a write (its uv_now()), or 0 if none has.
-  // Unlike the rest of the lease, workers write this.
+  // The time at which a worker last waited for replicas to confirm a write, on the clock of
+  // uv_now(). It is 0 if no worker has waited yet. Unlike the other members, this one is written by
+  // workers.
   std::atomic<std::uint64_t> copies_awaited_ms{0};
-  // While there is a primary, the local Redis may serve replica reads until this time (by
-  // uv_now()). Until then, no change of users is acknowledged before this Redis has it (I12).
+  // The time until which the local Redis may serve replica reads while there is a primary, on the
+  // clock of uv_now(). Up to that time its ACL is known to be current, because the cluster
+  // acknowledges no change of users before this Redis has received it (I12).
   std::atomic<std::uint64_t> reads_until_ms{UINT64_MAX};
   // The id of the local redis-server process that has received all of the cluster's users (I12).
   std::atomic<std::uint64_t> users_process{kAnyProcess};

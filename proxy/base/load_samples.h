@@ -23,14 +23,14 @@ inline constexpr Duration kRepliesRankedFor = seconds(60);
 
 // A request, or a large reply. All texts are printable ASCII.
 struct LoadSample {
-  Instant at;                // by clock_now()
+  Instant at;                // the time of the sample, on the clock of clock_now()
   uint64_t weight = 0;       // how many requests, or bytes of large replies, this sample represents
   uint64_t reply_bytes = 0;  // 0 if the sample is a request
   std::string address, name, user, command;
   std::vector<std::string> keys;  // some of the command's `key_count` keys
   uint32_t key_count = 0;
   int32_t db = 0;
-  bool logged_in = false;  // the client has needed a password
+  bool logged_in = false;  // the client logged in, or Redis seemed to require a login
 };
 
 // Chooses about `per_second` samples per second from a stream of requests or bytes. The gaps are
@@ -41,7 +41,8 @@ class SamplePace {
 
   // Counts `amount`. Returns true if this item is to be sampled; the caller must then call take().
   bool draws(int64_t amount) { return (left_ -= amount) <= 0; }
-  // Returns the amount since the last sample.
+  // Chooses the gap to the next sample from the number `random`. Returns the amount that draws()
+  // has counted since the previous sample, which is the new sample's weight.
   uint64_t take(uint64_t random) {
     const auto amount = static_cast<uint64_t>(gap_ - left_);
     this_second_ += amount;

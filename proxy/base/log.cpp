@@ -20,8 +20,9 @@ namespace azimuth {
 
 namespace {
 
-// Each connection to a replica logs this event for itself, so one stall brings dozens of equal
-// lines. A node's log shows each reason once a minute, and counts the rest.
+// This event has a stricter rate limit than the others. Every connection to a replica logs it
+// separately, so one stalled replica would produce dozens of identical lines. The log therefore
+// shows each distinct reason once a minute, and only counts the repetitions.
 constexpr std::string_view kFoldedName = "replica_given_up";
 constexpr std::chrono::seconds kWindow{1}, kFoldedWindow{60};
 
@@ -167,7 +168,8 @@ class EventLog::Sink {
     const bool folded = folds_ && event == kFoldedName && fields.size() != 0;
     auto it = buckets_.find(event);
     if (it == buckets_.end()) {
-      // Event names are a small fixed set. If a caller generates names, the excess share a bucket.
+      // Event names are normally a small fixed set. In case a caller generates names at run time,
+      // all names beyond kLogEventNamesMax share one bucket, so that the map stays bounded.
       if (buckets_.size() >= kLogEventNamesMax) event = "other";
       it = buckets_.try_emplace(std::string(event), Bucket{now}).first;
     }

@@ -30,7 +30,8 @@
 
 namespace azimuth {
 
-// The `reason` of the event upstream_lost while no primary is known. The status page skips it.
+// The event upstream_lost is logged with this `reason` while no primary is known. The status page
+// does not list events with this reason.
 inline constexpr const char* kLostForNoPrimary = "there is no primary";
 
 // Limits that only the log uses. Those that other code depends on are in conf/limits.h.
@@ -72,12 +73,12 @@ using LogFields = std::initializer_list<LogField>;
 
 // A copy of an event, for the status page.
 struct LoggedEvent {
-  Instant at;  // by clock_now()
+  Instant at;  // the time of the event, on the clock of clock_now()
   LogLevel level = LogLevel::kInfo;
   std::string name;
   std::vector<std::pair<std::string, std::string>> fields;
 
-  // Empty if there is no such field.
+  // Returns the value of the field `key`, or an empty view if the event has no such field.
   std::string_view field(std::string_view key) const;
 };
 
@@ -90,7 +91,7 @@ class EventLog {
   using Now = std::function<Clock::time_point()>;
   // Writes one whole line, including its newline. Returns false if the line was dropped.
   using Write = std::function<bool(std::string_view line)>;
-  // Writes to a file descriptor, without ever waiting for it.
+  // Creates a log that writes to `fd`. A line is dropped if writing it would block.
   explicit EventLog(int fd);
   EventLog(Write write, Now now);
   ~EventLog();

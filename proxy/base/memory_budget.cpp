@@ -10,8 +10,8 @@
 namespace azimuth {
 namespace {
 
-// A client that holds at most this much is never disconnected. An idle subscriber holds about half
-// as much.
+// A client that holds at most this much is never disconnected. The value leaves room for an idle
+// subscriber, which holds about half as much.
 constexpr uint64_t kSmallClientBytes = 8 * kKiB;
 // The kernel's memory for an empty TCP socket, its descriptor and its epoll entry.
 constexpr uint64_t kEmptySocketBytes = 4 * kKiB;
@@ -27,11 +27,12 @@ uint64_t limit_with_kernel(const MemoryBudget::Limits& limits) {
   return limits.memory_bytes / 5 * 3;
 }
 
-// Compares the clients larger than kSmallClientBytes with one limit, which either includes or
-// excludes the kernel's socket buffers.
+// Checks the total memory of the clients above kSmallClientBytes against one limit, and chooses
+// which of them to disconnect. `with_kernel` says whether the kernel's socket buffers count towards
+// that limit.
 class LargeHolders {
  public:
-  // `total` includes the small clients.
+  // `total` is the memory of all clients in bytes, including those below kSmallClientBytes.
   LargeHolders(const MemoryBoard& board, uint64_t total, uint64_t limit, bool with_kernel)
       : limit_(limit), with_kernel_(with_kernel) {
     for (const MemoryBoard::Count& count : board.counts) {
@@ -144,12 +145,14 @@ void MemoryBudget::enforce(Holders& holders, const Limits& limits, uint64_t now_
   now_ms_ = now_ms;
   const uint64_t parts = kCountsPerLimit * limits.workers;
   const uint64_t kernel_step = limit_with_kernel(limits) / parts;
-  // Socket buffers are measured rarely, because that takes a system call for each busy client. Full
-  // ones are also measured after some time, because they drain without azimuth noticing.
+  // Socket buffers are measured only after every `kernel_step` bytes of traffic, because measuring
+  // takes a system call for each busy client. If the buffers held much at the last measurement,
+  // they are also measured again after kStandsStillMs, because they drain without azimuth noticing.
   bool measures = passed_ - measured_at_ >= kernel_step ||
                   (count_.socket_bytes > kernel_step && now_ms - measured_ms_ >= kStandsStillMs);
   Verdict verdict;
-  // Round 0 disconnects nobody, because its count may include replies that only need flushing.
+  // The first round only flushes output, and disconnects nobody. The memory that it counts may
+  // include replies that the sockets would take at once.
   for (int round = 0, waited_ms = 0;; ++round) {
     verdict = count(holders, limits, measures);
     for (const unsigned worker : verdict.to_ask) holders.ask_to_count(worker);

@@ -4,8 +4,9 @@
 //   - What the process holds for clients fits limits.buffered_bytes_max.
 //   - With what the kernel holds in their sockets, it fits 60 % of the control group's or the
 //     machine's memory. Clients that make progress may take it to 70 %.
-// Small clients are never disconnected, and leave the others at least an eighth of each limit.
-// Well before a limit, memory is tight(), and clients are slowed down.
+// Clients that hold only a few KiB are never disconnected. However much those small clients use in
+// total, the larger clients may always use an eighth of each limit. Well before a limit, memory is
+// tight(), and clients are slowed down.
 //
 // Clients' memory changes only with traffic. So a worker recounts its clients after every limit /
 // (16 * workers) bytes of traffic, and a request costs only one addition. Above a limit, the
@@ -32,7 +33,8 @@ struct ClientMemory {
   bool unfinished = false;  // the client has unread replies or a partly sent request
 };
 
-// The workers' latest counts.
+// Holds each worker's latest count of its clients' memory, so that any worker can compute the
+// node's total.
 struct MemoryBoard {
   struct Holder {
     uint64_t bytes = 0, socket_bytes = 0;
@@ -42,7 +44,7 @@ struct MemoryBoard {
   };
   struct Count {
     uint64_t bytes = 0, socket_bytes = 0, sockets = 0;
-    std::vector<Holder> holders;  // all but the small clients
+    std::vector<Holder> holders;  // the clients that hold enough memory to be disconnected for it
     bool asked = false;           // the worker was asked to recount, and has not done so yet
   };
   std::mutex mutex;
@@ -51,7 +53,8 @@ struct MemoryBoard {
   std::function<void(uint64_t resident_bytes_max)> trim_heap;
 };
 
-// Whether a few hundred sockets of the kernel's usual size would fill a control group or machine.
+// Returns true if the control group or machine has so little memory that a few hundred sockets with
+// the kernel's default buffer sizes would fill it.
 constexpr bool needs_small_sockets(uint64_t memory_bytes) {
   return memory_bytes <= uint64_t{1} << 29U;
 }
@@ -63,10 +66,11 @@ class MemoryBudget {
     uint64_t memory_bytes = UINT64_MAX;  // the memory of the control group or the machine
     size_t workers = 1;
   };
-  // A worker's clients.
+  // The interface through which the budget measures and disconnects a worker's clients.
   class Holders {
    public:
-    // Calls add() for each client, with `socket_bytes` if measures() asks for them.
+    // Must call MemoryBudget::add() for each client. `socket_bytes` must be filled in for the
+    // clients for which MemoryBudget::measures() returns true.
     virtual void count_memory() = 0;
     // Flushes pending output, and frees the memory of disconnected clients.
     virtual void release_memory() = 0;
@@ -122,8 +126,8 @@ class MemoryBudget {
   uint64_t now_ms_ = 0;
   // The value of `passed_`, and the time, when the socket buffers were last measured.
   uint64_t measured_at_ = 0, measured_ms_ = 0;
-  // The highest count since free memory was last returned, and when the count was last near that
-  // peak.
+  // `peak_bytes_` is the highest memory use of this worker's clients since free memory was last
+  // returned to the system. `peak_ms_` is the time at which their use was last near that peak.
   uint64_t peak_bytes_ = 0, peak_ms_ = 0;
   MemoryBoard::Count count_;
   std::vector<Seen> seen_;  // by client

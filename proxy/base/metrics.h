@@ -23,7 +23,8 @@ namespace azimuth {
 
 class Counter {
  public:
-  // A single writer needs no locked instruction.
+  // Only one thread writes a counter, so a load and a store suffice. They are cheaper than an
+  // atomic increment.
   void add(uint64_t n = 1) {
     value_.store(value_.load(std::memory_order_relaxed) + n, std::memory_order_relaxed);
   }
@@ -43,8 +44,8 @@ class Gauge {
   std::atomic<int64_t> value_{0};
 };
 
-// Durations in microseconds, in buckets that end at powers of two: bucket i counts what is above
-// 2^(i-1) and at most 2^i us; the first also holds 0, the last everything above 2^26 us (67 s).
+// A histogram of durations in microseconds. Bucket i counts the durations above 2^(i-1) and up to
+// 2^i. The first bucket also counts 0, and the last one counts everything above 2^26 us (67 s).
 class Histogram {
  public:
   static constexpr size_t kBuckets = 28;
@@ -148,11 +149,12 @@ struct alignas(64) WorkerMetrics {
   std::array<Counter, kErrorKindNames.size()> errors;
   std::array<Counter, kRefusalCauseNames.size()> refusals;
   Counter floors_lost;       // sessions that had seen data which a failover lost
-  Counter gates_closed;      // batches of reads for which a replica failed its check
+  Counter gates_closed;      // batches of reads whose replica failed the freshness check
   Counter commands_resent;   // reads, and commands known not to have run
   Counter scripts_reloaded;  // SCRIPT LOAD repeated after NOSCRIPT
 
-  // Back-pressure from a lagging replica: batches delayed, their total delay, the current delay.
+  // These measure the back-pressure from a lagging replica. They are the number of delayed batches
+  // of writes, the sum of their delays, and the delay that currently applies.
   Counter writes_delayed, write_delay_us;
   Gauge write_delay_now_us;
 
@@ -161,8 +163,8 @@ struct alignas(64) WorkerMetrics {
   Gauge dedicated_in_use, dedicated_idle;
   Gauge buffered_bytes;  // held requests and unsent replies of all this worker's clients
 
-  // How long writes waited for the primary of `pause_epoch`, which is 0 until the primary first
-  // changes.
+  // `pause_ms` is how long writes had to wait when the primary last changed. `pause_epoch` is the
+  // new primary's epoch, or 0 if the primary has never changed.
   Gauge pause_ms, pause_epoch;
   std::array<Histogram, kCommandIdCount> command_latency;  // by id, measured like read_latency
 

@@ -17,7 +17,8 @@ namespace azimuth {
 
 class NodeFloor {
  public:
-  // A position of an earlier epoch changes nothing, and one of a later epoch replaces the floor.
+  // Raises the floor to `position`, unless it is already higher. Epochs are compared first, so a
+  // position in a later epoch replaces the floor even if its offset is lower.
   void raise(Position position) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (position <= get()) return;

@@ -18,7 +18,8 @@ class PingBoard {
     const std::lock_guard<std::mutex> lock(mutex_);
     record.answers == 0 ? void(records_.erase(node)) : void(records_[node] = record);
   }
-  // Empty for a node that has not answered, or is dead.
+  // Returns the ping results for `node`. The record is empty if the node has not answered yet, or
+  // is dead.
   PingRecord of(std::string_view node) const {
     const std::lock_guard<std::mutex> lock(mutex_);
     const auto at = records_.find(node);

@@ -43,8 +43,9 @@ class QuorumCount {
     std::uint16_t now = 0;     // the current count
 
     friend bool operator==(const Seen&, const Seen&) = default;
-    // Returns the count that a WAIT sent at snapshot `before` must reach. The reply must also reach
-    // the count that the WAIT itself asked for.
+    // Returns how many replicas the reply to a WAIT must report. `before` is the snapshot from the
+    // time at which the WAIT was sent. The caller must also check the reply against the number in
+    // the WAIT command itself.
     std::uint16_t since(const Seen& before) const { return raises != before.raises ? most : now; }
   };
 
@@ -63,9 +64,10 @@ class QuorumCount {
             static_cast<std::uint16_t>(packed)};
   }
 
-  // Returns true if acknowledgements from the replica of `node` count right now. A worker asks as
-  // it forwards each one. If the set were posted to workers instead, a lagging worker could forward
-  // a removed replica's acknowledgement after the leader had read the primary's offset.
+  // Returns true if acknowledgements from the replica of `node` count right now. A worker calls
+  // this for each acknowledgement that it forwards. If each worker had its own copy of the counted
+  // nodes instead, a lagging worker could forward a removed replica's acknowledgement after the
+  // leader had read the primary's offset.
   bool counts(std::uint64_t epoch, std::string_view node) const {
     const std::lock_guard lock(mutex_);
     return epoch == counted_epoch_ &&

@@ -8,8 +8,9 @@
 namespace azimuth {
 namespace {
 
-// Nesting must be limited, because hiredis 1.x has no limit and frees replies recursively.
-// COMMAND's reply nests 8 arrays, which is also the most that hiredis 0.14 reads.
+// Nesting must be limited, because hiredis 1.x has no limit and frees replies recursively. The
+// limit must be at least 8, because the reply to COMMAND nests that deep. hiredis 0.14 has its own
+// limit of 8.
 constexpr std::size_t kReplyDepthMax = 16;
 
 std::size_t depth_of(const redisReadTask* task) {
@@ -74,7 +75,7 @@ class ReplyParser::Hiredis {
   explicit Hiredis(std::size_t elements_max) : elements_max_(elements_max) {
     AZIMUTH_CHECK(reader_ != nullptr);
     usual_ = bounded_ = *reader_->fn;
-    // The count is an int in hiredis 0.14 and a size_t in 1.x.
+    // `count` is declared auto, because it is an int in hiredis 0.14 and a size_t in 1.x.
     bounded_.createArray = [](const redisReadTask* task, auto count) -> void* {
       Hiredis& self = *static_cast<Hiredis*>(task->privdata);
       const bool admitted = self.admit_array(static_cast<std::size_t>(count), depth_of(task));

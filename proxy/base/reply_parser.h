@@ -24,7 +24,8 @@ struct ParsedReply {
   std::vector<ParsedReply> elements;
 };
 
-// The first `count_max` leaves of an array and of the arrays in it. Integers become text.
+// Returns the values in `array` and in its nested arrays as one flat list, of at most `count_max`
+// entries. Integers are converted to text.
 std::vector<std::string> flattened(const ParsedReply& array, std::size_t count_max);
 
 class ReplyParser {
@@ -35,7 +36,8 @@ class ReplyParser {
   ~ReplyParser();
 
   void feed(std::string_view bytes);
-  // Empty if the next reply is not whole yet, or if there is an error().
+  // Returns the next reply. Returns nullopt if that reply has not fully arrived, or after an
+  // error().
   std::optional<ParsedReply> next();
   // Returns the parse error, or empty if there is none. The parser never recovers from an error.
   std::string_view error() const;

@@ -137,7 +137,8 @@ std::shared_ptr<Scope> Scopes::find(SessionScope kind, std::string_view user,
   const std::string name = std::string(to_string(kind)) + ' ' + std::string(own);
   const std::lock_guard<std::mutex> lock(mutex_);
   if (const auto found = scopes_.find(name); found != scopes_.end()) return found->second;
-  // A use count of 1 cannot rise meanwhile: new references come only from here, under the lock.
+  // A scope is unused if this object holds the only reference to it. No other thread can add a
+  // reference during the check, because references are handed out only here, under the lock.
   const auto unused = [](const std::shared_ptr<Scope>& scope) { return scope.use_count() == 1; };
   if (!unused(overflow_)) return join_overflow();
   if (scopes_.size() >= capacity_) {
@@ -153,8 +154,9 @@ std::shared_ptr<Scope> Scopes::find(SessionScope kind, std::string_view user,
   return scopes_.emplace(name, std::make_shared<Scope>(name)).first->second;
 }
 
-// The joining name may have had a scope that was evicted. The overflow scope's floor does not cover
-// what that scope had seen, so it is marked incomplete.
+// Returns the overflow scope, for a user or client name that cannot get its own. That name may
+// earlier have had a scope that was evicted. The overflow scope's floor does not cover the replies
+// that the evicted scope had seen, so the floor is marked as incomplete.
 std::shared_ptr<Scope> Scopes::join_overflow() {
   overflow_->show_unplaced();
   return overflow_;

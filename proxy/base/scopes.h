@@ -51,7 +51,8 @@ class Scope {
   // These methods take the lock and call ScopeFloor's methods of the same name (session/floor.h).
   std::uint64_t show(std::uint64_t before);
   void lose(std::uint64_t number);
-  // Records a reply whose position will never be known.
+  // Records that a client was sent a reply whose replication position will never be known. The
+  // floor does not cover that reply, so Sight::whole becomes false.
   void show_unplaced();
   std::uint64_t last() const;
   void place(Position position, std::uint64_t number, std::uint64_t asked);
@@ -59,11 +60,13 @@ class Scope {
   void place_read(Position position, std::uint64_t number, std::uint64_t replica);
   void raise(Position position);
 
-  // Moves the floor into the current epoch. Returns true if there is a new loss to report: a
-  // failover lost data that the scope had seen, and at least one user has called enter().
+  // Converts the floor to a position in the current epoch after a failover. Returns true if the
+  // failover lost data that the scope had seen, and there is a user to report that to (see
+  // enter()).
   bool carry(const std::vector<EpochStart>& starts);
-  // Withdraws pending loss reports if the lost writes have been merged back. If newer writes
-  // superseded some of them, that is reported instead.
+  // Withdraws the pending loss reports if a merge has since copied the lost writes to the new
+  // primary. If the merge kept newer values in place of some lost writes, maybe_superseded()
+  // becomes true for the users whose reports were withdrawn.
   void recover(const MergedTails& tails, const std::vector<EpochStart>& starts);
 
   // Registers `user` for loss reports. A loss is reported to one connection of each user who
@@ -104,13 +107,14 @@ class Scope {
   std::atomic<bool> pending_{false};  // some report is owed or superseded
 };
 
-// A batch of requests keeps one ScopePart for each scope that its clients belong to.
+// A batch of requests keeps one ScopePart for each scope that its clients belong to. It holds the
+// arguments for Scope::place() until the batch's replication position is known.
 struct ScopePart {
   std::shared_ptr<Scope> scope;
   std::uint64_t asked = 0;  // Scope::last() from before the primary was asked for its position
 
-  // The result of Scope::show() for the last reply that was sent before its position was known, or
-  // 0.
+  // The sequence number that Scope::show() gave to the batch's latest reply. Only replies that were
+  // sent before their replication position was known get a number. It is 0 if there was none.
   std::uint64_t number = 0;
 };
 
@@ -119,9 +123,9 @@ class Scopes {
  public:
   explicit Scopes(std::size_t capacity = kScopesMax) : capacity_(capacity) {}
 
-  // Finds or creates a connection's scope. Returns null if the session is just that connection,
-  // which includes scope `client-name` for a client without a name. `node-reads` gets the node's
-  // scope, but does not enter it for reports.
+  // Finds or creates the scope of a connection. Returns null if the connection shares its session
+  // with no other, as when `kind` is `client-name` and the client has no name. The kind
+  // `node-reads` gets the same scope as `node`, but its user is not registered for loss reports.
   std::shared_ptr<Scope> of(SessionScope kind, std::string_view user, std::string_view client_name);
   // Moves every scope into the current epoch, and calls `lost` for each one with a new loss.
   void carry(const std::vector<EpochStart>& starts, const std::function<void(Scope&)>& lost);

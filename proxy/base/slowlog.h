@@ -34,7 +34,8 @@ class Slowlog {
   // `ids` is shared by all workers and outlives them.
   Slowlog(std::atomic<uint64_t>& ids, uint64_t threshold_us, size_t entries_max);
 
-  // Returns true if a request of this duration should be recorded. The only per-request call.
+  // Returns true if a request of this duration should be recorded. This is the only method that is
+  // called for every request.
   bool is_slow(uint64_t duration_us) const { return duration_us >= threshold_us_; }
   // Adds an entry for a request of `argc` arguments; `args` may hold just the first of them. The
   // caller must blank secrets such as passwords.

@@ -32,12 +32,12 @@ class Standbys {
     if (count_ == 0) until_ = now;
     return now < until_;
   }
-  // Returns when to call delay() again.
+  // Returns the time at which delay() should be called again, or kNever if the wait is over.
   Instant next_wakeup(Instant now) const { return now < until_ ? now + milliseconds(1) : kNever; }
 
  private:
-  // The limit can be short, because the wait involves only this node and its Redis, which need
-  // about 20 us per subscriber.
+  // The longest time that a promotion waits for subscribers. It can be short, because moving a
+  // subscriber involves only this node and its own Redis, and takes about 20 us.
   static constexpr Duration kDelayMax = milliseconds(250);
 
   mutable std::atomic<std::uint32_t> count_{0};
