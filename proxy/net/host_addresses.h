@@ -15,28 +15,33 @@
 
 namespace azimuth {
 
-// Returns the address of `server` that first accepts a connection, and closes that connection. A
-// silent address delays the next one by at most 250 ms (RFC 8305). If none accepts within
-// `patience`, returns one that refused, or else the first, so that the caller's own attempt
-// reports the cause.
+// Returns the address of `server` that first accepts a connection, and closes that connection. If
+// an address does not respond within 250 ms, the next one is tried in parallel (RFC 8305). It is no
+// error if none accepts within `patience`. The result is then an address that refused the
+// connection, or else the first address, and the caller's own attempt to connect will report the
+// cause.
 Result<SocketAddress> address_to_dial(const Endpoint& server, Duration patience = seconds(2));
 
-// Returns the first address of `listener` that this machine has, or else the first.
+// Resolves `listener`, and returns the first of its addresses that belongs to this machine. If none
+// does, returns the first address.
 Result<SocketAddress> address_to_bind(const Endpoint& listener);
-// Like address_to_bind(), but the name localhost also gets the other family's loopback address, if
-// this machine has it. Never empty.
+// Like address_to_bind(), but for the name "localhost" it returns both the IPv4 and the IPv6
+// loopback address, where this machine has both. The list is never empty.
 Result<std::vector<SocketAddress>> addresses_to_bind(const Endpoint& listener);
-// Whether this machine has the IP address, and supports its family. The port does not matter.
+// Returns true if the IP address belongs to this machine, and the machine supports its IP version.
+// The port is ignored.
 bool can_bind(const SocketAddress& address);
 
-// Returns the one of `addresses`, which must not be empty, at which other machines most likely
-// reach a socket that is bound to `bound`. Behind NAT, that is not an address of this machine.
+// Chooses the address to announce for a socket that is bound to `bound`. Returns the entry of
+// `addresses` at which other machines are most likely to reach that socket. Behind NAT, the result
+// need not be an address of this machine. `addresses` must not be empty.
 SocketAddress address_to_announce(const std::vector<SocketAddress>& addresses,
                                   const SocketAddress& bound);
 Result<SocketAddress> address_to_announce(const Endpoint& advertise, const Endpoint& listener);
 
-// Returns those of a seed's `addresses` that have the family of this node's `announced` address,
-// or all if none has. A node that listens only in the other family could not reach this one.
+// Filters the resolved `addresses` of a seed node. Keeps those with the same IP version as this
+// node's `announced` address, because a node that listens only on the other version could not reach
+// this one. If no address has that version, returns all of them.
 std::vector<SocketAddress> addresses_to_gossip_with(std::vector<SocketAddress> addresses,
                                                     const SocketAddress& announced);
 

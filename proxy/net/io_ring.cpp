@@ -17,8 +17,8 @@ constexpr unsigned kRingRequests = 256;
 constexpr unsigned kRingCompletions = 1024;
 constexpr uint16_t kRingBuffers = 256;
 constexpr size_t kRingBufferBytes = 2048;
-// The kernel completes about 20 receives per call. One loop iteration makes up to this many calls,
-// so that many clients' requests go to Redis in one write.
+// The most calls of enter() in one loop iteration. The kernel completes only about 20 receives per
+// call, so several calls are needed to collect many clients' requests for one write to Redis.
 constexpr int kRingCallsPerTurnMax = 16;
 
 // IORING_FEAT_NO_IOWAIT and IORING_ENTER_NO_IOWAIT, which older headers lack.
@@ -125,8 +125,9 @@ void IoRing::turn(EventLoop& loop) {
     enter(0);
   }
   uv_update_time(&loop);
-  // Run libuv first, because it reports disconnects. Otherwise a blocked client that has left could
-  // be given an element that was pushed afterwards.
+  // Run libuv before reporting the ring's input, because disconnects come through libuv. Otherwise
+  // a client that disconnected during BLPOP could still consume an element that another client
+  // pushed afterwards.
   if (!watches_epoll_ || uv_backend_timeout(&loop) == 0) uv_run(&loop, UV_RUN_NOWAIT);
   report_ready();
 }
@@ -144,8 +145,9 @@ io_uring_sqe* IoRing::next_request() {
   return io_uring_get_sqe(ring_.get());
 }
 
-// Submits, waits up to `wait_ms` (-1: for ever) for a completion, and takes all completions.
-// liburing's own calls cannot pass kEnterNoIowait before its version 2.10.
+// Submits the queued requests, waits up to `wait_ms` for a completion, and handles all completions.
+// A `wait_ms` of -1 waits without limit. This uses the raw io_uring_enter2(), because liburing's
+// helpers cannot pass kEnterNoIowait before version 2.10.
 void IoRing::enter(int wait_ms) {
   io_uring* const ring = ring_.get();
   const unsigned flags =

@@ -38,14 +38,15 @@ class Inbox {
  public:
   explicit Inbox(Wire& wire) : wire_(&wire) {}
 
-  // The ring receives for this wire, so epoll need not watch for its input.
+  // Returns true while the ring receives for this wire. epoll then need not watch the socket for
+  // input.
   bool receiving() const { return state_ == State::kReceiving; }
   bool holds_input() const { return !bytes_.empty() || error_ != 0; }
   size_t size() const { return bytes_.size() - taken_; }
   // Copies up to `most` bytes and returns their number. Once all bytes are taken, returns the
   // pending -errno. Requires holds_input().
   ssize_t take(char* to, size_t most);
-  // The -errno that a receive has taken from the socket, or 0.
+  // Returns the socket error that the ring has received, as -errno, or 0 if there is none.
   int error() const { return error_; }
 
  private:
@@ -62,8 +63,9 @@ class Inbox {
 
 class IoRing {
  public:
-  // Larger input is cheaper to read straight from the socket, so the ring stops receiving for an
-  // inbox above this size. An inbox can exceed it by at most the total size of the ring's buffers.
+  // The ring stops receiving for an inbox that holds more than this many bytes, because large input
+  // is cheaper to read straight from the socket. An inbox can overshoot this limit by at most the
+  // total size of the ring's buffers.
   static constexpr size_t kSmallInputBytes = 16384;
 
   // Creates a ring. Fails if the kernel is older than 6.1, forbids io_uring, or allows too little
@@ -72,16 +74,18 @@ class IoRing {
   ~IoRing();
   IoRing(const IoRing&) = delete;
   IoRing& operator=(const IoRing&) = delete;
-  // Before Linux 6.15, a thread that sleeps on a ring counts as waiting for a disk.
+  // Returns true if the kernel counts a thread that sleeps on this ring as iowait, as if it were
+  // waiting for a disk. Kernels before Linux 6.15 do that.
   bool sleeps_as_iowait() const;
 
-  // Takes the place of EventLoop::run().
+  // Runs `loop` together with this ring. Call it instead of EventLoop::run().
   void run(EventLoop& loop, const std::function<void()>& before_sleep);
-  // The ring whose run() this thread is in, or null.
+  // Returns the ring that the calling thread is running, or null if the thread is not inside run().
   static IoRing* current() { return running; }
 
-  // Receives from `fd` into `inbox` until stop(), large input, the end of the input, an error, or a
-  // lack of buffers. Does nothing unless `fd` is a TCP socket and the last receive has ended.
+  // Starts receiving from `fd` into `inbox`. Receiving goes on until stop() is called, the inbox
+  // exceeds kSmallInputBytes, the input ends or fails, or the ring runs out of buffers. The call
+  // does nothing if `fd` is not a TCP socket, or if the inbox's previous receive is still active.
   void receive(Inbox& inbox, int fd);
   void stop(Inbox& inbox);
   // Makes the wire report kReadable in every loop iteration, for as long as it wants input and the

@@ -11,7 +11,8 @@
 namespace azimuth {
 namespace {
 
-// Older releases of gVisor leave a mount's flags out of statfs, but list them here.
+// Returns true if /proc/self/mountinfo lists the mount of `device` as read-only. statfs() cannot be
+// used for this, because older releases of gVisor leave the mount's flags out of its result.
 bool is_listed_read_only(dev_t device) {
   const std::string wanted = std::to_string(major(device)) + ':' + std::to_string(minor(device));
   std::ifstream mounts("/proc/self/mountinfo");

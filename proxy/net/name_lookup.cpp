@@ -11,7 +11,8 @@
 namespace azimuth {
 namespace {
 
-// Bounds the resolver's answer. The name of one redis-server has fewer addresses than this.
+// At most this many addresses are kept from one lookup. The host name of a single redis-server is
+// not expected to have more.
 constexpr size_t kAddressesMax = 16;
 
 }  // namespace

@@ -69,7 +69,7 @@ class WatchedName {
   }
 
   // Returns true if the name no longer points to `address`. Pass `deposed` if that server is known
-  // to have stopped serving; one answer without the address is then enough.
+  // to have stopped serving; a single DNS answer without the address is then enough evidence.
   bool has_left(const SocketAddress& address, bool deposed) const {
     return deposed ? trail_.lacks(text(address)) : trail_.has_left(text(address));
   }

@@ -9,9 +9,11 @@
 namespace azimuth {
 namespace {
 
-// The size of one reserve. Each worker has its own links and its own connections to Redis.
+// The number of descriptors in a reserve is a fixed part for the node, plus a part for each worker.
+// It grows with the workers, because each has its own connections to other nodes and to Redis.
 constexpr int kFileReserveOfNode = 20, kFileReserveOfWorker = 12;
-// How many connected clients can still begin to block or subscribe when new clients are refused.
+// The number of descriptors that are reserved for dedicated connections to Redis. When new clients
+// are already refused, this many connected clients can still begin to block or subscribe.
 constexpr int kFileReserveOfDedicated = 32;
 // About how many descriptors each worker, and the control thread, holds without any client.
 constexpr int kFilesOfIdleThread = 10;

@@ -20,7 +20,8 @@ enum class FileUse : std::uint8_t {
   kNode,       // the node's files and its own few connections, which may take the last descriptor
 };
 
-// Returns the lowest descriptor that `use` may not keep, if the process may open `limit` files.
+// Returns the ceiling for `use`: only descriptors with a lower number may be kept for that use.
+// `limit` is the process's limit on open files.
 int descriptor_ceiling(FileUse use, int limit, unsigned workers);
 
 // Reads the process's current limit for may_keep(). Returns that limit if it has changed since the

@@ -21,7 +21,8 @@ using SslContext = std::unique_ptr<SSL_CTX, Free<SSL_CTX_free>>;
 using SslSession = std::unique_ptr<SSL_SESSION, Free<SSL_SESSION_free>>;
 using X509Certificate = std::unique_ptr<X509, Free<X509_free>>;
 
-// Returns this thread's last error that names a cause, and clears its error queue.
+// Empties this thread's OpenSSL error queue. Returns the last error in it, skipping the generic
+// "record layer failure" if a more specific error came first. Returns 0 if the queue was empty.
 inline unsigned long take_openssl_error() {
   unsigned long cause = 0;
   while (const unsigned long error = ERR_get_error()) {

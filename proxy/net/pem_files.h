@@ -22,12 +22,14 @@ Outcome trust_file(SSL_CTX* context, const std::string& ca_file);
 
 class PemFiles {
  public:
-  // `table` is "peer", "redis" or "listen.N". Faults are appended to `errors`, each at the position
-  // of the key that names the file. The arguments must outlive this object.
+  // `table` is the table in the settings file: "peer", "redis" or "listen.N". Each problem with a
+  // PEM file is appended to `errors`, with the location of the setting that names the file. The
+  // arguments must outlive this object.
   PemFiles(SSL_CTX* context, const SettingsResult& settings, std::string table,
            std::vector<SettingsError>& errors);
 
-  // Makes the context present this certificate, followed by the CAs behind it in the file.
+  // Makes the context present the first certificate in `cert_file` as its own. Any further
+  // certificates in that file are sent as its chain of CAs.
   void present(const std::string& cert_file, const std::string& key_file);
   // Makes the context trust every certificate in the file, whether it is a root or not.
   void trust(const std::string& ca_file);
@@ -36,8 +38,10 @@ class PemFiles {
   // The methods below require a successful present().
   struct Verdict {
     int error = X509_V_OK;
-    std::int64_t ends_unix_s = INT64_MAX;      // the first expiry in the chain
-    std::int64_t renew_by_unix_s = INT64_MAX;  // when the first renewal in the chain is overdue
+    // The earliest time at which a certificate in the chain expires.
+    std::int64_t ends_unix_s = INT64_MAX;
+    // The earliest time at which a certificate in the chain becomes overdue for renewal.
+    std::int64_t renew_by_unix_s = INT64_MAX;
   };
   // Checks only that the certificate is valid today.
   Verdict check_dates() const;

@@ -41,7 +41,8 @@ class PolledSocket {
     if (fd >= 0) open_dialed(loop, fd, tls, owner);
     return fd < 0 ? fd : 0;
   }
-  // Takes the dialed socket of `from`, if it has one. Callbacks get `owner` from now on.
+  // Moves the socket out of `from`, if `from` is open. The socket must have been opened by dial()
+  // or open_dialed(). Callbacks get `owner` from now on.
   void take(PolledSocket& from, uv_loop_t* loop, void* owner) {
     from.silence_.stop();
     wire_ = std::move(from.wire_);

@@ -19,7 +19,8 @@ class ReturnPath {
   // Makes the UDP socket `fd` report each datagram's destination. Call it before bind().
   static void enable(int fd, int family);
 
-  // Receives one datagram and remembers its two ends. Returns its size, or -errno.
+  // Receives one datagram, and remembers its source and destination addresses for answer(). Returns
+  // the datagram's size, or -errno.
   ssize_t receive(int fd, std::span<char> buffer);
   const SocketAddress& sender() const { return sender_; }
   // Sends to sender(). Returns false if the kernel does not take the datagram.

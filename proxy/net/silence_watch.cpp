@@ -16,10 +16,12 @@ namespace {
 // The smallest silence limit. It must span several keep-alive probes, which are at least a second
 // apart.
 constexpr uint32_t kSilenceMsLeast = 3000;
-// The largest silence limit with shards. There, hold.timeout_ms is long in order to outlast
-// failovers, which is no reason to keep a dead connection.
+// The largest silence limit in Redis Cluster mode. The limit normally equals hold.timeout_ms. In
+// that mode the hold timeout is long so that it outlasts failovers, but a dead connection should
+// not be kept for that long.
 constexpr uint32_t kShardSilenceMsMax = 5000;
-// Some NATs forget a flow after 30 s.
+// An idle connection is probed after at most this many seconds, because some NATs forget a
+// connection that has been idle for 30 s.
 constexpr uint32_t kProbeIdleSMax = 15;
 // Loopback has no NAT that could forget a connection, so frequent probes would be wasted.
 constexpr unsigned kLoopbackIdleS = 300;
@@ -57,7 +59,9 @@ Hearing hearing_of(int fd) {
   socklen_t size = sizeof(info);
   if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
   if (info.tcpi_state != TCP_ESTABLISHED) return {};
-  // A segment that only carries data does not update the time of the last acknowledgement.
+  // The peer was last heard at its latest acknowledgement or its latest data, whichever is more
+  // recent. Both are needed, because a segment that only carries data does not update
+  // tcpi_last_ack_recv.
   return {std::min(info.tcpi_last_ack_recv, info.tcpi_last_data_recv), info.tcpi_last_data_sent,
           info.tcpi_probes, info.tcpi_retransmits, info.tcpi_rtt / 1000};
 }
@@ -86,7 +90,8 @@ void SilenceWatch::start(uv_loop_t* loop, Wire& wire) {
   const SilenceRule rule = silence_rule.load(std::memory_order_relaxed);
   tune(wire.fd(), rule.idle_s());
   set_tcp_option(wire.fd(), TCP_KEEPCNT, kKernelProbesMax);
-  // The first retransmissions do not back off, so a lossy line gets more tries in the same time.
+  // This option turns off the exponential back-off for the first retransmissions, so that a lossy
+  // link gets more attempts within the silence limit.
   set_tcp_option(wire.fd(), TCP_THIN_LINEAR_TIMEOUTS, 1);
   timer_.open(loop, [this, &wire] { look(wire); });
   timer_.start(uint64_t{rule.idle_s()} * 1000);
@@ -99,8 +104,8 @@ void SilenceWatch::look(Wire& wire) {
     log_silence(wire.fd(), uv_now(wire.loop()), rule.limit_ms);
     return wire.give_up();
   }
-  // Setting TCP_KEEPIDLE again sends the next probe immediately. The kernel's own interval is whole
-  // seconds.
+  // If a probe is unanswered, set TCP_KEEPIDLE again, which makes the kernel send the next probe
+  // immediately. By itself, the kernel would probe at most once a second.
   if (hearing.probes != 0) set_tcp_option(wire.fd(), TCP_KEEPIDLE, rule.idle_s());
   const uint32_t idle_ms = rule.idle_s() * 1000;
   timer_.start(idle_ms - std::min(idle_ms, hearing.heard_ms) + rule.step_ms());

@@ -23,7 +23,8 @@ struct Hearing {
   unsigned retransmits = 0;  // retransmissions of the oldest unacknowledged data
   uint32_t round_trip_ms = 0;
 };
-// All zero unless `fd` is an established TCP connection.
+// Reads the kernel's TCP_INFO for `fd`. All fields are zero unless `fd` is an established TCP
+// connection.
 Hearing hearing_of(int fd);
 
 // The timing of SilenceWatch, derived from `limit_ms`, which is how long a connection may be
@@ -44,8 +45,9 @@ void set_silence_rule(SilenceRule rule);
 
 class SilenceWatch {
  public:
-  // Sets the options of an outgoing socket, and watches it unless it is on loopback. The wire's
-  // owner sees a dead connection as a reset. The wire must stay alive until stop().
+  // Enables keep-alive on an outgoing socket, and starts watching it for silence. A loopback socket
+  // is not watched. If the connection dies, the wire's owner sees a reset. The wire must stay alive
+  // until stop().
   void start(uv_loop_t* loop, Wire& wire);
   void stop() { timer_.close(); }
 

@@ -29,7 +29,8 @@ std::optional<SocketAddress> unix_address(const std::string& path) {
   return out;
 }
 
-// A UNIX socket file that nobody listens on any more would make bind() fail for ever.
+// Deletes the UNIX socket file at `address` if no process listens on it any more. A leftover file
+// would make every bind() fail.
 void remove_stale_socket(const SocketAddress& address) {
   const auto* un = reinterpret_cast<const sockaddr_un*>(&address.storage);
   struct stat info {};
@@ -68,11 +69,13 @@ void disable_pacing_on_loopback(int fd, const SocketAddress& address) {
   ::setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, kReno.data(), kReno.size());
 }
 
-// Reading /proc/net/tcp is slow, so it stops after this many rows that are not listeners. Linux
-// lists the listeners first, but gVisor does not.
+// Reading /proc/net/tcp is slow, so tcp_listeners() stops after this many rows that are not
+// listeners. It cannot stop at the first such row: Linux lists all listeners first, but gVisor does
+// not.
 constexpr int kConnectionRowsMax = 1000;
 
-// /proc/net/tcp shows an address as 32-bit hexadecimal words, in this machine's byte order.
+// Converts the address `hex` to its usual text form. /proc/net/tcp shows an address as 32-bit
+// hexadecimal words, in this machine's byte order.
 std::string host_of_row(int family, const std::string& hex) {
   std::array<std::uint32_t, 4> words{};
   for (std::size_t i = 0; i < words.size() && 8 * i < hex.size(); ++i)
@@ -159,14 +162,15 @@ bool is_local_address(const SocketAddress& address) {
   v4->sin_port = 0;  // sin6_port is at the same place
   const OwnedFd bound(::socket(host.family(), SOCK_DGRAM | SOCK_CLOEXEC, 0));
   if (::bind(bound.fd, host.get(), host.size) != 0) return errno != EADDRNOTAVAIL;
-  // Under ip_nonlocal_bind, bind() accepts any address. IP_MULTICAST_IF still needs a local one.
+  // A successful bind() is no proof, because with the sysctl ip_nonlocal_bind it accepts any
+  // address. So also try IP_MULTICAST_IF, which accepts only a local address.
   if (host.family() == AF_INET) {
     const in_addr ip = v4->sin_addr;
     return ::setsockopt(bound.fd, IPPROTO_IP, IP_MULTICAST_IF, &ip, sizeof(ip)) == 0 ||
            errno != EADDRNOTAVAIL;
   }
-  // IPv6 has no such option. But for a local destination, the kernel picks that same address as the
-  // source (RFC 6724).
+  // IPv6 has no socket option that tests an address in this way. Instead, connect a UDP socket to
+  // the address. If the address is local, the kernel also picks it as the source (RFC 6724).
   const OwnedFd sender(::socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0));
   if (::connect(sender.fd, host.get(), host.size) != 0)
     return errno != ENETUNREACH && errno != EHOSTUNREACH && errno != EADDRNOTAVAIL;
@@ -291,7 +295,8 @@ void bound_unread_bytes(int fd, const SocketAddress& peer) {
 
 void tune(int fd, unsigned keepalive_s) {
   const int on = 1;
-  // Fails on a UNIX socket, where neither option means anything.
+  // Setting TCP_NODELAY fails on a UNIX socket. That is fine, because such a socket needs neither
+  // this option nor keep-alive.
   if (::setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) != 0 || keepalive_s == 0) return;
   const int idle = static_cast<int>(keepalive_s);
   const int interval = idle / 3 > 0 ? idle / 3 : 1;

@@ -44,11 +44,13 @@ SocketAddress with_port(SocketAddress address, std::uint16_t port);
 // "path:0", as redis-server prints it.
 std::string address_text(const SocketAddress& address, bool redis_style);
 
-// Turns ::ffff:1.2.3.4, as an IPv6 socket spells IPv4, into 1.2.3.4. Other addresses stay.
+// Converts an IPv4-mapped IPv6 address, such as ::ffff:1.2.3.4, to plain IPv4. Returns other
+// addresses unchanged.
 SocketAddress unmapped(const SocketAddress& address);
 
-// Whether `address` leads to this machine, as loopback and wildcard addresses do. True also if the
-// kernel does not say. Sends no packet, and needs no netlink, which a sandbox may forbid.
+// Returns true if `address` belongs to this machine, which includes loopback and wildcard
+// addresses. Also returns true if the check fails to give an answer. The check sends no packet, and
+// avoids netlink because a sandbox may forbid it.
 bool is_local_address(const SocketAddress& address);
 // Returns true if `address` is an IP address outside the loopback range.
 bool is_remote(const SocketAddress& address);
@@ -76,8 +78,8 @@ std::optional<std::vector<TcpListener>> tcp_listeners(std::uint16_t port);
 // With `dual_stack`, a socket at [::] accepts IPv4 connections too.
 int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared = true,
               bool dual_stack = false);
-// Says whether an IPv6 socket takes IPv4 too, whatever net.ipv6.bindv6only is. Call it before
-// bind().
+// Sets whether the IPv6 socket `fd` accepts IPv4 too, overriding the sysctl net.ipv6.bindv6only.
+// Call it before bind().
 void set_dual_stack(int fd, bool dual_stack);
 
 // Starts a non-blocking connect(), which may complete at once. Returns the socket or -errno.
@@ -90,10 +92,12 @@ int connect_result(int fd);
 // Accepts one connection, non-blocking; -EAGAIN when there is none.
 int accept_from(int listener);
 
-// Sends as much of `last_words` as the accepted socket takes at once, and closes the socket.
+// Rejects an accepted connection. Sends as much of the message `last_words` as fits without
+// blocking, and closes the socket.
 void turn_away(int fd, std::string_view last_words);
 
-// Bytes that a TCP socket has taken, and its peer has not acknowledged; 0 if that is not known.
+// Returns how many bytes were written to a TCP socket but not yet acknowledged by its peer, or 0 if
+// that is unknown.
 std::size_t unacknowledged_bytes(int fd);
 
 // Sets TCP_NODELAY and, unless `keepalive_s` is 0, TCP keep-alive. Does nothing to a UNIX socket.

@@ -24,13 +24,14 @@ namespace azimuth {
 
 class SplicePipe {
  public:
-  // With this much of a body still to come, the connection's next value is probably large too. It
-  // then pays to read that value's header in a separate call and splice its body. For smaller
-  // bodies, copying twice was measured to be cheaper.
+  // The size from which a value counts as bulky. If at least this many bytes of a value are still
+  // to come, the connection's next value is probably large too. It then pays to read only the next
+  // value's header with recv, and to splice its body. For smaller values, plain recv and send were
+  // measured to be cheaper.
   static constexpr size_t kBulkyBytes = 192 * kKiB;
 
   struct Moved {
-    size_t taken = 0;  // bytes read from the source; if 0, use recv instead
+    size_t taken = 0;  // bytes read from the source; if 0, the caller should use recv
     size_t sent = 0;   // bytes written to the destination
     BlockRef rest;     // the bytes taken but not sent
     std::string_view rest_bytes() const {

@@ -14,7 +14,8 @@
 namespace azimuth {
 namespace {
 
-// Forward secrecy and authenticated encryption only, the cheapest cipher first.
+// Only ciphers with forward secrecy and authenticated encryption are allowed. They are listed with
+// the fastest first.
 constexpr const char* kTls12Ciphers = "ECDHE+AESGCM+AES128:ECDHE+AESGCM:ECDHE+CHACHA20";
 constexpr const char* kTls13Ciphers =
     "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
@@ -27,10 +28,12 @@ TlsContext::Contents new_contents(const SSL_METHOD* method) {
   SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
   SSL_CTX_set_ciphersuites(context, kTls13Ciphers);
   SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION);
-  // An idle connection keeps no buffers, and a record takes one recv instead of two.
+  // The first option frees the buffers of an idle connection. The second lets OpenSSL read a
+  // record's header and body with one recv instead of two.
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
   SSL_CTX_set_read_ahead(context, 1);
-  // Sessions resume by tickets, which take no memory here.
+  // Turn off OpenSSL's session cache. Sessions are resumed with tickets instead, which the client
+  // stores.
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
   return {{context, SSL_CTX_free}, {}, 0, {}, {}};
 }
@@ -90,7 +93,8 @@ void trust_fingerprints(SSL_CTX* context, const std::vector<std::string>& writte
   SSL_CTX_set_cert_verify_callback(context, verify_by_fingerprint, trusted);
 }
 
-// Only the other side knows which CAs it trusts, so the dates are all that can be checked here.
+// Rejects azimuth's own certificate if it is expired or not valid yet, and copies its dates into
+// `contents`. The chain is not verified here, because only the peer knows which CAs it trusts.
 void take_checked_dates(PemFiles& files, TlsContext::Contents& contents) {
   if (!files.ok()) return;
   const PemFiles::Verdict verdict = files.check_dates();
@@ -150,7 +154,8 @@ std::shared_ptr<TlsContext> read_tunnel(const SettingsResult& settings, const Re
   files.trust(redis.tls_ca_file);
   if (!files.ok() || files.verify("ssl_server").error != X509_V_OK) return nullptr;
   verify_peer(context, true);
-  // REDIS: a replica presents its server certificate, unless it has a tls-client-cert-file.
+  // REDIS: a replica presents its server certificate, unless it has a tls-client-cert-file. So
+  // accept a certificate that was not issued for client authentication.
   SSL_CTX_set_purpose(context, X509_PURPOSE_ANY);
   SSL_CTX_set_num_tickets(context, 0);
   return std::make_shared<TlsContext>(std::move(contents));
@@ -163,7 +168,8 @@ TlsTarget target_at(const Endpoint& endpoint, const std::shared_ptr<TlsContext>&
 
 }  // namespace
 
-// Sessions are copied in and out, because a connection changes the one that it uses.
+// offer() and keep() both duplicate the session, because OpenSSL modifies the session object that a
+// connection uses.
 bool TlsTickets::offer(const std::string& server, SSL* ssl) {
   const std::lock_guard<std::mutex> lock(mutex_);
   const auto found = sessions_.find(server);

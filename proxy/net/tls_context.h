@@ -35,11 +35,13 @@ class TlsTickets {
   // Call before the handshake, to make `ssl` offer the stored session. Returns false if there is
   // none.
   bool offer(const std::string& server, SSL* ssl);
-  // Keeps the session of a full handshake. Resumed ones are ignored, so that certificates are
-  // verified again when the first ticket expires.
+  // Stores the session of `ssl` if it came from a full handshake. A resumed session is not stored,
+  // on purpose: the original ticket then expires, which forces a full handshake that verifies the
+  // certificates again.
   void keep(const std::string& server, const SSL* ssl);
-  // Stops offering sessions to `server`. Call if it fails a handshake instead of ignoring an
-  // unusable ticket.
+  // Stops offering stored sessions to `server`. Call this when a handshake that offered one has
+  // failed. A server should ignore a ticket that it cannot use, but some abort the handshake
+  // instead.
   void give_up(const std::string& server);
 
  private:
@@ -54,9 +56,10 @@ class TlsContext {
   struct Contents {
     std::shared_ptr<SSL_CTX> openssl;
     std::optional<std::int64_t> ends_unix_s;  // when azimuth's certificate expires, if it has one
-    std::int64_t renew_by_unix_s = 0;         // when its renewal is overdue
-    std::string server_name;                  // if set, this name is verified instead of the host
-    std::shared_ptr<TlsTickets> tickets;      // null in a server's context
+    // the time from which that certificate is overdue for renewal
+    std::int64_t renew_by_unix_s = 0;
+    std::string server_name;              // if set, this name is verified instead of the host
+    std::shared_ptr<TlsTickets> tickets;  // null in a server's context
   };
 
   explicit TlsContext(Contents contents) : contents_(std::move(contents)) {}
@@ -74,13 +77,15 @@ struct TlsTarget {
   std::string host;  // the name or IP address that the server's certificate must have
 };
 
-// A node's contexts. Null stands for plain text. Copies share the contexts.
+// All TLS contexts of a node. A null context means that those connections use plain text. A copy of
+// this struct points to the same contexts.
 struct TlsContexts {
   std::vector<std::shared_ptr<TlsContext>> listeners;  // in the order of Settings::listen
   std::shared_ptr<TlsContext> redis;
   std::shared_ptr<TlsContext> sentinels;  // the same context as `redis`, if both use TLS
-  // The context for the port that a member's Redis replicates from. Null unless redis.tls_cert_file
-  // also verifies as a server certificate against redis.tls_ca_file.
+  // The server context for azimuth's loopback port from which the local Redis replicates. It is
+  // null unless redis.tls_cert_file is also valid as a server certificate, checked against
+  // redis.tls_ca_file.
   std::shared_ptr<TlsContext> tunnel;
   std::shared_ptr<TlsContext> source;
   std::optional<Endpoint> source_address;  // target() uses `source` for this address

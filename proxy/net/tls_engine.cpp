@@ -89,8 +89,10 @@ void TlsEngine::start_call(std::string& out, Source* more) {
   starved_ = false;
 }
 
-// Finds out why OpenSSL did not go on. SSL_get_error() would require an empty error queue before
-// every call, and clearing it is slow. SSL_want_read() is also true after a failed handshake.
+// Called after an OpenSSL call has not succeeded. Finds out whether it only needs more input, or
+// the connection has ended. SSL_get_error() is avoided, because it requires clearing the error
+// queue before every call, which is slow. SSL_want_read() is no help either, because it is also
+// true after a failed handshake.
 void TlsEngine::on_stopped() {
   buffered_ = false;
   if (starved_) return;

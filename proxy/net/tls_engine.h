@@ -21,7 +21,8 @@ class TlsEngine {
   // Why the input has ended. After kGoodbye (the peer's close_notify), writing still works.
   enum class End : uint8_t { kNone, kGoodbye, kFault, kRenegotiation, kFlood };
 
-  // Input that is fetched straight into OpenSSL's buffer, which saves the copy that feed() takes.
+  // A source from which read() pulls input straight into OpenSSL's buffer. That saves one copy
+  // compared with feed().
   class Source {
    public:
     // Copies input to `to`, and returns the number of bytes. Fewer than `most` means that no more
@@ -42,7 +43,8 @@ class TlsEngine {
   // Gives access to options and to the handshake's results. Returns null before begin().
   SSL* ssl() const { return ssl_; }
 
-  // Replaces the input. The bytes must stay until unread() is 0.
+  // Sets the encrypted input, replacing any earlier input. The bytes are not copied, so they must
+  // stay valid until unread() is 0.
   void feed(std::string_view bytes) { input_ = bytes; }
   size_t unread() const { return input_.size(); }
   // Whether read() may return something without new input.

@@ -19,15 +19,16 @@ namespace azimuth {
 namespace {
 
 constexpr size_t kRecordBytes = TlsEngine::kRecordBytes;
-// The payload that is encrypted for one send. This also bounds the backlog.
+// The most payload bytes that are encrypted for one send(). This also bounds the backlog, which is
+// the encrypted output that the socket did not take.
 constexpr size_t kBatchBytes = 4 * kRecordBytes;
 constexpr size_t kWriteBytesMax = kReceiveBlockBytes;  // limits the work of one write()
 
 // The records that the engine has produced during the current call. Empty between calls.
 thread_local std::string new_records;
 
-// Cuts a list of pieces into the payloads of records. Small pieces are joined, because a record
-// costs more than a copy.
+// Cuts a list of pieces into the payloads of records. Small pieces are joined, because copying them
+// is cheaper than encrypting a separate record for each.
 class RecordCutter {
  public:
   explicit RecordCutter(std::span<const iovec> pieces) : pieces_(pieces) {}
@@ -58,7 +59,8 @@ class RecordCutter {
   std::string_view front_;
 };
 
-// An IP address is verified, but must not be sent as SNI (RFC 6066).
+// Makes `ssl` verify that the server's certificate is for `host`, and returns false on failure. A
+// host name is also sent as SNI. An IP address is not, because RFC 6066 forbids that.
 bool expect_host(SSL* ssl, std::string host) {
   if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host.c_str()) == 1) return true;
   if (host.ends_with('.')) host.pop_back();
@@ -186,7 +188,8 @@ void TlsSession::finish_step() {
     if (const int error = flush(); error != 0) end(error);
     established_ = engine_.secured() && backlog_.empty();
   }
-  // peek() finds payload that arrived with the handshake, or else frees OpenSSL's read buffer.
+  // Call peek() for its side effects. It detects payload that arrived together with the handshake.
+  // If there is none, it makes OpenSSL free its read buffer.
   if (established_) peek();
   update_watch();
   if (error_ != 0) on_event_(owner_, error_, 0);
@@ -217,7 +220,8 @@ ssize_t TlsSession::decrypt(char* to, size_t most, bool consume) {
     send_own_records();
   }
   update_watch();
-  // In TLS 1.3 the ticket follows the handshake, in front of the first reply.
+  // Save the session for resumption when the first payload arrives. In TLS 1.3 the server sends its
+  // ticket only after the handshake, but before its first reply.
   if (got != 0 && tickets_) std::exchange(tickets_, nullptr)->keep(server_, engine_.ssl());
   if (got != 0) return static_cast<ssize_t>(got);
   return ended_ ? error_ : -EAGAIN;
@@ -247,7 +251,8 @@ ssize_t TlsSession::write(std::span<const iovec> pieces) {
   wrote_ = true;
   RecordCutter cutter(pieces);
   size_t taken = 0;
-  // Towards Redis a call sends once, so that the lease is checked before each send (I2).
+  // On a connection to Redis, each write() makes at most one send(). The caller checks its lease
+  // before write(), so this ensures that every send follows a fresh check (I2).
   if (side_ == Side::kClient && !backlog_.empty()) return flush();
   const size_t most = side_ == Side::kClient ? kBatchBytes : kWriteBytesMax;
   int error = flush();

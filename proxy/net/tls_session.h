@@ -44,11 +44,13 @@ class TlsSession final : private TlsEngine::Source {
   using Side = TlsEngine::Side;
   using Callback = void (*)(void* owner, int status, int events);
 
-  // A server ignores the target's host, and computes its handshake on `thread` unless that is null.
+  // On the server side, `target.host` is ignored, and the handshake's cryptography runs on
+  // `thread`. If `thread` is null, it runs on the loop's thread.
   TlsSession(Wire& wire, void* owner, Side side, TlsTarget target, HandshakeThread* thread);
   void set_owner(void* owner) { owner_ = owner; }
-  // Sends close_notify, unless unsent payload would have to go first. Frees the session once
-  // neither the loop nor the HandshakeThread uses it. Returns the owner.
+  // Closes the session, and returns its `owner` pointer. Sends close_notify, unless unsent payload
+  // is queued ahead of it. The session frees itself later, once neither the loop nor the
+  // HandshakeThread uses it.
   void* close();
 
   // The first step of the handshake has been taken.
@@ -60,7 +62,7 @@ class TlsSession final : private TlsEngine::Source {
   // Returns the TLS fault as a phrase for the log, or empty. It never contains text sent by the
   // peer.
   const std::string& fault() const { return fault_; }
-  // Whether the fault is that this side does not accept the peer's certificate.
+  // Returns true if the handshake failed because this side rejected the peer's certificate.
   bool rejected_certificate() const;
 
   // These behave like Wire's. peek() is a read() of one byte that does not consume it.
@@ -96,9 +98,11 @@ class TlsSession final : private TlsEngine::Source {
   void* owner_;
   Callback on_event_ = nullptr;
   HandshakeThread* const thread_;
-  uv_idle_t buffered_{};  // active while the owner wants input that epoll does not see
-  int wanted_ = 0;        // the events that the owner has asked for
-  int watched_ = 0;       // the events that are polled on the socket
+  // Reports kReadable in each loop iteration while the owner wants input that is buffered in this
+  // session, where epoll cannot see it.
+  uv_idle_t buffered_{};
+  int wanted_ = 0;   // the events that the owner has asked for
+  int watched_ = 0;  // the events that are polled on the socket
   int error_ = 0;
   const Side side_;
   bool begun_ = false;
@@ -109,7 +113,8 @@ class TlsSession final : private TlsEngine::Source {
   bool wrote_ = false;  // write() was called, so the backlog may hold payload
   bool offered_ticket_ = false;
   TlsTarget target_;
-  // Set only on the client side, until the first payload arrives.
+  // The store in which the server's session ticket is saved for resumption. It is set only on the
+  // client side, and is cleared when the first payload arrives.
   std::shared_ptr<TlsTickets> tickets_;
   std::string server_;  // the key for tickets_
   std::string backlog_;

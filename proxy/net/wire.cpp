@@ -19,8 +19,8 @@ namespace {
 // A wire moves to io_uring only after this many small reads in a row. Moving there and back costs
 // seven system calls, which a short-lived connection would never recoup.
 constexpr uint8_t kSmallReadsBeforeRing = 8;
-// This is half the size at which a wire leaves the ring, so that input near that size does not move
-// the wire back and forth.
+// A read of at most this size counts as small. It is half the size at which a wire leaves the
+// io_uring, so that input near that size does not move the wire back and forth.
 constexpr size_t kSmallReadBytesMax = IoRing::kSmallInputBytes / 2;
 
 }  // namespace
@@ -40,7 +40,8 @@ void Wire::set_owner(void* owner) {
 void Wire::close(Callback closed) {
   if (std::exchange(secure_, false)) poll_.data = session().close();
   if (inbox_ != nullptr) {
-    ::shutdown(fd_, SHUT_WR);  // the ring may keep the socket open until the turn ends
+    // Send the FIN now, because the ring may keep the socket open until this loop iteration ends.
+    ::shutdown(fd_, SHUT_WR);
     IoRing::release(std::unique_ptr<Inbox>(std::exchange(inbox_, nullptr)));
   }
   callback_ = closed;
@@ -87,7 +88,8 @@ void Wire::update_poll() {
 }
 
 void Wire::report(int status, int events) {
-  // Once the ring has consumed a socket's error, epoll no longer reports it.
+  // Once the ring has consumed a socket's error, epoll no longer reports it. So report the error
+  // from the inbox, after all of the inbox's bytes have been read.
   if (status == 0 && inbox_ != nullptr && inbox_->size() == 0) status = inbox_->error();
   if (status < 0) poll(0, callback_);  // a failure ends the watch
   callback_(poll_.data, status, status < 0 ? 0 : events);
@@ -103,8 +105,9 @@ void Wire::consider_ring(size_t bytes_read) {
 
 uint32_t Wire::round_trip_ms() const { return hearing_of(fd_).round_trip_ms; }
 
-// TCP reserves whole pages in advance (FWD_ALLOC). A UNIX socket has no send queue, and charges
-// unread bytes to the sender (WMEM_ALLOC).
+// The memory for output comes from several counters. TCP counts its send queue in WMEM_QUEUED, and
+// the pages that it reserves in advance in FWD_ALLOC. A UNIX socket has no send queue, and charges
+// the bytes that the peer has not read to the sender's WMEM_ALLOC.
 Wire::KernelBytes Wire::kernel_bytes() const {
   std::array<uint32_t, SK_MEMINFO_VARS> info{};
   socklen_t size = sizeof info;
@@ -125,7 +128,8 @@ bool Wire::at_end() const {
   return received_ahead() == 0 && ::recv(fd_, &next, 1, MSG_PEEK) == 0;
 }
 
-// libuv reports every error as EBADF; the socket knows the real one.
+// libuv reports every socket error as EBADF, so the real error is read from the socket instead of
+// from `status`.
 int Wire::take_error(int status) {
   int error = secure_ && tls()->error() != 0 ? tls()->error() : connect_result(fd_);
   if (error == 0 && inbox_) error = inbox_->error();

@@ -28,7 +28,8 @@ class Wire {
  public:
   // Events, as bits.
   static constexpr int kReadable = UV_READABLE, kWritable = UV_WRITABLE, kHungUp = UV_DISCONNECT;
-  // A negative `status` is a failure: see take_error().
+  // The callback for a wire's events. A negative `status` means that the socket has failed, and
+  // take_error() then returns the cause.
   using Callback = void (*)(void* owner, int status, int events);
 
   // Takes over the non-blocking socket `fd`. The wire must not move until it is closed.
@@ -38,7 +39,7 @@ class Wire {
   // context. No event is reported until the handshake ends, so the owner must enforce a timeout.
   void connect_tls(const TlsTarget& target);
   void accept_tls(std::shared_ptr<const TlsContext> context, HandshakeThread* thread);
-  // Null on a plain wire.
+  // Returns the TLS session, or null if the wire does not use TLS.
   const TlsSession* tls() const { return secure_ ? &session() : nullptr; }
   // Closes the socket at once. The wire's memory must stay until `closed` is called.
   void close(Callback closed);
@@ -75,7 +76,8 @@ class Wire {
   // Sends as much of the backlog as fits. Returns 0 or -errno.
   int flush() { return secure_ ? session().flush() : 0; }
 
-  // The result of connecting, or the cause of an event with a negative `status`: 0 or -errno.
+  // Returns the socket's pending error as -errno, or 0 if there is none. Call it with an event's
+  // `status`, to learn whether connecting has succeeded or why the status is negative.
   int take_error(int status);
   // A phrase for the log about `error`, an -errno that this wire has returned.
   std::string describe(ssize_t error) const;
@@ -86,7 +88,8 @@ class Wire {
   bool at_end() const;
   // Closes the sending side of the socket. Reading goes on.
   void hang_up() const;
-  // The kernel's memory for bytes that have arrived, and for those that the peer has not taken.
+  // The kernel memory that the socket uses, in bytes. `in` is for input that azimuth has not read,
+  // and `out` is for output that the peer has not taken.
   struct KernelBytes {
     size_t in = 0, out = 0;
   };
@@ -102,10 +105,12 @@ class Wire {
   void tune(unsigned keepalive_s) { azimuth::tune(fd_, keepalive_s); }
 
   uv_loop_t* loop() const { return poll_.loop; }
-  // For addresses and socket options only.
+  // Returns the descriptor. Use it only for addresses and socket options, because direct I/O would
+  // bypass TLS and the io_uring.
   int fd() const { return fd_; }
-  // Returns the descriptor for splicing or for sending through the ring. Returns -1 with TLS, or
-  // while the inbox holds input.
+  // Returns the descriptor for I/O that bypasses read() and write(), which is splicing or sending
+  // through the io_uring. Returns -1 if the wire uses TLS, or if the ring has received input that
+  // is still unread.
   int splice_fd() const { return secure_ || in_inbox() ? -1 : fd_; }
   // Returns how many bytes the ring has received that read() has not returned yet.
   size_t received_ahead() const { return inbox_ ? inbox_->size() : 0; }
