@@ -29,8 +29,8 @@ std::string unknown_error(const std::string& what) {
 
 // --- a session's settings ----------------------------------------------------------------------
 
-// The bound is in milliseconds ("bounded-staleness 500") or in writes ("bounded-staleness 500
-// writes").
+// Shows or sets the session's consistency level. The level bounded-staleness takes a bound, either
+// in milliseconds ("bounded-staleness 500") or in writes ("bounded-staleness 500 writes").
 ReplyOrStep azimuth_consistency(const Invocation& asked) {
   Session& session = asked.client.session;
   if (asked.args.size() == 2) {
@@ -118,7 +118,8 @@ std::string take_token(Worker& worker, Client& client, Position token) {
   const Position before = std::exchange(floor, *position);
   worker.backend().floors().carry(client);
   if (client.scope != nullptr && !topology.followed && floor.offset != kUnplaced) {
-    // Use only the token's position, because the connection's own floor may have no offset yet.
+    // At this point `floor` holds only the token's position. The connection's previous floor,
+    // `before`, is not passed to the scope, because its offset may not be known yet.
     client.scope->raise(floor);
   } else if (client.scope != nullptr && client.scope->sight().floor < floor) {
     // Two kinds of token must not raise a floor that other clients share. In follow mode, nodes
@@ -133,7 +134,8 @@ std::string take_token(Worker& worker, Client& client, Position token) {
 // Returns the reply to AZIMUTH TOKEN. `reply` comes from the primary and contains its offset.
 std::string make_token(Worker& worker, const Client& client, const std::string& reply) {
   const Topology& topology = worker.backend().topology();
-  // A service that reports no replication id has no readable replicas, so any token will do.
+  // Some hosted Redis services report no replication id. Azimuth never reads from their replicas,
+  // so the token's offset does not matter and is set to 0.
   const bool nameless =
       topology.followed && topology.lineage.replid().empty() && !reply.starts_with('-');
   const std::optional<uint64_t> offset = nameless ? 0 : primary_offset(reply);
@@ -152,18 +154,21 @@ ReplyOrStep azimuth_token(const Invocation& asked) {
   Worker& worker = asked.worker;
   Client& client = asked.client;
   if (asked.args.size() == 2) {
-    // Report a lost write first: a token for the surviving history would hide it.
+    // If a failover has lost one of this session's writes, report that first. A token would cover
+    // only the writes that survived, and so would hide the loss.
     if (const std::optional<Step> told = tell_of_lost_write(worker, client)) return *told;
     const auto then = [&worker, &client](const std::string& reply) {
       answer(worker, client, make_token(worker, client, reply));
     };
-    // The primary's offset covers everything that this session has written or read. The connection
-    // chooses the command that asks for the offset, to suit its user and the kind of group.
+    // Ask the primary for its replication offset, which covers everything that this session has
+    // written or read. The connection may send another command in place of ROLE, depending on the
+    // user's rights and on the kind of group.
     return ask_redis(worker, client, &command_row(CommandId::kRole), kAskRole, then, Topic::kToken);
   }
   const Result<Position> position = worker.peers().tokens().read(asked.args[2]);
   if (!position) return error_line("azimuth: " + position.error().message);
-  // The epoch that this node must have reached to understand the token.
+  // The token may come from an epoch that this node has not heard of yet. In that case the client
+  // waits once for that epoch, and the command is then dispatched again.
   const Topology& topology = worker.backend().topology();
   uint64_t epoch = position->epoch;
   if (topology.followed) epoch = topology.epoch + (topology.lineage.from_token(*position) ? 0 : 1);
@@ -300,7 +305,8 @@ ReplyOrStep azimuth_slowlog(const Invocation& asked) {
   std::optional<int64_t> count = -1;  // -1 means all entries
   if (same_word(what, "get")) count = asked.args.size() > 3 ? parse_integer(asked.args[3]) : 10;
   if (!count || *count < -1) return error_line("count should be greater than or equal to -1");
-  // Each worker writes only its own element.
+  // `logs` has one element for each worker. It needs no lock, because each worker writes only its
+  // own element.
   const auto logs =
       std::make_shared<std::vector<std::vector<SlowlogEntry>>>(worker.process().workers.size());
   const auto ask = [logs, reset = same_word(what, "reset")](Worker& each, const Tell& tell) {
@@ -470,7 +476,8 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
   if (found->run == azimuth_wish && !worker.process().ask_group) {
     return answer_in_turn(worker, client, "-ERR azimuth: this node is in no cluster\r\n");
   }
-  // The primary's Redis is asked for the right, or the local Redis if there is no primary.
+  // The permission check runs at the primary's Redis, or at the local Redis if there is no primary.
+  // If neither exists, the command has to be refused.
   if (worker.backend().topology().vacant() && !has_own_redis(worker.settings())) {
     return answer_in_turn(worker, client,
                           "-ERR azimuth: there is no primary and no Redis here that could allow "

@@ -93,7 +93,9 @@ std::string blocked_connection(Worker& worker, Client& client, const ClientQuery
   if (ShardPath* const shards = worker.shards()) {
     return shards->begin_unblock(client, same_word(query.words.back(), "error"));
   }
-  // The id is valid only at the same primary. At another, it would name an unrelated connection.
+  // The requesting node will send the id to the primary of `query.epoch`. So return an id only for
+  // a live connection to that primary. At another Redis, the same id would name an unrelated
+  // connection.
   if (client.dedicated == nullptr || client.dedicated->parked()) return {};
   if (worker.backend().target().epoch != query.epoch) return {};
   // Never reuse this connection, or a late CLIENT UNBLOCK could hit another client.
@@ -167,8 +169,10 @@ FoundClients merge_answers(std::string lines, NodeAnswers answers) {
   return {std::move(lines), std::string(answers.over_limit ? kSearchOverLimit : "")};
 }
 
-// An address such as 127.0.0.1:50000 can be in use on many machines at once, so a kill by address
-// acts on one node: this one if it knows the address, else the only other one that does.
+// Performs CLIENT KILL with an address filter. An address such as 127.0.0.1:50000 can be in use on
+// many machines at once, so the command acts on only one node. That is this node if it has a
+// matching client, and otherwise the one other node that has. If several other nodes match, the
+// command fails.
 void kill_by_address(Worker& home, const ClientQuery& kill, const OnFound& done) {
   const auto kill_elsewhere = [&home, kill, done](const NodeAnswers& located) {
     if (located.over_limit) return done({{}, std::string(kSearchOverLimit)});
@@ -187,8 +191,9 @@ void kill_by_address(Worker& home, const ClientQuery& kill, const OnFound& done)
   });
 }
 
-// Calls `done` later, on the thread of `home`. A search runs to its end even if the client that
-// asked has left.
+// Runs `query` on this node and on the other nodes that it concerns. Calls `done` later, on the
+// thread of the worker `home`. The search runs to its end even if the requesting client
+// disconnects.
 void search_clients(Worker& home, const ClientQuery& query, const OnFound& done) {
   const bool alone = home.peers().links() == nullptr;
   const bool by_address = query.filter.addr || query.filter.laddr;
@@ -217,7 +222,8 @@ void answer_kill(Worker& worker, Client& client, const ClientQuery& query,
   worker.clients().close_when_flushed(client);  // the client has killed itself
 }
 
-// Redis does the unblocking, given its own id for the blocked connection.
+// Finishes CLIENT UNBLOCK after the search for the blocked client. The command is forwarded to
+// Redis, with azimuth's client id replaced by Redis's id for the blocked connection.
 void unblock_found(Worker& worker, Client& client, const ClientQuery& query,
                    const FoundClients& found) {
   if (ShardPath* const shards = worker.shards()) {
@@ -292,7 +298,8 @@ std::optional<size_t> redirect_position(Args args) {
 void pin_target(Worker& worker, Client& target, uint64_t epoch, const Tell& tell) {
   if (worker.backend().login().lets(target) != true) return tell({});
   if (target.dedicated == nullptr) {
-    // An AUTH or SELECT under way would leave the connection with the old user or database.
+    // Give up if the target is waiting for a reply, which may be to AUTH or SELECT. A connection
+    // that is assigned now would still have the old user or database.
     if (target.wait == Wait::kAnswer && target.owed.any()) return tell({});
     worker.backend().pool().lend(target);
   }
@@ -307,7 +314,8 @@ void pin_target(Worker& worker, Client& target, uint64_t epoch, const Tell& tell
       });
 }
 
-// CLIENT GETREDIR and TRACKINGINFO must name azimuth's id for the target, not Redis's.
+// Relays Redis's reply to CLIENT GETREDIR or TRACKINGINFO. Redis's id for the target of the
+// redirection is replaced by azimuth's id, which is the one that the client knows.
 void answer_redirect(Worker& worker, Client& client, const std::string& reply) {
   const auto id = static_cast<uint64_t>(tracking_redirect(client.session.extra().tracking));
   answer(worker, client,
@@ -336,8 +344,9 @@ void track_with_redirect(Worker& worker, Client& client,
     own_connection(worker, client);  // succeeds, since no reply is outstanding
     std::vector<std::string_view> sent = args;
     sent[at] = redis_id.empty() ? std::string_view("0") : redis_id;
-    // An `epoch` of 0 means that there was no primary, so the target has waited for the current
-    // one.
+    // `redis_id` is valid only at the primary that issued it, so tie this connection to that
+    // primary's epoch. If `epoch` is 0, there was no primary when the command began, and the id
+    // comes from the current one.
     client.dedicated->bind_to_epoch(epoch != 0 ? epoch : worker.backend().target().epoch);
     send_tracking(worker, client, args, sent);
   };
@@ -348,7 +357,8 @@ Step handle_tracking(Worker& worker, Client& client, const Request& request,
                      const CommandRow& row) {
   const std::vector<std::string_view> words = all_args(request);
   const auto at = redirect_position(words);
-  // REDIRECT gives another client a connection, so the user's right is checked first.
+  // REDIRECT makes azimuth open a dedicated connection for another client. So check the user's
+  // right before that happens, instead of leaving the check to the forwarded command.
   if (at && words[*at] != "0") return ask_permission(worker, client, request, row);
   if (!own_connection(worker, client)) return Step::kWait;
   worker.record_command(&row, CommandRoute::kDedicated);
@@ -358,9 +368,10 @@ Step handle_tracking(Worker& worker, Client& client, const Request& request,
 
 }  // namespace
 
-// Handles CLIENT KILL or UNBLOCK inside MULTI. Redis queues a harmless form of the command, if the
-// user has the right. That form's reply is correct only if no client matches, so a match aborts the
-// transaction.
+// Handles CLIENT KILL or UNBLOCK inside MULTI. Azimuth sends Redis a variant of the command that
+// matches no client, and Redis queues it if the user has the right. EXEC will then report that no
+// client matched. If the real command does match one of azimuth's clients, that report would be
+// wrong, so the transaction is aborted.
 std::optional<Step> queue_if_nobody(Worker& worker, Client& client, const Request& request,
                                     const CommandRow& row) {
   const bool names_clients =
@@ -453,7 +464,8 @@ void perform_client(Worker& worker, Client& client, Args args) {
     }
     out = info ? std::string(kOkReply) : info.error().message;
   } else if (same_word(sub, "capa")) {
-    // Only recorded for CLIENT LIST: azimuth finds the primary, so Redis must not redirect.
+    // The capability is only recorded for CLIENT LIST, and is not passed to Redis. Azimuth finds
+    // the primary itself, so Redis must not answer with redirects.
     for (const std::string_view capability : args.subspan(2)) {
       if (same_word(capability, "redirect")) client.session.extra().capa_redirect = true;
     }

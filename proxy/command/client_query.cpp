@@ -10,7 +10,8 @@
 namespace azimuth {
 namespace {
 
-// More ids than a process gives out: 1,000 connections a second for 35 years.
+// The size of each process's range of client ids. It is enough for 1,000 new connections a second
+// for 35 years.
 constexpr std::uint64_t kIdsPerBoot = std::uint64_t{1} << 40U;
 constexpr std::uint64_t kFirstIds = std::uint64_t{1} << 52U;
 static_assert(kIdsPerBoot + kFirstIds + kIdsPerBoot <= std::uint64_t{1} << 53U);

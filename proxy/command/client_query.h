@@ -39,7 +39,7 @@ struct ClientQuery {
 
   // Whether the node with this `boot` number may have one of the selected clients.
   bool concerns_node(std::uint64_t boot) const;
-  // Whether `ids` allows this client; cheaper than the filter.
+  // Returns true if `ids` is empty or contains `id`. This is a cheap check to make before `filter`.
   bool concerns_client(std::uint64_t id) const;
   // Returns a copy of this query with the action `other`.
   ClientQuery with(ClientAction other) const;

@@ -7,8 +7,8 @@
 namespace azimuth {
 namespace {
 
-// The node id is a hash of the address, so all azimuths behind one advertised address appear as one
-// node.
+// Describes the one node of the Redis Cluster that the client's listener emulates. The node id is a
+// hash of the address, so all azimuths behind one advertised address appear as one node.
 EmulatedNode emulated_node(const Worker& worker, const Client& client) {
   const ListenSettings& listener = worker.settings().listen[client.listener];
   const Endpoint address = listener.advertise.value_or(
@@ -29,8 +29,9 @@ bool single_server_answers(const Worker& worker, const CommandRow& row) {
 
 }  // namespace
 
-// Even an emulated command is sent to Redis, so that Redis checks the user's right. On a connection
-// to a primary, none of these commands affects other clients.
+// The command is sent to Redis even if azimuth will replace the reply, so that Redis checks the
+// user's right. That is safe on a shared connection, because at a primary none of these commands
+// affects other clients.
 Step handle_cluster(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   const bool renamed = resolve(request.args(), nullptr) != &row;
@@ -38,8 +39,8 @@ Step handle_cluster(Worker& worker, Client& client, const Request& request, cons
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;
-  // These two are not sent, because Redis might answer with a redirect, or with a reply too large
-  // for azimuth to read.
+  // CLUSTERSCAN and CLUSTER GETKEYSINSLOT are refused without asking Redis, because Redis might
+  // answer with a redirect, or with a reply too large for azimuth to read.
   if (is_any(row, CommandId::kClusterscan, CommandId::kClusterGetkeysinslot)) {
     return answer_in_turn(worker, client, kClusterDisabledReply);
   }

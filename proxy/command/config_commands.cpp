@@ -25,8 +25,9 @@ struct PreparedChange {
   config::Verdict verdict;
 };
 
-// Pipelined ACL SETUSER and DELUSER of one client, which share one prepare and few commits. The
-// client's replies are held back until all of them are spread.
+// A batch of ACL SETUSER and ACL DELUSER commands that one client has pipelined. The leader
+// approves the batch once, and one commit can cover many of its commands. The client's replies are
+// held back until all of the changes have been spread to the other members.
 struct UserBatch {
   ClientRef client;
   config::Verdict prepared;
@@ -53,8 +54,9 @@ constexpr size_t kBatchCommandsMax = 1000;
 
 Duration patience(Worker& worker) { return milliseconds(worker.settings().hold.timeout_ms); }
 
-// Returns true if a leader manages users, settings and scripts. While the cluster still replicates
-// from an external source, they belong to that source.
+// Returns true if azimuth's leader manages the users, settings and scripts. That is not so while
+// the cluster still replicates from an external Redis that it is taking over, because they then
+// belong to that Redis.
 bool has_shared_config(Worker& worker) {
   return worker.process().shared_config.ask && !worker.backend().topology().source;
 }
@@ -78,8 +80,8 @@ void report_uses(Worker& worker) {
 }
 
 // Refuses the command with the reason `why`. The reason may name azimuth's user, so only users who
-// may run the command see it (I9). To find out, azimuth sends an invalid form of the command, which
-// Redis rejects only after its ACL check.
+// may run the command see it (I9). To learn whether this user may run it, azimuth sends an invalid
+// form of the command, which Redis rejects only after its ACL check.
 Step refuse_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
                    const std::string& why) {
   if (client.session.in_multi) return poison(client);
@@ -115,8 +117,8 @@ void commit(Worker& worker, const config::Change& change, const ChangeVerdict& p
   });
 }
 
-// Sends the client's command. `on_reply` gets Redis's reply before `then`, even if the client has
-// gone.
+// Sends the client's command to Redis. The reply goes first to `on_reply`, and then to `then`.
+// Unlike `then`, `on_reply` is called even if the client has disconnected.
 Step send_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
                  SentChanges::OnReply on_reply, Continuation then) {
   SentChanges& sent = worker.backend().changes();
@@ -132,11 +134,13 @@ Step run_change(Worker& worker, Client& client, const Request& request, const Co
     if (reply.starts_with('-')) return;
     Client* const asking = worker.client(ref);
     if (asking == nullptr) return spread(reply, [](const std::string&) {});
-    // This continuation replaces `then` below.
+    // continuation() parks the client anew, so the callback `then` below will not run for this
+    // reply.
     spread(reply, continuation(worker, *asking, pass_reply(worker, *asking)));
   };
-  // `then` sees a successful reply only if SentChanges has given up on the command. The change was
-  // not spread in that case, so the client is disconnected.
+  // Normally `on_reply` takes over after a success, and this callback sees only errors. It sees a
+  // success only if SentChanges has already dropped `on_reply`. The change was not spread in that
+  // case, so the client is disconnected instead of being told OK.
   const auto then = [&worker, &client](const std::string& reply) {
     reply.starts_with('-') ? answer(worker, client, reply)
                            : worker.clients().close_when_flushed(client);
@@ -144,9 +148,10 @@ Step run_change(Worker& worker, Client& client, const Request& request, const Co
   return send_change(worker, client, request, row, on_reply, then);
 }
 
-// Returns the primary's INFO replication, or null while the client waits. The client's user asks
-// first, because it already has a connection. Azimuth's own login may be unable to connect until
-// this very change is made, such as a higher maxclients or a repair of its user.
+// Returns the primary's reply to INFO replication, or null while the client waits for it. The query
+// is first sent as the client's user, which already has a connection. Azimuth's own login is only
+// the fallback, because it may be unable to connect until the client's change is made. For example,
+// the change may raise maxclients, or repair azimuth's user.
 const std::string* replication_or_wait(Worker& worker, Client& client) {
   const std::string question(kAskReplication);
   const std::string* const reply = heard_or_wait(worker, client, *client.identity,
@@ -251,7 +256,8 @@ Step run_in_batch(Worker& worker, Client& client, const Request& request, const 
   return step;
 }
 
-// The command is dispatched again when the leader has answered.
+// Asks the leader to approve `change`, and makes the client wait. When the leader has answered, its
+// verdict is stored with the client, and the command is dispatched again.
 Step prepare(Worker& worker, Client& client, const Request& request, config::Change change) {
   const auto then = [&worker, &client,
                      bytes = std::string(request.bytes)](const ChangeVerdict& verdict) {
@@ -287,8 +293,9 @@ std::string without_logins(const std::string& reply) {
   return shown;
 }
 
-// Queues CONFIG GET inside MULTI. Azimuth cannot filter EXEC's reply, so the queued command names
-// each setting in `reply` explicitly, except those that may hold a login.
+// Queues CONFIG GET inside MULTI. `reply` is Redis's reply to the same command outside the
+// transaction. Azimuth cannot filter EXEC's reply, so the queued command lists the settings from
+// `reply` by name, and leaves out those that may hold a login.
 void queue_get(Client& client, const std::string& reply) {
   if (client.dedicated == nullptr) return;
   if (reply.starts_with('-') && !reply.starts_with("-NOPERM")) return void(poison(client));
@@ -345,12 +352,14 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
   const std::optional<bool> open = worker.backend().login().open();
   const config::Protection now{!mode->ends_with("\nno\r\n"), flags.find("\noff\r") == flags.npos,
                                hidden ? open == true : flags.find("\nnopass\r") != flags.npos};
-  // Other commands of the transaction may change the default user before this one runs.
+  // The default user's state may be unreadable, or an earlier command of the transaction may change
+  // it. For those cases, test the command against each state that the user could be in.
   const bool may_defeat = defeats({now.mode}) || defeats({now.mode, false, true}) ||
                           ((in_multi || !open) && defeats({now.mode, true, true}));
   if (!((in_multi || hidden) && !now.open() ? may_defeat : defeats(now))) {
-    // Drop the cached replies, so that the check is repeated after waiting for the leader. Without
-    // a leader, further queries follow, and their cached replies must be kept.
+    // The command will be dispatched again once the leader has approved it. Drop Redis's cached
+    // replies, so that this check then uses fresh ones. Without a leader the cache must stay,
+    // because it also holds the replies to the command's later queries.
     if (has_shared_config(worker)) client.extra().heard.clear();
     return std::nullopt;
   }
@@ -375,8 +384,9 @@ std::optional<Step> keep_own_login(Worker& worker, Client& client, const Request
   const auto why_for = [&](const config::Value& user) {
     return why_follower_locked_out(user, change->rules, login->password, password_hash);
   };
-  // Skip ACL GETUSER if the rules are harmless both with and without a password. They may be
-  // repairing azimuth's login, in which case azimuth could not send that query.
+  // Skip ACL GETUSER if the new rules cannot lock azimuth out, whether or not its user has a
+  // password now. The client may be repairing azimuth's broken login, in which case azimuth could
+  // not send that query.
   if (why_for(std::nullopt).empty() && why_for("on\nnopass").empty()) return std::nullopt;
   const std::string* const shown =
       heard_or_wait(worker, client, worker.backend().pool().own_identity(), CommandId::kConfigGet,
@@ -434,8 +444,9 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   }
   std::shared_ptr<PreparedChange> prepared = std::move(client.extra().prepared);
   if (!prepared || prepared->request != request.bytes) {
-    // With these names, the leader keeps the password of `default` if protected mode is on and the
-    // ACL file gives that user none.
+    // The command reloads all users from the ACL file. Adding these two names asks the leader for a
+    // safeguard: if protected mode is on and the file gives `default` no password, that user keeps
+    // its current password.
     if (change->all_users && is_public(worker)) {
       change->names = {{config::Kind::kUser, "default"},
                        {config::Kind::kSetting, "protected-mode"}};

@@ -44,8 +44,9 @@ Step cut_browser(Worker& worker, Client& client) {
   return Step::kDone;
 }
 
-// Handles a request of a client that has not logged in. If `known`, the default user needs a
-// password. Otherwise Redis has not said so yet, and the client is disconnected or told why.
+// Handles a request of a client that has not logged in. `known` is true if Redis has confirmed that
+// a login is required. If it is false, azimuth could not find that out. A command that would need a
+// login then gets an error with the reason, or the client is disconnected.
 Step before_login(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                   bool known) {
   if (!drained_or_wait(client)) return Step::kWait;
@@ -74,7 +75,8 @@ Step before_login(Worker& worker, Client& client, const Request& request, const 
   return has_flag(*row, kNoAuth) ? quit(worker, client) : reject(kNoAuthReply);
 }
 
-// A blocking command takes the client's own connection. Later requests wait for it, as in Redis.
+// Forwards a blocking command on a dedicated connection. As in Redis, the client's later requests
+// wait until the command has been answered.
 Step blocking(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   // As in Redis, a client that has left must not pop an element that nobody would receive.
   if (client.eof || client.hung_up || worker.drain().refuses(row))
@@ -93,7 +95,8 @@ Step blocking(Worker& worker, Client& client, const Request& request, const Comm
 Step subscribe(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   if (!own_connection(worker, client)) return Step::kWait;
   DedicatedUpstream& own = *client.dedicated;
-  // Drain first: once subscribed, an outstanding reply could be mistaken for a message.
+  // Wait for all outstanding replies before the first subscription. Once the connection is in
+  // pub/sub mode, azimuth could mistake one of them for a message.
   if (!own.subscribed() && !drained_or_wait(client)) return Step::kWait;
   own.begin_pubsub();
   client.session.subscribed = true;
@@ -126,8 +129,10 @@ Step monitor(Worker& worker, Client& client, const Request& request, const Comma
   return Step::kDone;
 }
 
-// True if Redis has just allowed this user to SELECT that database, and a connection to it is
-// ready. Saves a round trip for clients that SELECT before every few commands.
+// Returns true if SELECT can be answered without asking Redis. `there` is the client's user
+// combined with the wanted database. Redis must recently have allowed that user to select it, and a
+// connection to it must be ready. This saves a round trip for clients that send SELECT every few
+// commands.
 bool has_just_selected(Worker& worker, Identity& there) {
   // The cached permission is safe only if this node hears of ACL changes (I12).
   if (!worker.backend().judge().hears_of_changes()) return false;
@@ -145,15 +150,16 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   // Selecting the current database changes nothing, so later requests need not wait.
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
   if (client.session.in_multi) {
-    // Only this connection will know whether EXEC has run the SELECT, so the client keeps it.
+    // Azimuth does not track whether EXEC runs the queued SELECT, so it will not know the client's
+    // database. The client therefore keeps this connection, which has the right one either way.
     client.dedicated->bind_to_owner();
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;
-  // A shared connection never changes its database. SELECT goes to one that is on the wanted
-  // database already, whose handshake fails if Redis forbids it. The client needs its own
-  // connection for a high or malformed number, and if SELECT is renamed, which breaks that
-  // handshake.
+  // A shared connection never changes its database. Instead, SELECT is sent on a shared connection
+  // that selected the wanted database in its handshake. If Redis forbids that database, the
+  // handshake fails. The client needs a dedicated connection if the number is high or malformed. It
+  // also needs one if SELECT is renamed, because the handshake uses the original name.
   const bool shared =
       wanted >= 0 && wanted < kSharedDatabasesMax && same_word(request.frame.args[0], row.name);
   if (!client.pinned() && !shared) worker.backend().pool().lend(client).bind_to_owner();
@@ -172,7 +178,8 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   }
   Identity& there =
       worker.backend().pool().identity_like(*client.identity, client.session.protocol, wanted);
-  // Compare the text, too: Redis rejects "01".
+  // The shortcut applies only if the number is spelled in its plain form, because Redis rejects a
+  // spelling such as "01".
   if (has_just_selected(worker, there) && request.frame.args[1] == std::to_string(wanted)) {
     client.session.db = wanted;
     worker.backend().pool().renew_identity(client);
@@ -188,8 +195,8 @@ Step select_database(Worker& worker, Client& client, const Request& request,
 
 // Handles INFO and ROLE. INFO gets an extra section about azimuth. In a cluster, both replies are
 // rewritten, because the primary also lists replicas that WAIT does not count
-// (session/replication_info.h). INFO's memory section is rewritten too, because it counts
-// functions.
+// (session/replication_info.h). INFO's memory section is rewritten too, so that its counts of
+// functions leave out azimuth's own library.
 Step info(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool role = is(row, CommandId::kRole);
   if (!role && !is(row, CommandId::kInfo)) return handle_cluster(worker, client, request, row);
@@ -275,7 +282,8 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kSubscribe:
     case Handling::kUnsubscribe:
       if (!in_multi) return subscribe(worker, client, request, row);
-      if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
+      // Wait for the reply to MULTI first, because Redis may still refuse to begin the transaction.
+      if (!drained_or_wait(client)) return Step::kWait;
       note_queued_pubsub(client, request, row);
       break;
     case Handling::kSync:
@@ -286,8 +294,11 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
         return row.handling == Handling::kSync ? forward_opaque(worker, client, request, row)
                                                : monitor(worker, client, request, row);
       }
-      if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
-      client.dedicated->distrust();  // Redis 6.0 runs SYNC and MONITOR even inside MULTI
+      // Wait for the reply to MULTI first, because Redis may still refuse to begin the transaction.
+      if (!drained_or_wait(client)) return Step::kWait;
+      // Redis 6.0 runs SYNC and MONITOR even inside MULTI, so this connection's later replies may
+      // not match their requests.
+      client.dedicated->distrust();
       break;
     case Handling::kScriptLoad:
     case Handling::kScriptFlush:
@@ -295,7 +306,8 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kEvalsha:
       return handle_script(worker, client, request, row);
     case Handling::kScan:
-      if (in_multi) break;  // inside MULTI, the reply is part of EXEC's reply
+      // Inside MULTI the cursor is not rewritten, because it comes back within EXEC's reply.
+      if (in_multi) break;
       return forward_plain(worker, client, request, &row, EntryKind::kReply, Topic::kScan);
     case Handling::kAclChange:
       if (is_role_at_one_of_several(worker.settings(), row)) {
@@ -305,7 +317,9 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       if (const auto step = keep_protected(worker, client, request, row)) return *step;
       if (const auto step = change_cluster(worker, client, request, row)) return *step;
       if (in_multi) {
-        if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
+        // Wait for the reply to MULTI first, because Redis may still refuse to begin the
+        // transaction.
+        if (!drained_or_wait(client)) return Step::kWait;
         client.extra().changes_users = true;
         break;
       }
@@ -313,7 +327,8 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kPinned:
       if (!own_connection(worker, client)) return Step::kWait;
       client.dedicated->bind_to_owner();
-      // After SCRIPT DEBUG, the Lua debugger may answer any request in Redis's place.
+      // After SCRIPT DEBUG, the Lua debugger may answer any request in Redis's place. So azimuth
+      // can no longer trust the replies on this connection.
       if (is(row, CommandId::kScriptDebug)) client.dedicated->distrust();
       break;
     case Handling::kForward:
@@ -342,8 +357,9 @@ Step refuse_name(Worker& worker, Client& client, const Request& request) {
   return refuse_with(worker, client, unknown_command(request.args()));
 }
 
-// Runs the extra checks for commands with kNoScript, a flag that no plain read or write has.
-// Returns nullopt if the command should be dispatched as usual.
+// Runs the extra checks that a few commands need, such as CONFIG, FUNCTION and DEBUG. All of them
+// have the flag kNoScript, which no plain read or write has, so the caller uses that flag as a
+// cheap filter. Returns nullopt if the command should be dispatched as usual.
 std::optional<Step> look_closer(Worker& worker, Client& client, const Request& request,
                                 const CommandRow& row) {
   if (row.container != row.id && worker.settings().cluster) {
@@ -380,9 +396,10 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
   return Step::kDone;
 }
 
-// Returns true if a reply from azimuth could land in the middle of a MONITOR line or a push
-// message. One reply can be held until the end of a push, but not that of QUIT or RESET, which
-// close the connection.
+// Returns true if the command must wait, because a reply from azimuth could land in the middle of a
+// MONITOR line or push message that is being relayed. During a push, the connection can hold one
+// reply back until the push ends. That does not work for QUIT and RESET, because they close the
+// connection.
 bool would_tear(const DedicatedUpstream& own, const CommandRow* row) {
   if (!own.amid_push()) return own.amid_line();
   return own.holds_reply() ||
@@ -404,7 +421,9 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     return Step::kWait;
   if (!client.session.authenticated) [[unlikely]] {
     LoginRule& login = worker.backend().login();
-    // Drain first, because an outstanding reply could park the client for another reason.
+    // If it is still unknown whether a login is required, the client will have to wait for that
+    // answer. Let its outstanding replies arrive first, because one of them could make the client
+    // wait for something else.
     if (!login.lets(client).has_value() && !drained_or_wait(client)) return Step::kWait;
     if (login.awaits(client)) return Step::kWait;
     const std::optional<bool> lets = login.lets(client);
@@ -446,7 +465,9 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     return forward_plain(worker, client, request, row);
   }
   if (has_flag(*row, kUnfamiliar)) return unfamiliar(worker, client, request, *row);
-  // A wrong arity is forwarded for Redis to answer. A malformed EXEC still ends the transaction.
+  // A command with the wrong number of arguments is simply forwarded, so that Redis produces the
+  // error. EXEC inside MULTI is the exception: even a malformed EXEC ends the transaction, and
+  // azimuth must record that.
   const bool ends = row->handling == Handling::kExec && client.session.in_multi;
   if (!arity_ok(*row, request.frame.argc) && !ends) {
     return forward_plain(worker, client, request, row);

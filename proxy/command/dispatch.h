@@ -11,15 +11,17 @@ namespace azimuth {
 
 Step dispatch(Worker& worker, Client& client, const Request& request);
 
-// Forwards the plain commands in [p, end) to the upstream that owes the client replies. Returns the
-// first request that needs dispatch(). `frame` is scratch space.
+// The fast path for pipelines. Forwards the leading commands in [p, end) that need no special
+// handling, on the connection that carries the client's outstanding requests. Returns a pointer to
+// the first request that was not forwarded, and so needs dispatch(). `frame` is scratch space.
 const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, const BlockRef& block,
                         const char* p, const char* end);
 
 enum class StreamDecision : uint8_t {
-  kGather,  // azimuth must see the request whole
+  kGather,  // Buffer the request until it is complete, and then dispatch it.
   kWait,
-  // The request's entry is queued on client.dedicated, and the caller sends the bytes there.
+  // The caller sends the request's bytes to client.dedicated as they arrive. That connection
+  // already expects the reply.
   kStream,
 };
 // Decides whether to stream a large request of which only `beginning` has arrived. The whole

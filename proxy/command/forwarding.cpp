@@ -14,16 +14,18 @@ bool in_order_or_wait(Client& client, const Upstream* upstream) {
   return client.owed.allows(upstream) || drained_or_wait(client);
 }
 
-// The connection for SCRIPT KILL and the like, always on database 0. While a script hangs, Redis
-// accepts connections but refuses SELECT, so no other could be opened.
+// Returns the connection for SCRIPT KILL and similar commands, which always uses database 0. While
+// a script hangs, Redis accepts new connections but refuses SELECT, so a connection to another
+// database could not be opened.
 Upstream& urgent_connection(Worker& worker, const Client& client) {
   Pool& pool = worker.backend().pool();
   const Identity& now = *client.identity;
   return pool.shared(pool.identity_like(now, now.protocol, 0), Role::kReads);
 }
 
-// Returns how many requests of one client may be in flight on `upstream`. A bulk connection has its
-// own limit, because on its long round trip this number caps the throughput.
+// Returns how many requests of one client may be in flight on `upstream`. A bulk connection, which
+// carries heavy traffic to a distant primary, has a separate limit. Its round trip is long, so this
+// number caps its throughput.
 uint32_t inflight_max(const Upstream& upstream) {
   return upstream.bulk ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
 }
@@ -33,7 +35,8 @@ bool admitted_or_wait(Client& client, Upstream& upstream) {
   return room_or_wait(client, upstream);
 }
 
-// Counts a read that follows earlier requests of the client to the primary.
+// Updates the routing metrics for a read that goes to the primary because the client's other
+// requests go there.
 void count_follower(Worker& worker, const Client& client, const Upstream& primary,
                     const CommandRow& row) {
   if (!worker.backend().clustered() || client.pinned()) return;
@@ -43,9 +46,10 @@ void count_follower(Worker& worker, const Client& client, const Upstream& primar
                                                        : Reason::kPrimaryOnly);
 }
 
-// Returns the connection role for a client with `quorum` durability. Its reads follow its writes
-// onto the quorum connection, but at most kMixedCredit in a row. Otherwise a client that always has
-// reads in flight would stay there, and keep waiting for other clients' quorums.
+// Returns the kind of connection to use for a client with `quorum` durability. Writes use the
+// quorum connection, where replies wait for the replicas' confirmation. Reads that are pipelined
+// behind a write use it too, but at most kMixedCredit in a row. Without that limit, a client that
+// always has reads in flight would stay there, and keep waiting behind other clients' writes.
 Role role_with_quorum(const Backend& backend, Client& client, Role role) {
   if (role != Role::kReads || backend.is_strong(client)) {
     client.mixed_credit = kMixedCredit;
@@ -58,7 +62,9 @@ Role role_with_quorum(const Backend& backend, Client& client, Role role) {
   return Role::kQuorum;
 }
 
-// A request may follow a write or a script on its connection; only a read may follow a read.
+// Returns true if a request of `role` may use `current`, the connection that carries the client's
+// outstanding requests. A connection for writes or scripts takes any request that needs no quorum.
+// Other connections take only requests of their own role.
 bool may_follow(const Upstream& current, Role role) {
   const bool takes_any = current.role() == Role::kWrites || current.role() == Role::kScripts;
   return !current.retired() && (current.role() == role || (takes_any && role != Role::kQuorum));
@@ -122,9 +128,10 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   return &backend.pool().shared(*client.identity, role);
 }
 
-// Returns true if a write may follow in the pipeline of a client that has mixed reads and writes
-// before. If a replica could serve the reads, the received requests are scanned for a write. That
-// happens once, at the pipeline's first request.
+// Called for a client that has mixed reads and writes in earlier pipelines. Returns true if a write
+// may follow `request` in the current pipeline. Normally any further input counts as a possible
+// write. But at a pipeline's first request, if a replica could serve the reads, the received input
+// is scanned to find out.
 bool may_mix(Worker& worker, Client& client, const Request& request) {
   const bool looks = request.more && !client.owed.any() && worker.backend().replica().there();
   if (!looks) return request.more;
@@ -142,8 +149,9 @@ bool may_mix(Worker& worker, Client& client, const Request& request) {
   return false;
 }
 
-// Returns `picked`, or its companion bulk connection if the client has much traffic in flight to a
-// distant primary. Returns null if the client must wait.
+// Returns the connection to use when the primary is distant. That is normally `picked`. A client
+// with much traffic in flight gets the separate connection for bulk traffic instead. Returns null
+// if the client must wait.
 Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& request) {
   const auto total = [&](Total which) { return client.totals[static_cast<size_t>(which)]; };
   const size_t arrived = request.bytes.size() + request.behind.size();
@@ -163,9 +171,10 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
   return &picked;
 }
 
-// Notifies a session, once, when it uses a key for which a merge kept a newer write over the lost
-// one. A read always gets the error. A write is handled as after any lost write, because job queues
-// do not retry a write that fails.
+// Handles a session whose lost writes were merged back after a failover, except for keys that had a
+// newer value by then. The session is notified once, when it uses one of those keys. A read always
+// gets an error. A write may instead disconnect the client, as after any lost write, because job
+// queues do not retry a write that fails with an error.
 [[gnu::cold]] std::optional<Step> tell_of_later_write(Worker& worker, Client& client,
                                                       const Request& request,
                                                       const CommandRow* row) {
@@ -217,7 +226,8 @@ std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& 
 Step forward_dedicated(Worker& worker, Client& client, const Request& request,
                        const CommandRow& row, EntryKind kind, Topic topic) {
   Entry entry = entry_for(client, &row, kind, topic);
-  // WATCH, UNWATCH, EXEC and DISCARD make sense on this connection only.
+  // The commands with a topic here are those that control a transaction, such as WATCH and EXEC.
+  // They depend on this connection's state, so they must never be resent on another one.
   entry.bound = entry.bound || topic != Topic::kNone;
   worker.record_command(&row, CommandRoute::kDedicated);
   client.dedicated->forward(client, entry, request.block, request.bytes);
@@ -249,7 +259,8 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
   if (const std::optional<Step> told = tell_of_loss(worker, client, request, row)) [[unlikely]]
     return *told;
   Upstream* upstream = client.dedicated;
-  // Replies may still be outstanding on a shared connection.
+  // The client's earlier requests may still be outstanding on a shared connection. Wait for them
+  // before using the dedicated one, so that the replies stay in order.
   if (upstream != nullptr && !in_order_or_wait(client, upstream)) return Step::kWait;
   if (upstream == nullptr || (!client.owed.any() && !client.pinned())) {
     if (upstream != nullptr) worker.backend().pool().take_back(client);  // no longer pinned

@@ -20,23 +20,24 @@ using Args = std::span<const std::string_view>;
 struct Request {
   const RequestFrame& frame;
   std::string_view bytes;
-  const BlockRef& block;           // holds `bytes`; empty if they lie elsewhere
+  const BlockRef& block;           // the block that holds `bytes`, or empty if they are in no block
   bool more;                       // the client has sent more bytes after this request
   std::string_view behind = {};    // the bytes after this request, if available
   mutable size_t taken_along = 0;  // bytes of `behind` that dispatch() has forwarded with it
 
-  // The first few arguments; all_args() has the rest.
+  // Returns only the first few arguments, which the frame stores. all_args() returns all of them.
   Args args() const { return {frame.args.data(), frame.stored}; }
 };
 inline std::vector<std::string_view> all_args(const Request& request) {
   return args_of(request.bytes);
 }
 
-// After kWait, client.wait holds the reason, and the same request is dispatched again later.
+// The result of a command handler. kDone means that the request was consumed. After kWait,
+// client.wait holds the reason for waiting, and the same request is dispatched again later.
 enum class Step : uint8_t { kDone, kWait };
 
 // --- waiting: each returns true if the client may go on, and otherwise makes it wait
-// Requires that the client has no outstanding replies.
+// Lets the client go on only once it has no outstanding replies.
 bool drained_or_wait(Client& client);
 inline bool room_or_wait(Client& client, Upstream& upstream) {
   if (!upstream.full()) return true;
@@ -45,12 +46,14 @@ inline bool room_or_wait(Client& client, Upstream& upstream) {
 }
 // Gives the client a dedicated connection, once no replies are outstanding on any other.
 bool own_connection(Worker& worker, Client& client);
-// Ensures that the next reply on the client's dedicated connection is genuine. If the client could
-// have forged one, Redis is first asked to echo a random word.
+// Ensures that the next reply on the client's dedicated connection really answers the next request.
+// A client can forge a reply by making Redis echo line breaks in an error. If that may have
+// happened, Redis is first asked to echo a random word.
 bool in_step_or_wait(Client& client);
 
 // --- back-pressure from a replica that does not keep up (data/write_pace.h)
-// Returns true if the command may write. PFCOUNT counts as a read, though it may store its result.
+// Returns true if back-pressure applies to the command, which is so if it may write. PFCOUNT is
+// exempt, although it may store its result.
 bool is_slowed(const CommandRow* row);
 // Returns false if back-pressure makes the client wait. Inside MULTI, only EXEC is delayed.
 bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes);
@@ -58,8 +61,9 @@ bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64
 // --- forwarding
 Entry entry_for(Client& client, const CommandRow* row, EntryKind kind = EntryKind::kReply,
                 Topic topic = Topic::kNone);
-// Returns the entry for a non-writing request that azimuth sends on the client's behalf. If a
-// `topic` is given, azimuth reads the reply itself.
+// Returns the queue entry for a request that azimuth sends on the client's behalf, and that writes
+// nothing. With a `topic`, azimuth reads the reply itself. Without one, the reply is relayed to the
+// client.
 Entry entry_on_behalf(Client& client, Topic topic = Topic::kNone);
 // Forwards the request on the client's dedicated connection if it must keep one, otherwise on a
 // shared connection.
@@ -80,9 +84,10 @@ Step forward_single_use(Worker& worker, Client& client, const Request& request,
 Step forward_opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 
 // --- asking
-// Parks the client, and returns a callback that resumes its command. Call the callback on this
-// thread. It passes its arguments to `then`, unless the client has been disconnected or parked
-// again. So `then` may safely refer to the worker, the client and the words from keep().
+// Parks the client, which suspends its current command, and returns a callback that resumes the
+// command. The callback must be called on this thread, and passes its arguments to `then`. It does
+// nothing if the client has meanwhile been disconnected or parked again. So `then` may safely refer
+// to the worker, the client and the arguments from keep().
 template <class Then>
 auto continuation(Worker& worker, Client& client, Then then) {
   return [&worker, ticket = park(client, Wait::kAnswer),
@@ -90,9 +95,10 @@ auto continuation(Worker& worker, Client& client, Then then) {
     worker.parking().continue_command(ticket, [&] { go_on(answer...); });
   };
 }
-// A copy of the words of `request`, which lasts until the client's present command is finished.
+// Copies `request` into the client, and returns views of its arguments. The views stay valid until
+// the client's current command has finished.
 std::vector<std::string_view> keep(Client& client, std::string_view request);
-// Sends `bytes`, and continues the command with Redis's reply.
+// Sends `bytes` on `upstream`, makes the client wait, and later calls `then` with Redis's reply.
 void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_view bytes,
                  Continuation then, Topic topic = Topic::kAwaited);
 // Like await_reply(), on the connection that the command `row` would use.
@@ -127,16 +133,18 @@ inline Step close_in_turn(Worker& worker, Client& client) {
 inline Continuation pass_reply(Worker& worker, Client& client) {
   return [&worker, &client](const std::string& reply) { answer(worker, client, reply); };
 }
-// Returns true if the current request may be answered with a notice of a lost write. Inside MULTI
-// only EXEC may be, because otherwise the transaction would run with one command missing.
+// Returns true if azimuth may answer the current request with an error that reports a write lost in
+// a failover. It may not do so for a command inside MULTI, because the transaction would then run
+// without that command. The loss is reported at EXEC instead.
 inline bool may_be_told(Worker& worker, const Client& client) {
   return worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session);
 }
 // Tells the client that a failover lost a write, once no replies are outstanding. Returns nullopt
 // if no notice is due.
 std::optional<Step> tell_of_lost_write(Worker& worker, Client& client);
-// Call before a request that touches data (I4). Tells the client of a lost write, or of a key in
-// the request that a merge has superseded. Returns nullopt if the request may run.
+// Call before a request that touches data (I4). Notifies the client if a failover has lost one of
+// its writes. Also notifies it if the request names a key for which a merge kept a newer value
+// instead of the lost write. Returns nullopt if no notice is due, so that the request may run.
 std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& request,
                                  const CommandRow* row);
 

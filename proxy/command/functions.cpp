@@ -7,7 +7,8 @@
 namespace azimuth {
 namespace {
 
-// Removes the checkpoint from the dump, where it would collide with the current one or replace it.
+// Forwards FUNCTION RESTORE with the checkpoint removed from its payload. An old checkpoint in the
+// payload would collide with the server's current checkpoint, or replace it.
 Step restore_functions(Worker& worker, Client& client, const Request& request,
                        const CommandRow& row) {
   std::vector<std::string_view> args = all_args(request);

@@ -14,7 +14,8 @@
 namespace azimuth {
 
 // --- dispatch.cpp
-// Redis's own errors, as whole replies (server.c, commandCheckExistence and commandCheckArity).
+// These return the same complete error replies that Redis would send (server.c,
+// commandCheckExistence and commandCheckArity).
 std::string unknown_command(Args args);
 std::string wrong_arity(const CommandRow& row);
 // Returns true if the command can be forwarded without any check of its name or arguments.
@@ -49,8 +50,9 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
                         const CommandRow& row);
 // Handles a command inside MULTI that azimuth would otherwise answer itself.
 Step queue_local(Worker& worker, Client& client, const Request& request, const CommandRow& row);
-// Refuses a command inside MULTI, and makes Redis abort the transaction. Pass `command` if it
-// changes all members, so that the error gives that reason.
+// Refuses a command inside MULTI, and makes Redis abort the transaction at EXEC. If the command is
+// refused because it would have to change all members, pass its id as `command`. The error then
+// gives that reason.
 Step poison(Client& client, uint16_t command = kExtraCommandId);
 // Asks Redis for the current protocol of the client's dedicated connection and, if `name` is set,
 // for its client name.
@@ -84,8 +86,9 @@ Step handle_cluster(Worker& worker, Client& client, const Request& request, cons
 SentinelView sentinel_view(Worker& worker, const Client& client);
 SentinelView sentinel_view(const Settings& settings, const Directory& directory,
                            const Client& client);
-// Whether azimuth answers this unknown command as SENTINEL. Inside MULTI, and in RESP2's subscribed
-// state, it is left for Redis to refuse.
+// Returns true if the request is a SENTINEL command that azimuth should answer. Returns false
+// inside MULTI and while a RESP2 client is subscribed, so that the command is forwarded and Redis
+// refuses it.
 bool is_sentinel_command(const Client& client, const Request& request);
 // Answers a SENTINEL command. The client must have logged in.
 Step handle_sentinel(Worker& worker, Client& client, const Request& request);
@@ -105,27 +108,28 @@ std::optional<Step> keep_own_login(Worker& worker, Client& client, const Request
                                    const CommandRow& row);
 // Handles CONFIG GET in a cluster, hiding the login that azimuth gave Redis for replication.
 Step get_settings(Worker& worker, Client& client, const Request& request, const CommandRow& row);
-// Call for a corked client, whose replies are withheld during a batch of user changes. Returns true
-// for another user change. Any other command waits, so that it sees the batch's effect.
+// Call while the client's replies are withheld for a batch of ACL changes (client.corked). Returns
+// true if the command is another ACL SETUSER or DELUSER, which may join the batch. For any other
+// command, the client waits until the batch has taken effect.
 bool joins_batch_or_wait(Client& client, const CommandRow* row);
-// Gives the client `reply` once all members have the script, or after a second. An empty `name`
-// stands for SCRIPT FLUSH.
+// Sends the script `body`, whose SHA-1 is `name`, to all members. Gives the client `reply` once
+// they all have it, or after a second at most. If `name` is empty, SCRIPT FLUSH is sent instead.
 void share_script(Worker& worker, Client& client, const std::string& name, std::string_view body,
                   const std::string& reply);
 // Records that a client ran this script, so that the node and the leader evict other scripts first.
 void note_script_use(Worker& worker, std::string_view sha);
 
 // --- spread_change.cpp
-// The servers that lack a change.
+// Collects the servers that an ACL or CONFIG change has not reached, for the client's error reply.
 class MissedServers {
  public:
   // `args` is the whole command.
   MissedServers(const CommandRow& row, Args args);
 
   void add(const Endpoint& server, std::string_view why);
-  // Adds a server that is known to be down, if the change concerns rights. Otherwise this only
-  // logs, because applications that send CONFIG SET on every connect must not fail while a replica
-  // is down.
+  // Records that the change was not sent to `server`, usually because it is down. For a change of
+  // access rights, this acts like add(). Any other change is only logged, because applications that
+  // send CONFIG SET on every connect must not fail while a replica is down.
   void add_absent(const Endpoint& server, std::string_view why = "it is down");
   // Calls add_absent() for each replica that the primary's INFO `replication` lists but `topology`
   // lacks.
@@ -140,7 +144,8 @@ class MissedServers {
   std::string named_;
 };
 
-// Records that the client has changed a user or a setting, for Losses::on_new_primary().
+// Records that the client has changed a user or a setting. After a failover,
+// Losses::on_new_primary() disconnects the client if the new primary may lack that change.
 void note_configured(Worker& worker, Client& client);
 
 // A callback that spreads a change to the other servers. It gets the primary's successful reply,
@@ -167,7 +172,9 @@ void remember_script(Worker& worker, const std::string& name, std::string_view b
 void note_evaluated(Worker& worker, std::string_view body,
                     ScriptCache::Origin origin = ScriptCache::Origin::kEvaluated);
 void forget_scripts(Worker& worker, bool all_members = true);
-// The row by which a request is routed: as_replica_read() where reads.scripts applies, else `row`.
+// Returns the command table row to route the request by. This is normally `row`. For a read-only
+// script that the setting reads.scripts lets a replica run, it is the variant from
+// as_replica_read().
 const CommandRow& routed_as(Worker& worker, const CommandRow& row, Args args);
 inline bool replica_may_answer(Worker& worker, const CommandRow& row, const RequestFrame& frame) {
   return row.place == Place::kAnywhere ||

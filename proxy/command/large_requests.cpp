@@ -6,8 +6,9 @@
 namespace azimuth {
 namespace {
 
-// Returns true if the command may be forwarded before it has fully arrived. That includes scripts,
-// since saving the buffer matters more than caching the body. `row` may be null.
+// Returns true if the command may be forwarded before it has fully arrived. That includes scripts.
+// A streamed script is missing from azimuth's script cache, but it matters more not to buffer a
+// large request. `row` may be null.
 bool may_stream(const CommandRow* row) {
   using enum Handling;
   if (row == nullptr) return true;
@@ -29,13 +30,16 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
   const Args args(beginning.args.data(), beginning.stored);
   const CommandRow* row = resolve(args, worker.extra_commands());
-  // A name spelled like azimuth's own commands must be rewritten before it is forwarded.
+  // If the client spells the name as azimuth spells its own commands (such as "seT"), the command
+  // would be hidden from MONITOR. So gather the request, to have its name rewritten.
   if (is_own_name(args[0])) return StreamDecision::kGather;
   const auto name_unclear = [&] {
     return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
   };
   if (name_unclear()) return StreamDecision::kGather;
-  // pass_on() checks whole requests, and only a whole one can be refused.
+  // The request may have to be refused, which is possible only once it is complete. That applies to
+  // a client whose replies azimuth cannot parse (see pass_on()), and to one with an earlier write
+  // whose outcome is unknown.
   if (client.opaque || client.behind_loss) return StreamDecision::kGather;
   if (backend.login().lets(client) != true || !may_stream(row)) return StreamDecision::kGather;
   if (may_be_told(worker, client) && backend.floors().owes_notice(client)) {
@@ -76,7 +80,8 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (entry.runs_evalsha()) client.dedicated->load_lost_script(encode_request(args));
   worker.record_command(row, CommandRoute::kDedicated);
   client.dedicated->forward(client, entry, {}, {});
-  client.paced_bytes = 0;  // the delay covered this request only
+  // Any back-pressure delay paid for this request only, so leave no allowance for later ones.
+  client.paced_bytes = 0;
   return StreamDecision::kStream;
 }
 

@@ -11,7 +11,8 @@ namespace {
 // Parses HELLO as the server in use does, or as Redis 7.0 if the server is not known yet.
 HelloRequest read_hello(const Worker& worker, Args args) {
   const ExtraCommands* const server = worker.extra_commands();
-  // Redis 7.2 changed how HELLO is parsed. CLIENT SETINFO came in the same release.
+  // Redis 7.2 changed how HELLO is parsed. CLIENT SETINFO came in the same release, so its presence
+  // shows that the server parses HELLO in the new way.
   const bool whole = server != nullptr && server->lists(CommandId::kClientSetinfo);
   return parse_hello(args, whole ? HelloManner::kWhole : HelloManner::kStepByStep);
 }
@@ -42,8 +43,9 @@ Step ask_own(Client& client, const Request& request, Continuation then) {
   return Step::kDone;
 }
 
-// Pins a client that changes its user outside database 0. Redis keeps the database even if the new
-// user may not SELECT it, which only a connection that changes its user can reproduce.
+// Gives the client a dedicated connection for good if it changes its user while outside database 0.
+// Redis keeps a connection's database across AUTH, even if the new user may not run SELECT. A
+// shared connection of the new user might therefore be unable to reach that database.
 void keep_database(Worker& worker, Client& client, std::string_view user) {
   const Identity& now = *client.identity;
   if (client.session.db == 0 || (now.logged_in && now.user == user)) return;
@@ -66,7 +68,8 @@ void answer_hello(Worker& worker, Client& client, const std::string& reply) {
   answer(worker, client, emulated_hello(told, mode));
 }
 
-// The session adopts the effect of a HELLO that has run on the client's own connection.
+// Updates the session's protocol, name and user after a HELLO has run on the client's dedicated
+// connection.
 void adopt_hello(Worker& worker, Client& client, const HelloRequest& hello,
                  std::string_view reply) {
   // Only an array or a map means success. +QUEUED does not.
@@ -126,10 +129,11 @@ void apply_hello_steps(Worker& worker, Client& client, const HelloRequest& hello
       continue;
     }
     if (std::max(step.user.size(), step.password.size()) > kUnauthBulkBytesMax) {
-      // Redis would close the login connection for so long an argument; see handle_auth().
+      // Refuse the login without asking Redis. Redis closes an unauthenticated connection that
+      // sends so long an argument, and all clients share the connection for logins.
       return answer_login(worker, client, step.user, kWrongPassReply);
     }
-    // Sent as HELLO, because AUTH may have been renamed.
+    // The password is checked with HELLO rather than AUTH, because AUTH may have been renamed.
     const std::vector<std::string_view> auth = {"HELLO", "2", "AUTH", step.user, step.password};
     ask_login(worker, client, encode_request(auth),
               [&worker, &client, hello, i](const std::string& reply) {
@@ -152,12 +156,14 @@ void finish_auth(Worker& worker, Client& client, Args args, const std::string& r
   log_in(worker, client, auth_user(args), args.back());
   if (client.dedicated != nullptr) return answer(worker, client, reply);
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
-  // Without a primary the local Redis has checked the password, and there is nothing to connect to.
+  // Answer now if the new user already has a connection. Also answer now if there is no primary to
+  // connect to, in which case the local Redis has checked the password.
   if (reads.ready() || worker.backend().topology().vacant()) return answer(worker, client, reply);
   // If a replica checked the password, answer now, while the connection to the primary opens.
   if (client.owed.latest()->traits().at_replica) return answer(worker, client, reply);
-  // Answer only when the new identity has a connection. The password may change right afterwards,
-  // and a client that has logged in must stay logged in.
+  // Delay the reply until a shared connection has logged in as the new user. If the password
+  // changed right after the reply, azimuth could no longer open that connection, but a client that
+  // has logged in must stay logged in.
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
   await_reply(client, reads, entry, hello_again(client.session.protocol),
@@ -200,8 +206,8 @@ Step handle_auth(Worker& worker, Client& client, const Request& request) {
   // Too many arguments are not checked here: Redis answers with its syntax error.
   if (!drained_or_wait(client)) return Step::kWait;
   for (std::string_view arg : request.args()) {
-    // The login connection may be unauthenticated, and Redis would close it for so long an
-    // argument.
+    // Refuse an overlong argument without asking Redis. The shared connection for logins may be
+    // unauthenticated, and Redis would then close it.
     if (arg.size() > kUnauthBulkBytesMax) {
       answer_login(worker, client, "", kWrongPassReply);
       return Step::kDone;

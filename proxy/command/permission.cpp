@@ -18,8 +18,9 @@ constexpr size_t kCommandNameBytesMax = 1024;
 // busy, or the right may have been granted since.
 constexpr uint64_t kUnnamedMs = 10'000;
 
-// The user's connection for questions about rights. It works without a primary and while the client
-// is subscribed or inside MULTI, and it selects no database.
+// Returns the shared connection on which azimuth checks the rights of the client's user. That
+// connection selects no database. It is usable even if there is no primary, or if the client is
+// subscribed or inside MULTI.
 Upstream& asker(Worker& worker, Client& client) {
   return worker.backend().pool().shared(*client.identity, Role::kAuth);
 }
@@ -40,8 +41,8 @@ std::string not_permitted(std::string_view reply) {
                     ". Whoever reaches the admin listener may");
 }
 
-// Whether the primary's node carries out this AZIMUTH command. ELECT and REGION LOST are for a
-// cluster that has no primary.
+// Returns true if the primary's node carries out this AZIMUTH command. That excludes ELECT and
+// REGION LOST, because they are meant for a cluster that has no primary.
 bool is_for_primary(Args args) {
   return is_any_word(args[1], {"switchover", "member"}) ||
          (same_word(args[1], "region") && !same_word(args[2], "lost"));
@@ -50,8 +51,9 @@ bool is_for_primary(Args args) {
 void on_permission(Worker& worker, Client& client, Args args, const std::string& reply) {
   const bool about_azimuth = same_word(args[0], "azimuth");
   if (says_yes(args, reply)) {
-    // Without a primary, the local Redis gave the permission, which covers only this node's own
-    // actions. So repeat the check at the primary.
+    // While there is no primary, the permission comes from the local Redis, and covers only actions
+    // of this node. If the primary's node has to carry out the command, repeat the check on a
+    // connection to the primary.
     if (about_azimuth && worker.backend().topology().vacant() && is_for_primary(args)) {
       const auto then = [&worker, &client,
                          words = std::vector(args.begin(), args.end())](const std::string& second) {
@@ -76,7 +78,9 @@ void on_permission(Worker& worker, Client& client, Args args, const std::string&
 
 // --- a command under another name --------------------------------------------------------------
 
-// COMMAND INFO gives a renamed command's original name. See Identity::names for the result.
+// Parses `info`, the reply to COMMAND INFO `name`, which shows a renamed command's original name.
+// Returns the command's row, or a null pointer if Redis has no such command. Returns nullopt if the
+// reply does not identify the command.
 std::optional<const CommandRow*> real_row_in(std::string_view info, const std::string& name) {
   ReplyReader reader(info);
   ReplyElement list, command, original;
@@ -100,8 +104,9 @@ bool learn_name_or_wait(Worker& worker, Client& client, const std::string& name)
       heard_by_either_or_wait(worker, client, CommandId::kCommandInfo, question);
   if (info == nullptr) return false;
   if (info->starts_with('-')) {
-    // Test whether DEBUG is renamed. Redis checks the arity first, so a bare DEBUG needs no right
-    // and never gets -BUSY.
+    // COMMAND INFO was refused, so the unknown command could be a renamed DEBUG. Send DEBUG without
+    // arguments to see whether it still exists under its own name. Redis checks the number of
+    // arguments first, so this probe needs no right and never gets -BUSY.
     const std::string* const debug =
         heard_or_wait(worker, client, user, CommandId::kDebug, "*1\r\n$5\r\nDEBUG\r\n");
     if (debug == nullptr) return false;
@@ -116,7 +121,8 @@ bool learn_name_or_wait(Worker& worker, Client& client, const std::string& name)
 
 // --- a transaction that logs in ----------------------------------------------------------------
 
-// `args` is the transaction's last login, and `reply` answers ACL WHOAMI.
+// Updates the client's user after a transaction that contained a login. `args` is the last AUTH or
+// HELLO in the transaction, and `reply` is Redis's reply to the ACL WHOAMI that followed EXEC.
 void adopt_user(Worker& worker, Client& client, Args args, const std::string& reply) {
   ReplyElement user;
   if (!ReplyReader(reply).next(user) || user.is_error()) user.text = {};
@@ -235,8 +241,8 @@ bool user_exists_or_wait(Worker& worker, Client& client) {
   return false;
 }
 
-// Such names are refused, because the real command might be forbidden or change the state of a
-// shared connection.
+// The caller refuses a name that cannot be identified, because the command that Redis would run
+// might be forbidden, or might change the state of a shared connection.
 bool hides_a_name(Args args, const CommandRow* row) {
   const auto holds_nul = [](std::string_view name) {
     return until_nul(name).size() != name.size();
@@ -331,7 +337,8 @@ bool may_forge(const CommandRow& row, Args args) {
     return script.starts_with("#!") &&
            script.substr(0, script.find('\n')).find_first_of("\"'") != std::string_view::npos;
   };
-  // A compile error can echo any part of a library, and a dump is packed and cannot be inspected.
+  // These two commands are always suspect. For FUNCTION LOAD, a compile error can echo any part of
+  // the library. For FUNCTION RESTORE, the code is packed in a dump, where it cannot be inspected.
   if (is_any(row, CommandId::kFunctionLoad, CommandId::kFunctionRestore)) return true;
   if (is(row, CommandId::kFunctionList)) return args.size() > 2;
   if (is(row, CommandId::kScriptLoad)) return args.size() > 2 && odd(args[2]);

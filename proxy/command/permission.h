@@ -31,8 +31,8 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
 // Redis. A sidecar closes idle connections, so it may have missed the user's deletion. Returns
 // false while the client waits.
 bool user_exists_or_wait(Worker& worker, Client& client);
-// Call after sending EXEC. If the transaction contained a login, asks Redis which user the client
-// is now.
+// Call after sending EXEC. If the transaction contained AUTH or a HELLO with a login, this asks
+// Redis which user the connection is now logged in as.
 void ask_who(Worker& worker, Client& client);
 
 // --- commands under another name (rename-command)
@@ -42,7 +42,8 @@ bool hides_a_name(Args args, const CommandRow* row);
 // Sets `row` if the unknown command is a known command under a new name. Returns false while the
 // client waits for Redis.
 bool find_real_name(Worker& worker, Client& client, Args args, const CommandRow*& row);
-// Returns true if Redis has not revealed which command `name` is. It could be any, even AUTH.
+// Returns true if `name` is unknown to azimuth, and Redis has not said which command it stands for.
+// It could then be any renamed command, even AUTH.
 bool is_unnamed(const Client& client, std::string_view name);
 // Forwards an is_unnamed() command on a dedicated connection, which the client then keeps.
 Step forward_unnamed(Worker& worker, Client& client, const Request& request);
@@ -72,7 +73,8 @@ std::optional<Step> keep_local(Worker& worker, Client& client, const Request& re
 // (functionsCreateWithLibraryCtx, evalExtractShebangFlags). Valkey also echoes FUNCTION LIST's
 // arguments.
 bool may_forge(const CommandRow& row, Args args);
-// True for the few kNoScript commands that cannot simply be forwarded.
+// Returns true if the command cannot simply be forwarded, because it could forge a reply or may be
+// restricted to local clients. All such commands have the flag kNoScript.
 inline bool needs_look(const CommandRow& row, Args args) {
   return may_forge(row, args) || is_local_only(row);
 }

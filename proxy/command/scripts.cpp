@@ -17,16 +17,17 @@ void on_all_workers(Worker& worker, const Mailbox<Worker>::Task& task) {
   }
 }
 
-// Replicas of a followed group or of shards run no scripts, because nobody would kill a script that
-// hangs there.
+// Returns true if read-only scripts may be sent to replicas. They never are in follow mode or in
+// Redis Cluster mode, because nobody would kill a script that hangs on one of those replicas.
 bool replicas_run_scripts(Worker& worker) {
   return worker.settings().reads.scripts && worker.backend().clustered() &&
          !worker.backend().topology().followed;
 }
 
-// Reloads a lost script for an EVALSHA inside MULTI. The usual SCRIPT LOAD in front of it would be
-// queued in the transaction, and without one EXEC would yield NOSCRIPT. So the script is loaded on
-// a shared connection first. Returns false while the client waits for that.
+// Reloads a script that Redis has lost, for an EVALSHA inside MULTI that would otherwise fail with
+// NOSCRIPT. Normally azimuth sends SCRIPT LOAD just before the EVALSHA, but here that command would
+// become part of the transaction. So the script is loaded on a shared connection first. Returns
+// false while the client waits for that.
 bool script_loaded_or_wait(Worker& worker, Client& client, std::string_view sha) {
   const ScriptCache::Body body = worker.backend().scripts().lost(sha);
   if (!body) return true;
@@ -77,7 +78,8 @@ void remember_script(Worker& worker, const std::string& name, std::string_view b
       worker, [=](Worker& each) { each.backend().scripts().remember(name, copy, origin, used); });
 }
 
-// Redis caches what EVAL runs, and libraries rely on it: they send EVAL once, then EVALSHA.
+// Scripts from EVAL are remembered too, because Redis caches them and client libraries rely on
+// that. They send EVAL once, and EVALSHA from then on.
 void note_evaluated(Worker& worker, std::string_view body, ScriptCache::Origin origin) {
   if (const std::string* const known = worker.backend().scripts().evaluated_as(body))
     return note_script_use(worker, *known);
@@ -116,8 +118,8 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
       return load_script(worker, client, request, row);
     case Handling::kScriptFlush:
       if (!in_multi) return flush_scripts(worker, client, request, row);
-      // The flush is not spread to other members. Doing so after EXEC would also drop scripts that
-      // the transaction loads after the flush.
+      // Inside MULTI, the flush is not spread to other members. Doing so after EXEC would also drop
+      // scripts that the transaction loads after the flush.
       if (replicas_run_scripts(worker)) forget_scripts(worker, false);
       break;
     default:

@@ -22,9 +22,10 @@ std::vector<std::string> master_names(const Settings& settings) {
   return {group, kUsualName};
 }
 
-// Returns the RESP address to give a client that connected to address `local` of listener `own`.
-// Prefers that listener if it speaks RESP, and otherwise the most similar one. Empty if there is
-// none.
+// Returns the address at which a client should send Redis commands to this node. The client is
+// connected to the listener with index `own`, at the address `local`. That same listener is chosen
+// if its protocol is RESP, and otherwise the most similar RESP listener. The result is empty if no
+// listener fits.
 Endpoint master_address(const Settings& settings, const Directory& directory, size_t own,
                         const Endpoint& local) {
   Endpoint best;
@@ -56,8 +57,9 @@ const ServiceAddress* listed_as(const Directory& directory, const Endpoint& own)
   return nullptr;
 }
 
-// Sets the master that all nodes name to this client. They must agree, because Redisson treats two
-// different answers as a failover, and other libraries ask all Sentinels at once.
+// Sets view.master to the node that this client should use, chosen so that every node gives the
+// same answer. The nodes must agree, because Redisson treats two different answers as a failover,
+// and other libraries ask all Sentinels at once.
 void name_agreed_master(SentinelView& view, const Directory& directory, const Client& client) {
   const ServiceAddress* const listed = listed_as(directory, view.self.address);
   const bool mixed = std::any_of(directory.others.begin(), directory.others.end(),
@@ -65,7 +67,8 @@ void name_agreed_master(SentinelView& view, const Directory& directory, const Cl
   if (listed == nullptr || directory.others.empty() || (mixed && view.serving)) return;
   const Endpoint peer =
       parse_endpoint(client.wire.peer_text()).value_or(tcp_endpoint("127.0.0.1", 0));
-  // The other nodes see a client on this machine at this machine's address.
+  // For a client on this machine, use the machine's listed IP address instead of loopback. That is
+  // the address at which the other nodes see the client, so all nodes make the same choice.
   const bool here =
       peer.kind != Endpoint::Kind::kTcp || (is_loopback(peer) && !is_loopback(listed->endpoint()));
   const DirectoryEntry* const node =
@@ -83,7 +86,7 @@ SentinelView sentinel_view(Worker& worker, const Client& client) {
 
 SentinelView sentinel_view(const Settings& settings, const Directory& directory,
                            const Client& client) {
-  // A client of a UNIX socket is on this machine.
+  // A UNIX socket has no IP address. Its client is on this machine, so 127.0.0.1 is used instead.
   const Endpoint local =
       parse_endpoint(client.wire.local_text()).value_or(tcp_endpoint("127.0.0.1", 0));
   SentinelView view;

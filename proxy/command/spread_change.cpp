@@ -106,8 +106,9 @@ std::string MissedServers::reply_or(std::string_view success) const {
                     ". Repeat it later, or make the change there");
 }
 
-// REST clients are skipped: their connections have no state, so a disconnect would tell them
-// nothing.
+// The recorded time serves to disconnect the client after a failover, so that it repeats its
+// change. REST clients are skipped, because their connections have no state and a disconnect would
+// tell them nothing.
 void note_configured(Worker& worker, Client& client) {
   if (client.translated || client.extra().configured_ms != 0) return;
   client.extra().configured_ms = worker.now_ms();

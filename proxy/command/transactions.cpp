@@ -7,8 +7,9 @@ namespace azimuth {
 
 constexpr std::string_view kPoisonRequest = "*1\r\n$6\r\nclient\r\n";
 
-// For commands that would act on Redis's connections instead of azimuth's clients, or suppress
-// replies. Redis gets a malformed command instead, and the client gets azimuth's error.
+// Sends Redis a malformed command in place of the refused one, so that Redis aborts the transaction
+// at EXEC. The client gets azimuth's error instead of Redis's. This is used, for example, for
+// commands that would suppress replies, or act on Redis's connections instead of azimuth's clients.
 Step poison(Client& client, uint16_t command) {
   Entry entry = entry_on_behalf(client, Topic::kPoison);
   entry.command = command;
@@ -16,7 +17,8 @@ Step poison(Client& client, uint16_t command) {
   return Step::kDone;
 }
 
-// Redis queues the command, and the client keeps the connection on which it takes effect.
+// Inside MULTI the command is forwarded for Redis to queue. At EXEC it changes the state of the
+// dedicated connection, so the client keeps that connection afterwards.
 Step queue_local(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   // Wait for MULTI's reply: if Redis has refused it, this command would run at once.
   if (!drained_or_wait(client)) return Step::kWait;
@@ -42,7 +44,8 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
 }
 
 void ask_state(Client& client, bool name) {
-  // Ask in two ways: Redis 6.0 refuses HELLO without a version, and an ACL may forbid COMMAND.
+  // The protocol version is probed with both HELLO and COMMAND INFO, because either may fail. Redis
+  // 6.0 refuses HELLO without a version, and an ACL may forbid COMMAND.
   const std::pair<Topic, std::string_view> questions[] = {
       {Topic::kProtocolNow, "*1\r\n$5\r\nhellO\r\n"},
       {Topic::kProtocolNow, "*3\r\n$7\r\ncommanD\r\n$4\r\nINFO\r\n$1\r\n?\r\n"},
@@ -75,7 +78,8 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
   }
   std::string unused;
   losses.intercept(entry, unused);
-  // The client learns of the loss by being disconnected.
+  // intercept() may have reported a lost write by disconnecting the client. There is then nothing
+  // left to send.
   if (client.dedicated == nullptr) return Step::kDone;
   if (mixed && entry.topic == Topic::kExec) {
     // Subscription confirmations or MONITOR lines will appear inside EXEC's reply and make it
@@ -125,8 +129,9 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       if (session.in_multi) return forward_plain(worker, client, request, &row);
       if (!own_connection(worker, client)) return Step::kWait;
       if (row.handling == Handling::kMulti) {
-        // Verify now that replies are not forged, which is impossible inside MULTI. A permission
-        // check may later rely on +QUEUED.
+        // Verify that the client has forged no reply on this connection, because a permission check
+        // inside the transaction may rely on a +QUEUED reply. This must happen before MULTI, since
+        // Redis would only queue the verifying command afterwards.
         if (!in_step_or_wait(client)) return Step::kWait;
         session.in_multi = true;
         session.multi_commands = 0;
@@ -155,7 +160,9 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       session.in_multi = session.watching = false;
       ++client.ending;
       forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kDiscard);
-      drained_or_wait(client);  // an ACL may refuse DISCARD, and then the transaction goes on
+      // Hold the client's next request until the reply arrives. An ACL may refuse DISCARD, and the
+      // transaction then stays open.
+      drained_or_wait(client);
       return Step::kDone;
   }
   return forward_plain(worker, client, request, &row);

@@ -9,8 +9,9 @@ namespace {
 // Redis's `fast` flag.
 constexpr uint32_t kShortReadsMax = 4;
 
-// Calls visit(frame, row, begin) for each request in `bytes`, until that returns false, or a
-// request is incomplete, unknown or in need of a new encoding.
+// Calls visit(frame, row, begin) for each request in `bytes`, until `visit` returns false. Also
+// stops at a request that is incomplete, is an unknown command, or must be re-encoded (such as an
+// inline command).
 void walk_requests(std::string_view bytes, auto visit) {
   RequestFrame frame;
   ProtocolError error;
@@ -31,7 +32,9 @@ struct TransactionBody {
   const CommandRow* slowed = nullptr;  // a command that is subject to back-pressure, if any
 };
 
-// If MULTI is refused, the commands run one by one. So each must be fit for a shared connection.
+// Scans the `bytes` after a MULTI. Returns the transaction's body if it is complete and may use a
+// shared connection. Each command must be safe there on its own, because Redis runs the commands
+// one by one if it refuses the MULTI.
 std::optional<TransactionBody> find_plain_body(Worker& worker, std::string_view bytes) {
   TransactionBody body;
   bool ended = false, touches_data = false;
@@ -51,8 +54,9 @@ std::optional<TransactionBody> find_plain_body(Worker& worker, std::string_view 
   return ended && touches_data ? std::optional(body) : std::nullopt;
 }
 
-// WAIT needs a dedicated connection. A transaction in front of WAIT uses that connection too,
-// because changing connections would cost a round trip.
+// Returns true if the first request in `bytes` is WAIT. WAIT needs a dedicated connection. A
+// transaction in front of WAIT uses that connection too, because changing connections would cost a
+// round trip.
 bool begins_with_wait(std::string_view bytes) {
   bool waits = false;
   walk_requests(bytes, [&](const RequestFrame&, const CommandRow& row, const char*) {
@@ -62,8 +66,9 @@ bool begins_with_wait(std::string_view bytes) {
   return waits;
 }
 
-// Returns true if the transaction will use a connection that carries only reads. Other clients'
-// reads that are stuck behind a long reply can be moved elsewhere, but their writes cannot.
+// Returns true if the transaction will use a connection that carries only reads. A transaction with
+// a long reply may share only that kind of connection. Other clients' reads that get stuck behind
+// the reply can be resent elsewhere, but their writes could not.
 bool avoids_writes(Backend& backend, const Client& client, const TransactionBody& body) {
   const Upstream* const current = client.owed.upstream();
   return body.repeatable && !backend.is_strong(client) &&
