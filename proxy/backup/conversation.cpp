@@ -61,8 +61,9 @@ void Conversation::report(std::string_view step, std::uint64_t percent) {
 
 bool Conversation::is_report_due() const { return clock_now() - reported_ >= kReportEvery; }
 
-// Sends `message`, and throws if the client has sent anything. Input ends the wait in say(), so a
-// client that keeps sending without reading would make unsent output pile up here.
+// Sends `message`, and throws if the client has sent anything. The check is needed because say()
+// stops waiting for its output to drain as soon as input arrives. A client that keeps sending
+// without reading could otherwise make unsent output pile up in this process.
 void Conversation::say_alone(const Command& message) {
   say(message);
   if (is_spoken_to()) throw Failure("the client spoke out of turn");

@@ -26,14 +26,15 @@ inline constexpr Duration kLongPatience = seconds(600);
 
 class Conversation {
  public:
-  // `socket` must outlive this object. `lost` is the error when the connection ends.
+  // `socket` must outlive this object. `lost` is the text of the Failure that is thrown when the
+  // connection ends.
   Conversation(BlockingSocket& socket, std::string lost);
 
   // Sends `message`. Blocks until the kernel has taken all of it, or until input arrives.
   void say(const Command& message);
   // Waits for the next message and returns it, padded with empty words to at least four.
   Command hear();
-  // Whether the other side has begun a message.
+  // Returns true if the other side has sent bytes that hear() has not consumed yet.
   bool is_spoken_to() const { return !unread_.empty() || socket_.has_received(); }
 
   // The node calls send_file() and report() while the client is expected to be silent. Both throw

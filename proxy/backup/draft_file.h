@@ -17,7 +17,8 @@ namespace azimuth::backup {
 
 class DraftFile {
  public:
-  // The draft lies in the folder of `path`, which must be absolute.
+  // Creates the draft in the folder of `path`. `path` is the name that publish() will give the
+  // file, and must be absolute.
   explicit DraftFile(std::filesystem::path path);
   ~DraftFile();
 

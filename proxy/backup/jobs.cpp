@@ -17,7 +17,8 @@ namespace {
 constexpr const char* kLoginAdvice =
     "put a password in the environment variable REDISCLI_AUTH, and name its user by --user";
 
-// Returns the last message for the client.
+// Reads the client's request and runs the job. Returns the final message to send to the client,
+// which is "done" or "failed" with a text.
 Command run_job(Conversation& client, const std::string& peer, const Surroundings& around,
                 const std::stop_token& stop) {
   const Command request = client.hear();
@@ -54,7 +55,8 @@ void serve_client(int fd, const std::string& peer, const Surroundings& around,
     client.say(last);
     // Only the client knows whether the backup was stored intact, and confirms that with "kept".
     if (last[0] == "done" && client.hear()[0] == "kept") around.on_backup_kept();
-    // Closing with unread input would reset the connection, and the last message could be lost.
+    // Discard input until the client closes the connection. Closing with unread input would reset
+    // the connection, and the last message could be lost.
     for (;;) socket.receive();
   } catch (const std::exception&) {
     return;  // the client has closed the connection, or the node is stopping

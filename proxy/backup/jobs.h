@@ -51,7 +51,7 @@ struct Surroundings {
   std::filesystem::path data_dir;
   // The "HOST PORT" that the local Redis announces to its primary (Group::announced()).
   std::string announced;
-  // The TLS context for a port that the local Redis replicates from.
+  // The TLS context for the loopback port on which a restore serves the file to the local Redis.
   std::shared_ptr<const TlsContext> tunnel;
   // Runs a task on the control thread, or drops it if the node is stopping.
   std::function<void(std::function<void(Group&)>)> post;
@@ -78,11 +78,12 @@ struct Job {
                           const char* step = nullptr) const;
 };
 
-// Throws if `error`, a reply of Redis, says that the operator's login may not do `what`. `right`
-// is the ACL rule that allows it.
+// Throws if the Redis reply `error` is NOAUTH or NOPERM. The exception's text names the refused
+// action `what`, and the ACL rule `right` that would allow it.
 void check_permission(const std::string& error, const char* what, const char* right);
 
-// Each returns the line that tells the operator what was done.
+// These functions run the three kinds of job. Each returns a line that tells the operator what was
+// done.
 std::string send_backup(const Job& job, bool from_primary);
 std::string take_restore(const Job& job);
 std::string leave_cluster(const Job& job);

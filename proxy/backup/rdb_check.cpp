@@ -84,7 +84,8 @@ std::string RdbCheck::finish() {
          " bytes do not end with their checksum";
 }
 
-// Whether the file ends properly at this place in `tail_`. `rdbchecksum no` writes a checksum of 0.
+// Returns true if the first `end` bytes of `tail_` finish with RDB's EOF opcode and a valid
+// checksum. A checksum of 0 is accepted, because Redis writes it under `rdbchecksum no`.
 bool RdbCheck::ends_at(std::size_t end) const {
   if (format_ < kFirstFormatWithChecksum) return tail_[end - 1] == kEndOfFile;
   if (end <= kChecksumBytes) return false;

@@ -17,9 +17,11 @@ inline constexpr const char* kAofAdvice =
 
 class RdbCheck {
  public:
-  // Returns why the bytes so far are not the beginning of an RDB file; empty if they may be.
+  // Checks the next piece of the file. Returns an error text if the file does not begin like an RDB
+  // file, and otherwise an empty string.
   std::string feed(std::string_view bytes);
-  // After the last byte. Returns why the file is not whole; empty if it is.
+  // Call after the last feed(). Returns an error text if the file is truncated or damaged, and
+  // otherwise an empty string.
   std::string finish();
 
   // Returns the RDB version, or 0 until the header has arrived.

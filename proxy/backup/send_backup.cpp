@@ -20,8 +20,9 @@ class Observer {
  public:
   Observer(const Job& job, const Way& way) : job_(job), way_(way) {}
 
-  // Returns an empty result if the login may not run INFO. A sidecar may have no login of its own,
-  // and the operator's login may lack the right.
+  // Returns the server's INFO, or an empty result if the login may not run INFO. That refusal is
+  // not an error: a sidecar without a login of its own uses the operator's, which may lack the
+  // right.
   merge::Info info() {
     if (!redis_) {
       redis_.emplace(job_.around.local || !job_.around.password.empty()
@@ -77,7 +78,9 @@ bool await_primary(const Job& job, const Way& source, Observer& replica) {
   }
 }
 
-// The size of a diskless copy is not known, but Redis counts the keys that it has written.
+// Returns the progress of the copy in percent. `size` is 0 for a diskless transfer, whose size is
+// not known in advance. The progress is then estimated from the key counts and the memory use in
+// Redis's INFO.
 std::uint64_t percent_copied(Observer& source, std::uint64_t bytes, std::uint64_t size) {
   if (size != 0) return bytes * 100 / size;
   const merge::Info info = source.info_or_empty();

@@ -70,7 +70,7 @@ class OneCopyPrimary {
   std::uint16_t port() const { return local_address(listener_.fd).port(); }
   const std::string& replid() const { return replid_; }
   std::uint64_t sent() const { return sent_; }
-  // The connection that took the copy has ended.
+  // Returns true once the connection on which Redis received the file has ended.
   bool ended() const { return ended_; }
 
  private:
@@ -132,7 +132,8 @@ std::string setting_of(merge::Redis& redis, const char* name) {
   return reply.elements.size() == 2 ? reply.elements[1].text.value_or("") : "";
 }
 
-// Puts repl-diskless-load back at the end of its scope, also when the node is stopping.
+// Remembers the local Redis's repl-diskless-load setting. The destructor restores that value, even
+// if the node is stopping.
 class DisklessLoadSetting {
  public:
   DisklessLoadSetting(const Job& job, merge::Redis& redis)
@@ -169,7 +170,8 @@ void check_memory(const Job& job, const merge::Info& info) {
                 size_text(limit, SizeStyle::kLong));
 }
 
-// Redis exits on some files, such as one with data of a module that it lacks.
+// Returns the local Redis's INFO, or throws an error that says that Redis stopped during the load.
+// Some files make Redis exit, such as one with the data of a module that is not loaded.
 merge::Info info_while_loading(const Job& job, merge::Redis& redis) {
   try {
     return redis.info();
@@ -197,7 +199,8 @@ merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool 
   }
 }
 
-// The new data must be on disk before this node leads, or a power cut would bring the old back.
+// Waits until the local Redis has rewritten its append-only file. The new data must be on disk
+// before this node becomes the primary, or a power cut would bring the old data back.
 void await_append_only_file(const Job& job, merge::Redis& redis) {
   for (;; job.pause()) {
     const merge::Info info = redis.info();
@@ -217,7 +220,8 @@ void await_append_only_file(const Job& job, merge::Redis& redis) {
 merge::Info load_into_local_redis(const Job& job, const DraftFile& file, std::uint64_t size) {
   merge::Redis redis = job.connect_as_azimuth(*job.around.local, kLongPatience);
   const DisklessLoadSetting setting(job, redis);
-  // If Redis saves snapshots, load the empty RDB via the disk, to replace the old data's snapshot.
+  // First load an empty RDB file, so that Redis loses its replication id. If Redis saves snapshots,
+  // make this load go through the disk, so that it also overwrites the snapshot of the old data.
   if (!setting_of(redis, "save").empty()) redis.ask({"CONFIG", "SET", kDisklessLoad, "disabled"});
   const auto read_empty = [](std::uint64_t, std::size_t) { return std::string(kEmptyRdb); };
   give_copy(job, redis, {kEmptyRdb.size(), read_empty}, false);
@@ -235,8 +239,9 @@ merge::Info load_into_local_redis(const Job& job, const DraftFile& file, std::ui
 using Stage = RestoreProgress::Stage;
 
 constexpr Duration kReadyWithin = seconds(15);
-// The restore stops waiting for the other members once none has been copying for this long. They
-// then catch up on their own.
+// After the election, the restore waits for the other members to copy the new data. It stops
+// waiting if no member has been copying for this long. The remaining members then catch up on their
+// own.
 constexpr Duration kIdleMemberWait = seconds(15);
 constexpr const char* kKeepsOldData = ". The cluster keeps its old data";
 constexpr const char* kNoSpareCopy =
@@ -397,7 +402,8 @@ std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spa
   job.client.report("loading into " + job.around.node, 0);
   check_restorer(job);
   step_down(job);
-  // Reserve immediately, or cluster.prefer might make this node the primary again.
+  // Take the local Redis out of the group right after stepping down. Otherwise the setting
+  // cluster.prefer might make this node the primary again.
   reservation.emplace(job);
   if (had_spare_copy) await_spare_copy(job);
   await_fence(job);
