@@ -51,7 +51,8 @@ class Bytes {
     commit(put_number(room(kDigitsMax), number));
     return *this;
   }
-  Bytes& operator<<(char) = delete;  // would be written as a number
+  // This overload is deleted, because a char would otherwise be converted and written as a number.
+  Bytes& operator<<(char) = delete;
 
   void clear() { end_ = data_.get(); }
   // Like clear(), but also frees a buffer that is larger than kSmallReceiveBytes.

@@ -23,11 +23,13 @@ enum class CallKind : uint8_t {
 
 enum class Format : uint8_t { kJson, kBase64, kResp2 };
 
-// Whether the client is @upstash/redis 1.34.5 to 1.38.3, which sends the sync token of the second
-// to last response. Returns nothing if the request names no release of that SDK.
+// Returns true if the client is @upstash/redis 1.34.5 to 1.38.3. Those releases send an outdated
+// sync token (the read-your-writes header): it comes from the response before the latest one.
+// Returns nullopt if the request names no release of that SDK.
 std::optional<bool> sends_token_late(const HttpHead& head);
 
-// Call begin(), feed() for each piece of the body, and finish(); stop at the first Failure.
+// Translates one HTTP request to Redis commands. Call begin(), then feed() for each piece of the
+// body, and then finish(). Stop as soon as one of them returns a Failure.
 class Call {
  public:
   explicit Call(Scripts& scripts) : commands_(scripts) {}

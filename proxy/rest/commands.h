@@ -24,12 +24,14 @@ namespace azimuth::rest {
 // is translated too; otherwise every call would get NOSCRIPT first.
 class Scripts {
  public:
-  // A quick check of two bytes: whether the command `name` may be SCRIPT or a form of EVAL.
+  // Returns true if the command `name` may be SCRIPT or a form of EVAL. This is only a quick
+  // filter, which looks at the first two bytes.
   static bool may_concern(const char* name) {
     const int first = name[0] | 0x20, second = name[1] | 0x20;
     return (first == 'e' && second == 'v') || (first == 's' && second == 'c');
   }
-  // Rewrites one whole RESP command in place, if it needs that.
+  // Rewrites one complete RESP command in place if it contains an Upstash script, or the SHA-1 of
+  // one. Other commands are left unchanged.
   void adapt(std::span<char> command);
 
  private:
@@ -58,10 +60,10 @@ class Commands {
   void begin_argument();
   void add_piece(std::string_view piece) { bytes_ << piece; }
   void end_argument();
-  // The command must have an argument.
+  // Finishes the current command, to which at least one argument must have been added.
   void end_command();
   // The caller may encode a whole command at room(), and then call commit_command(). This bypasses
-  // Scripts, so do not use it if Scripts::may_concern() the command.
+  // Scripts, so do not use it for a command for which Scripts::may_concern() is true.
   char* room(size_t bytes) { return bytes_.room(bytes); }
   void commit_command(char* end) {
     bytes_.commit(end);
@@ -97,8 +99,9 @@ class Commands {
   uint64_t arguments_ = 0;
   uint64_t count_ = 0;
   bool too_long_ = false;
-  // The numbers for placeholders that were moved out, by offset. Each move_out() causes at most
-  // two.
+  // Maps the offset of each placeholder that was moved out of memory to the number that belongs
+  // there. Each move_out() leads to at most two entries: the current command's argument count, and
+  // the current argument's length.
   std::map<uint64_t, uint64_t> late_;
 };
 

@@ -56,15 +56,17 @@ class ParserLibrary {
     used = static_cast<size_t>(llhttp_get_error_pos(&state) - input.data());
     return holds_back_ ? used - 1 : used;
   }
-  // A callback returns this value to make execute() stop. Within a request, execute() then leaves
-  // the last parsed byte in the input, as http-parser does. That makes the caller call again, which
-  // matters if the request ends without a further byte.
+  // Returns the value with which a callback makes execute() stop. If the request has not ended yet,
+  // execute() then reports its last parsed byte as unconsumed, as http-parser does. The leftover
+  // byte makes the caller call execute() again. Without that call, the end of a request that has no
+  // further bytes would never be reported.
   int pause(bool within_request) {
     holds_back_ = within_request;
     if (!within_request) request_line_ = Line::kAwaited;
     return HPE_PAUSED;
   }
-  // RFC 9112, 2.2: a bare LF may end a line of the head, but not the size of a chunk.
+  // Accept a bare LF as a line end only between begin_head() and end_head(). RFC 9112, 2.2 allows
+  // it in the request line and the headers, but not after a chunk's size.
   void begin_head() {
     request_line_ = Line::kBegun;
     llhttp_set_lenient_optional_cr_before_lf(&state, 1);
@@ -230,12 +232,14 @@ HttpReader::~HttpReader() = default;
 HttpReader::Event HttpReader::next(std::string_view& input) {
   if (event_ == Event::kFailed) return event_;
   event_ = Event::kNeedMore;
-  // http-parser would take empty input for the end of the connection.
+  // Do not pass empty input to the parser, because http-parser would take it for the end of the
+  // connection.
   if (input.empty()) return event_;
   const size_t most = part_ == Part::kBody ? input.size() : head_bytes_max_ - silent_bytes_;
   const size_t used = parser_->execute(input.substr(0, most), head_.target);
   input.remove_prefix(used);
-  // In a body, this bounds the extensions of a chunk and the trailers.
+  // Count the bytes since the last event, which too_long() limits. Before the body, this bounds the
+  // URL and the headers. Within a body, it bounds chunk extensions and trailers.
   silent_bytes_ = event_ == Event::kNeedMore && !parser_->failed() ? silent_bytes_ + used : 0;
   if (parser_->failed() || too_long()) event_ = Event::kFailed;
   return event_;
@@ -270,12 +274,13 @@ void HttpReader::on_begin() {
   for (std::string& value : head_.headers) value.clear();
 }
 
-// False if the name is invalid.
+// Collects the next piece of a header's name. Returns false if the name is invalid.
 bool HttpReader::on_name(std::string_view piece) {
   if (part_ == Part::kBody) return true;  // trailers are ignored
   if (std::exchange(part_, Part::kName) != Part::kName) name_size_ = 0;
   name_size_ += piece.copy(name_.data() + name_size_, name_.size() - name_size_);
-  // http-parser accepts "Content-Length : 5", which a proxy in front may read differently.
+  // Reject a name that contains a space. http-parser accepts "Content-Length : 5", which a proxy in
+  // front may read differently.
   return piece.find(' ') == std::string_view::npos;
 }
 

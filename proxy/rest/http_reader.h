@@ -69,7 +69,8 @@ class HttpReader {
   // Consumes `input` up to the next event. After kFailed, or the kEnd of a request without
   // keep_alive, the connection is of no further use.
   Event next(std::string_view& input);
-  // Valid from kHead until the next request begins.
+  // Returns the request line and the headers. They are valid from the event kHead until the next
+  // request begins.
   const HttpHead& head() const { return head_; }
   // After kBody, returns the piece of the body. The view points into the input.
   std::string_view body() const { return body_; }
@@ -77,7 +78,8 @@ class HttpReader {
   Failure failure() const;
   // A request has begun and not ended.
   bool in_request() const { return part_ != Part::kNone; }
-  // The client may still be sending: the request is malformed, or has a body that has not ended.
+  // Returns true if the client may still be sending this request. That is so if its body has not
+  // ended, or if it is malformed so that its end is unknown.
   bool awaits_more() const;
   // Returns the bytes of memory allocated for the URL and the headers.
   size_t capacity() const;
@@ -101,7 +103,7 @@ class HttpReader {
   std::array<char, 32> name_{};  // longer than any name of interest
   size_t name_size_ = 0;
   std::string* value_ = nullptr;  // null while a header is skipped
-  size_t silent_bytes_ = 0;       // read since the last event
+  size_t silent_bytes_ = 0;       // the number of bytes parsed since the last event
   std::string_view body_;
 };
 

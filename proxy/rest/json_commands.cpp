@@ -50,12 +50,14 @@ const char* unescape_quotes(const char* p, const char* end, char*& to) {
   return p;
 }
 
-// The limits of read_short_commands(). It needs kSlackBytes of input after each argument, so that
-// it can use an inlined memcpy of fixed size.
+// read_short_commands() handles commands with at most kShortArguments arguments of at most
+// kShortBytes each. It also needs kSlackBytes of input after each argument, so that it can use an
+// inlined memcpy of fixed size.
 constexpr ptrdiff_t kShortArguments = 9, kShortBytes = 99, kSlackBytes = 32;
 
-// Reads a simple string or a positive integer, and returns its end; null for anything else.
-// `scratch` has room for kShortBytes.
+// Reads a positive integer, or an ASCII string whose only escapes are for quotes, into `value`.
+// Returns the position after it, or null if the input is anything else. `scratch` receives an
+// unescaped string, and must have room for kShortBytes.
 inline const char* short_argument(const char* p, const char* end, char* scratch,
                                   std::string_view& value) {
   if (*p != '"') {
@@ -187,7 +189,8 @@ const char* JsonCommands::read_short_commands(const char* p, const char* end) {
   return p;
 }
 
-// Reads a string that is whole and needs no decoding, or begins any other argument.
+// Begins to read an argument. A string that has fully arrived and needs no decoding is added at
+// once. For any other argument, this sets the state in which parsing continues.
 inline const char* JsonCommands::read_argument(const char* p, const char* end) {
   if (*p != '"') {
     state_ = State::kWord;

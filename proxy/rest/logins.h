@@ -34,10 +34,11 @@ class Logins {
   };
   enum class Answer : uint8_t { kYes, kNo, kNone };
 
-  // Decides whether `token` needs a question (an AUTH) to Redis. `changes` counts changes of users
-  // (LoginRule::changes). If `yields`, the call leaves half of the budget to other callers. To
-  // demand a fresh answer, pass a value of next_question() as `since`. Acceptances of earlier
-  // questions are then ignored.
+  // Decides whether `token` must be checked by sending AUTH to Redis. `changes` is the number of
+  // ACL changes so far (LoginRule::changes), and a cached answer expires when it grows. If `yields`
+  // is true, the call leaves half of the budget of checks to other callers. To demand a fresh
+  // check, pass a result of next_question() as `since`. An acceptance then counts only if its AUTH
+  // was sent after that call.
   Verdict check(const std::string& token, uint64_t now_ms, uint64_t changes, bool yields,
                 uint64_t since = 0);
   uint64_t next_question() const { return questions_ + 1; }
@@ -64,7 +65,7 @@ class Logins {
 
   std::unordered_map<std::string, Known, std::hash<std::string>, SameSecret> known_;
   uint64_t questions_ = 0;
-  uint64_t spent_until_ms_ = 0;  // when the budget will be fully refilled
+  uint64_t spent_until_ms_ = 0;  // the time at which the budget of checks will be full again
 };
 
 }  // namespace azimuth::rest

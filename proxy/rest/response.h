@@ -31,7 +31,7 @@ struct ResponseHead {
 // call.
 std::string_view http_date(std::time_t date);
 
-// "Not Found" for 404.
+// Returns the HTTP reason phrase for `status`, such as "Not Found" for 404.
 std::string_view reason_phrase(unsigned status);
 
 // Returns the entry of `origins` (listen.cors_origins) that matches the request's Origin, or an
@@ -40,7 +40,8 @@ std::string_view allowed_origin(const HttpHead& request, std::span<const std::st
 
 void write_head(Bytes& out, const ResponseHead& response, const HttpHead& request,
                 std::span<const std::string> origins);
-// Writes nothing for empty `bytes`, since an empty chunk would end the body.
+// Appends `bytes` as one chunk of a chunked body. Appends nothing if `bytes` is empty, because an
+// empty chunk would end the body.
 void write_chunk(Bytes& out, std::string_view bytes);
 
 }  // namespace azimuth::rest

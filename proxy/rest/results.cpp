@@ -112,8 +112,8 @@ void Results::feed(std::string_view replies) {
   if (format_ == Format::kResp2) out_ << all.substr(0, all.size() - replies.size());
 }
 
-// The fast path of pipelines: OK, and short strings that need no escapes. It leaves the last result
-// to take(), which closes the list.
+// The fast path for pipelines. Translates the leading replies that are +OK, or short strings that
+// need no escapes. The pipeline's last reply is always left to take(), which closes the JSON array.
 void Results::take_simple(std::string_view& replies) {
   std::string_view rest = replies;
   uint64_t awaited = awaited_;

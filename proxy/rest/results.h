@@ -46,13 +46,16 @@ class Results {
  public:
   explicit Results(Bytes& out) : out_(out) {}
 
-  // Expects replies to `commands` (at least one), and for a transaction also to MULTI and EXEC.
+  // Starts a response that expects the replies to `commands` commands, which must be at least 1.
+  // For a transaction, the replies to MULTI and EXEC are expected in addition.
   void begin(CallKind kind, Format format, uint64_t commands);
   void feed(std::string_view replies);
 
-  // Nothing more is expected. A transaction whose MULTI was refused is done at once.
+  // Returns true once no more replies are expected. If Redis refuses a transaction's MULTI, this is
+  // true right after that error.
   bool done() const { return awaited_ == 0; }
-  // The replies were not RESP2, and the body is incomplete. Implies done().
+  // Returns true if the replies were not valid RESP2, which leaves the response's body incomplete.
+  // done() is then true as well.
   bool broken() const { return broken_; }
 
   // Return the best and the worst outcome among the answered commands. A transaction counts as one
@@ -101,9 +104,11 @@ class Events {
   explicit Events(Bytes& out) : out_(out) {}
 
   void feed(std::string_view replies);
-  // Writes a comment that keeps an idle stream open, unless an event is unfinished.
+  // Writes an SSE comment line, which keeps an idle stream open. Writes nothing in the middle of an
+  // event.
   void ping();
-  // The error that has ended the stream; empty while it goes on.
+  // Returns the error that has ended the stream, or an empty string while the stream is still
+  // running.
   const std::string& error() const { return error_; }
 
  private:

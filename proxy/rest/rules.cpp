@@ -8,7 +8,8 @@
 namespace azimuth::rest {
 namespace {
 
-// The first match counts.
+// Maps the beginning of an error's text to its kind. The first matching row wins, so a longer
+// prefix must come before a shorter one.
 constexpr std::pair<std::string_view, Trouble> kTroubles[] = {
     {"UNCERTAIN azimuth: the command ran", Trouble::kUnconfirmed},
     {"UNCERTAIN azimuth:", Trouble::kLost},

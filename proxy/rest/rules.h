@@ -10,11 +10,11 @@
 
 namespace azimuth::rest {
 
-// False for commands that block, or whose effect belongs to a connection. `row` is null for an
-// unknown command.
+// Returns true if the command may be used over REST. Returns false for commands that block, or
+// whose effect belongs to a connection. `row` is null for an unknown command.
 bool is_offered(const CommandRow* row, std::span<const std::string_view> args);
 
-// What became of a command, from good to bad.
+// The outcome of a command. The values are ordered from best to worst.
 enum class Trouble : uint8_t {
   kNone,
   kCommand,      // an error about the command itself
@@ -25,7 +25,7 @@ enum class Trouble : uint8_t {
   kLost,         // the command may or may not have run
 };
 
-// `error` is the text of a RESP error.
+// Classifies `error`, which is the text of a RESP error without the leading '-'.
 Trouble trouble_of(std::string_view error);
 unsigned status_of(Trouble trouble);
 

@@ -34,7 +34,8 @@ void write_escape(Bytes& out, char c) {
   out.commit(to);
 }
 
-// The fast path for values that hold JSON: plain bytes and quotes. Returns where it stopped.
+// The fast path for values that hold JSON. Copies plain bytes to `out`, and escapes quotes. Stops
+// at any other byte or shortly before `end`, and returns that position.
 const char* escape_quotes(Bytes& out, const char* p, const char* end) {
   char* to = out.room(static_cast<size_t>(end - p) * 2);
   while (end - p >= kWordBytes) {
@@ -56,7 +57,8 @@ bool Utf8Character::add(char byte) {
     size_ = 0;
     missing_ = value < 0xE0 ? 1 : value < 0xF0 ? 2 : 3;
   } else {
-    // The second byte rules out overlong forms, surrogates, and values above U+10FFFF.
+    // After some lead bytes, the second byte has a narrower valid range. Checking that range
+    // rejects overlong forms, surrogates, and values above U+10FFFF.
     const uint8_t lead = size_ == 1 ? static_cast<uint8_t>(bytes_[0]) : 0;
     const uint8_t least = lead == 0xE0 ? 0xA0 : lead == 0xF0 ? 0x90 : 0x80;
     const uint8_t most = lead == 0xED ? 0x9F : lead == 0xF4 ? 0x8F : 0xBF;

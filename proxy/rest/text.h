@@ -21,9 +21,10 @@ inline const char* skip_plain(const char* p, const char* end) {
   for (; std::endian::native == std::endian::little && end - p >= 8; p += 8) {
     uint64_t word = 0;
     std::memcpy(&word, p, 8);
-    // XOR with 0x02 turns the quote into 0x20, just above the control characters. Subtracting 0x21
-    // then sets the top bit of all those bytes. A borrow can cause false matches only after the
-    // first true one.
+    // Test eight bytes at once. XOR with 0x02 turns a quote (0x22) into 0x20, and keeps control
+    // characters below 0x20. Subtracting 0x21 then sets the top bit of both kinds of byte. A borrow
+    // can cause a false match, but only after a true one. That is harmless, because only the first
+    // match is used.
     const uint64_t low = (word ^ kEach * 0x02) - kEach * 0x21;
     const uint64_t backslash = (word ^ kEach * '\\') - kEach;
     const uint64_t found = (word | low | backslash) & kEach * 0x80;
