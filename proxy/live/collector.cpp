@@ -8,8 +8,8 @@ namespace azimuth::live {
 namespace {
 
 constexpr size_t kSourcesMax = 1024;
-// A node that leaves this many queries unanswered is unreachable, or runs a release without a
-// journal.
+// After this many unanswered queries in a row, a node is asked less often. It is either
+// unreachable, or runs an older release that has no journal.
 constexpr unsigned kUnansweredMax = 4;
 constexpr Duration kAskSilentEvery = seconds(60);
 constexpr Duration kVitalsLast = seconds(15);
@@ -17,7 +17,8 @@ constexpr Duration kPromptWithin = seconds(2);
 constexpr Duration kOwnRankingsLast = milliseconds(900);
 // A node's rankings stay valid for this long, plus the time that it takes to ask every node once.
 constexpr Duration kRankingsLast = seconds(3);
-// A query with this cursor gets the vitals, and no events or history.
+// A cursor beyond the end of any journal. A query with it gets only the node's current state
+// (Vitals), and no events or history.
 constexpr Cursor kJournalEnd{int64_t{1} << 48U, UINT64_MAX};
 
 }  // namespace
@@ -39,8 +40,8 @@ void Collector::add_sample(Instant now, int64_t slot, const Load& load) {
   if (slot <= settled_slot(now)) ++late_samples_;
 }
 
-// Allows one second for a node to complete the slot at its next tick, and `round_` to ask that
-// node.
+// A time slot is settled one second plus `round_` after its end. Each node needs up to a second to
+// record the slot at its next tick, and this node needs `round_` to ask all of them.
 int64_t Collector::settled_slot(Instant now) const {
   return slot_of(now - seconds(1) - round_) - 1;
 }
@@ -129,9 +130,10 @@ void Collector::take(Instant now, Source& source, Excerpt excerpt) {
   const bool leaves_gap = query.after.slot > before.slot || query.after.event > before.event;
   if (query.boot != source.node.boot || (leaves_gap && query.after != kJournalEnd)) return;
   if (now - query.sent < kPromptWithin) {
-    // Estimate the clock difference as the smallest shift that puts the answer's timestamp between
-    // the query and now. It is 0 if the clocks agree. Small changes are ignored later, because they
-    // would move samples into neighbouring slots.
+    // Estimate the difference between the two nodes' clocks. The answer was written between the
+    // sending of the query and now, so take the smallest shift that moves its timestamp into that
+    // interval. The shift is 0 if the clocks agree. An earlier estimate is replaced only by a very
+    // different one, because each change would move samples into neighbouring time slots.
     const Duration shift = earlier_of(later_of(excerpt.sent, query.sent), now) - excerpt.sent;
     if (!source.clock_shift || std::abs((shift - *source.clock_shift).ms) > kPromptWithin.ms) {
       source.clock_shift = shift;

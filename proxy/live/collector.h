@@ -21,8 +21,9 @@
 
 namespace azimuth::live {
 
-// The most queries per second to members, and separately to sidecars. The answers share a socket
-// with leases, and must not fill its buffer.
+// Each second, at most this many queries go to members, and as many again to sidecars. The answers
+// arrive on the same socket as the messages that renew leases, so they must not fill that socket's
+// buffer.
 inline constexpr size_t kQueriesMax = 24;
 inline constexpr size_t kSidecarsAskedMax = 10 * kQueriesMax;
 
@@ -60,7 +61,7 @@ class Collector {
   const Vitals* vitals_of(Instant now, std::string_view id) const;
   // Returns the combined rankings of this node and all nodes that have answered recently.
   Rankings rankings(Instant now) const;
-  // The last gossip record of a node that was asked; null if there is none.
+  // Returns the gossip record that node `id` had when it was last polled, or null if there is none.
   const NodeRecord* last_seen(std::string_view id) const;
 
   const History& history() const { return history_; }

@@ -9,14 +9,16 @@
 namespace azimuth::live {
 namespace {
 
-// A healthy start takes about one lease. After this many seconds, the usual advice is given.
+// A node counts as starting for at most this many seconds, and after that its faults get the usual
+// advice. A healthy start takes about as long as one lease.
 constexpr uint64_t kStartingSecondsMax = 5;
-// The findings that may only mean that something has not answered yet.
+// During startup these findings may be false alarms, because a peer or Redis has not had time to
+// answer.
 constexpr std::array<std::string_view, 4> kFindingsOfSilence = {"not_ready", "missing",
                                                                 "udp_blocked", "redis_down"};
 
-// The order in which findings are shown. A missing node comes after the outage, because the
-// outage's advice already says to start that node.
+// The order in which findings are shown. A finding about a missing node comes after the "not ready"
+// finding, whose advice already says to start that node.
 enum class Precedence : uint8_t { kCause, kNotReady, kMissing, kWarning, kOk };
 
 Precedence precedence_of(const Finding& finding) {
@@ -104,19 +106,21 @@ std::string headline_of(const NodeReport& node) {
     return fmt::format("Redis is {}", to_string(node.redis->status.value_or(RedisStatus::kDown)));
   }
   if (node.primary) return *node.primary + " is the primary";
-  // A node is ready without a primary while the Redis that is being taken over serves its clients.
+  // During the takeover of an existing Redis, that Redis serves the clients. So a node can be ready
+  // before the cluster has a primary.
   if (node.ready) return "There is no primary yet";
   return node.isolated ? "This node is cut off from most voters" : "There is no primary";
 }
 
-// Returns null if clients are served.
+// Returns a sentence that says how clients are affected, or null if they are served normally.
 const char* how_clients_suffer(const NodeReport& node) {
   if (!node.ready) {
     if (node.ready_for_reads) return "Clients get only eventual reads here";
     const bool others_serve = node.draining || (node.cluster && node.primary);
     return others_serve ? "This node is not ready for clients" : "Clients are not served";
   }
-  // A finding about another node's Redis has that node's id as its subject.
+  // In a cluster, a "writes_fail" finding affects clients only if it is about the primary's Redis.
+  // If the primary is another node, the finding has that node's id as its subject.
   const auto stops_writes = [&](const Finding& each) {
     return each.name == "writes_fail" &&
            (!node.cluster || node.primary == node.id || node.primary == each.subject);
@@ -140,7 +144,9 @@ Diagnosis diagnose(const NodeReport& node) {
   Diagnosis diagnosis{suffering != nullptr, suffering != nullptr ? suffering : "Clients are served",
                       headline_of(node)};
   Findings& findings = diagnosis.findings = node.findings;
-  // In a cluster, the outage may have other causes beside those that were found.
+  // Outside a cluster, a finding that names a cause makes the general "not ready" finding
+  // redundant. In a cluster that finding is always added, because the outage may have further
+  // causes.
   const bool explained =
       !node.cluster && std::ranges::count(findings, Precedence::kCause, precedence_of) != 0;
   const bool shows_outage = !node.ready && !explained;

@@ -21,9 +21,9 @@ struct Diagnosis {
   Findings findings = {};               // the worst first
 };
 
-// Whether the node's start goes on. The start ends when the node is ready, is in sync and hears
-// all voters, or after five seconds. The caller remembers the end, so that a later fault does not
-// pass for a start.
+// Returns true while the node is still starting up. Startup ends once the node is ready, is in sync
+// and hears all voters, and after five seconds at the latest. The caller must remember the first
+// false result, so that a later fault is not mistaken for startup.
 bool is_still_starting(const NodeReport& node);
 
 Diagnosis diagnose(const NodeReport& node);

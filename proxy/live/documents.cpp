@@ -14,7 +14,8 @@ namespace {
 
 using nlohmann::json;
 
-// Replaces invalid UTF-8, since texts from Redis and other nodes may be cut inside a character.
+// Serializes `document`. Replaces invalid UTF-8, since texts from Redis and other nodes may be cut
+// inside a character.
 std::string dumped(const json& document) {
   return document.dump(-1, ' ', false, json::error_handler_t::replace);
 }

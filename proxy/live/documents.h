@@ -1,5 +1,5 @@
 // The JSON that the status page and `azimuth top` read. Times are in milliseconds, and mean
-// something only relative to `now` in the first document. Pure.
+// something only relative to the field `now` of /live/now. Pure.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +25,8 @@ struct Viewer {
 // itself. Other viewers see no key names.
 std::string now_json(Instant now, const NodeReport& node, const Picture& picture,
                      const Revisions& revisions, Viewer viewer);
-// /live/history: an array for each figure, up to `last_slot`, with null where nothing is known.
+// Returns /live/history. It has an array for each figure, with one value for each time slot up to
+// `last_slot`. Slots without data are null.
 std::string history_json(const History& history, int64_t last_slot);
 // Returns /live/events, with the newest event first.
 std::string events_json(const Timeline& timeline);

@@ -8,7 +8,8 @@
 namespace azimuth::live {
 namespace {
 
-// Offsets are sampled at different moments, so a smaller difference means little.
+// A replica counts as lagging if its offset is more than this far behind the primary's. The two
+// offsets are sampled at different moments, so a smaller difference means little.
 constexpr uint64_t kOffsetsFarApart = 4 * kMiB;
 
 float seconds_between(const Reading& before, const Reading& after) {
@@ -24,7 +25,8 @@ float count_in(const Reading::Buckets& buckets) {
   return static_cast<float>(std::accumulate(buckets.begin(), buckets.end(), uint64_t{0}));
 }
 
-// Interpolates within the bucket, as Prometheus does. Otherwise a chart would jump by factors of 2.
+// Returns the 99th percentile of a latency histogram, in microseconds. It interpolates within the
+// bucket, as Prometheus does, because a chart would otherwise jump by factors of 2.
 float p99_us(const Reading::Buckets& buckets) {
   float rank = count_in(buckets) * 0.99F;
   for (size_t i = 0; i < buckets.size(); ++i) {
@@ -51,8 +53,9 @@ Load load_between(const Reading& before, const Reading& after) {
   load.writes = count_in(writes) / elapsed;
   load.reads_local = rate_between(before, after, &Reading::reads_local);
   load.reads_remote = rate_between(before, after, &Reading::reads_remote);
-  // The difference can be negative, because a read's destination is counted when it is sent, but
-  // its latency only when it is answered.
+  // The primary's reads are all reads minus those at replicas. The result is clamped, because it
+  // can be negative: a replica read is counted when it is sent, but enters the total only when it
+  // is answered.
   load.reads_primary =
       std::max(count_in(reads) / elapsed - load.reads_local - load.reads_remote, 0.0F);
   load.errors = rate_between(before, after, &Reading::errors);
@@ -85,7 +88,8 @@ std::string trouble_at(const NodeReport& node) {
 std::vector<ReplicaLag> measured_lags(const NodeReport& node) {
   std::vector<ReplicaLag> lags;
   for (const MemberStatus& each : node.members) {
-    // A replica without an offset has no copy yet, which is not lag.
+    // Skip a replica at offset 0. It has not finished its first full resync, so it has no
+    // meaningful lag.
     if (!each.alive || each.role != NodeRole::kReplica || each.position.offset == 0) continue;
     if (each.pressure || !node.cluster) lags.push_back(lag_of(each));
   }
@@ -166,7 +170,8 @@ std::optional<int64_t> Journal::record(const NodeReport& node, Reading reading) 
       reading.stream_wire_bytes += peer.in.wire[static_cast<size_t>(LinkKind::kTunnels)];
     }
   }
-  // The workers count reads at this node's Redis as local even while that is the primary.
+  // The workers count every read at this node's Redis as local. While this node is the primary,
+  // leave those reads out, so that the page shows them as reads at the primary.
   const uint64_t local = reading.reads_local - std::exchange(counted_local_, reading.reads_local);
   reading.reads_local =
       (last_ ? last_->reads_local : 0) + (node.role == NodeRole::kPrimary ? 0 : local);

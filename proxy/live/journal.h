@@ -57,8 +57,9 @@ inline constexpr std::array<Figure, 10> kFigures = {{
 
 using RefusalCounts = std::array<uint64_t, kRefusalCauseNames.size()>;
 
-// How long writes waited for the primary of `epoch`. The greatest Pause is shown, which is the
-// longest one of the latest epoch.
+// Records how long writes had to wait until the primary of `epoch` took over. Pauses compare by
+// epoch and then by length, so the maximum is the longest pause of the latest epoch. The page shows
+// that one.
 struct Pause {
   uint64_t epoch = 0;  // 0: the primary has never changed
   uint64_t ms = 0;
@@ -84,7 +85,8 @@ struct Reading {
 // Sums the workers' counters. Leaves `stream_bytes`, `stream_wire_bytes` and `cpu_us` at 0.
 Reading read_counters(Instant now, std::span<const WorkerMetrics* const> workers);
 
-// The last hour, by slot. Slot n begins at n * kSlot. A slot without figures is left out.
+// The load in the last hour, keyed by time slot. Slot n begins at the time n * kSlot. Slots without
+// data have no entry.
 using History = std::map<int64_t, Load>;
 inline constexpr Duration kSlot = seconds(5);
 inline constexpr int64_t kSlotsKept = 720;
@@ -97,8 +99,8 @@ struct ReplicaLag {
   bool too_far = false;
 };
 
-// Returns a member's lag as back-pressure measures it, or else the difference from the primary's
-// offset.
+// Returns the replication lag of `member`. It uses the measurement that drives back-pressure, if
+// there is one. Otherwise it uses the difference between the member's offset and the primary's.
 ReplicaLag lag_of(const MemberStatus& member);
 
 // What a node's Redis is doing. The order of the values is part of the wire format.
@@ -111,8 +113,8 @@ enum class Activity : uint8_t {
   kTakingCopy
 };
 
-// After a client was refused, the page shows a warning for this many readings, which are a second
-// apart.
+// After a client was refused, the page shows a warning for this many seconds. The time is counted
+// in readings of the counters, which are a second apart.
 inline constexpr size_t kRefusalSeconds = 10;
 
 // A node's current state, and its load in the last second.
@@ -123,7 +125,7 @@ struct Vitals {
   std::string server;     // "Redis 7.0.15"
   Activity activity = Activity::kServing;
   float copy_percent = 0;  // 0: unknown
-  std::string trouble;     // for people; empty if there is none
+  std::string trouble;     // a description of the node's problem, or empty if it has none
   // On a replica: the node that it replicates from, and the bytes per second that arrive.
   std::string source;
   float stream_rate = 0, stream_wire_rate = 0;

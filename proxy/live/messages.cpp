@@ -31,8 +31,8 @@ constexpr uint64_t kWireTimeMax = uint64_t{1} << 50U;  // so that adding times c
 
 void time_field(auto& codec, auto& time) { codec.number(time, kWireTimeMax); }
 
-// The encoder cuts the text to `sent_max`. The decoder accepts more, as a later release may send
-// it.
+// These encode and decode a text field. The encoder truncates the text to `sent_max` bytes. The
+// decoder accepts longer texts, because a later release may raise that limit.
 void short_text(Encoder& codec, std::string_view text, size_t sent_max) {
   codec.clipped(text, sent_max);
 }
@@ -116,7 +116,8 @@ void fields(auto& codec, MaybeConst<Rank> auto& m) {
 
 namespace {
 
-// Returns false if the record would leave fewer than `spare` bytes in the message.
+// Appends a record to the message `out`. If fewer than `spare` bytes would then be free in the
+// message, appends nothing and returns false.
 bool put_record(WireWriter& out, Tag tag, std::string_view record, size_t spare) {
   WireWriter framed;
   framed.u8(static_cast<uint8_t>(tag));

@@ -14,7 +14,8 @@
 
 namespace azimuth::live {
 
-// The room in a datagram after its cryptographic seal and the envelope that names the sender.
+// The largest message that fits into a datagram, after subtracting the cryptographic overhead and
+// the envelope that names the sender.
 inline constexpr size_t kMessageBytesMax =
     kDatagramBytesMax - kDatagramSealBytes - kNameBytesMax - 2;
 
@@ -28,7 +29,7 @@ struct Cursor {
 
 struct Query {
   uint64_t boot = 0;  // identifies the process whose journal is requested
-  Instant sent;       // by the asker's clock
+  Instant sent;       // the time at which the query was sent, on the asking node's clock
   Cursor after;
   bool wants_rankings = false;  // the rankings are sent in a second datagram
 };
@@ -54,7 +55,8 @@ std::string encode_rankings(const Query& query, const Rankings& rankings);
 // Each decoder returns nothing if the message is malformed or of another type.
 std::optional<Query> decode_query(std::string_view bytes);
 std::optional<Excerpt> decode_excerpt(std::string_view bytes);
-// `node` is the sender. Returns nothing unless the message comes from the process `boot`.
+// `node` is the sender's id, and `boot` identifies its current process. Returns nullopt for a
+// message from any other process, such as one from before a restart.
 std::optional<Rankings> decode_rankings(std::string_view bytes, const std::string& node,
                                         uint64_t boot);
 

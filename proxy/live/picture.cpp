@@ -173,7 +173,8 @@ class Painter {
     }
   }
 
-  // The primary's measurement is better than the difference of two gossiped offsets.
+  // Returns the lag of `member` as the primary has measured it. Without figures from the primary,
+  // falls back to the difference of two gossiped offsets, which is less accurate.
   ReplicaLag best_lag(const MemberStatus& member) const {
     const Vitals* const primary = primary_vitals();
     if (primary == nullptr) return lag_of(member);
@@ -236,11 +237,13 @@ class Painter {
         card.note = evidence_of(member.impairment, member.id);
       }
       const NodeRecord* const seen = collector_.last_seen(member.id);
-      // The member has left, so show it where it was last seen.
+      // A member that has left has no zone in the report. Show it in the zone where it was last
+      // seen.
       if (seen != nullptr && card.zone.empty()) {
         std::tie(card.zone, card.region) = std::tie(seen->zone, seen->region);
       }
-      // A sidecar has no list of voters, so it goes by whether the member wants a vote.
+      // If this node is a sidecar, it has no list of voters. It then assumes that a member votes if
+      // the member's gossip record asks for a vote.
       const bool votes = cluster.voters.empty() ? seen != nullptr && seen->wants_vote
                                                 : std::ranges::count(cluster.voters, card.id) > 0;
       card.may_lead = votes && card.role == NodeRole::kReplica && card.tone == Tone::kGood;
@@ -346,7 +349,7 @@ class Painter {
   }
 
   // Adds the rankings, the failover pause and the refusals of all nodes' clients. This includes
-  // nodes that share a card.
+  // each sidecar, although a zone's sidecars are shown as one card.
   void add_clients_view() {
     picture_.rankings = collector_.rankings(now_);
     std::vector<std::pair<std::string, const Vitals*>> nodes = {{node_.id, vitals_of(node_.id)}};

@@ -18,7 +18,7 @@ struct Card {
   std::string id, zone, region;
   NodeRole role = NodeRole::kNone;
   Tone tone = Tone::kGood;
-  std::string state;  // completes "ID is ..."
+  std::string state;  // a phrase such as "in sync", which can follow "<id> is"
   std::string note;
   std::string server;
   std::optional<Load> load;  // the load from this node's own clients
@@ -47,8 +47,8 @@ struct Picture {
   Tone tone = Tone::kGood;
   std::string service, headline;  // as in a Diagnosis
   std::vector<std::string> notes;
-  // Sorted by region and zone, with a zone's replication sources first. A Redis Cluster's cards are
-  // ordered by shard.
+  // The cards are sorted by region and zone. Within a zone, the primary and the nodes that
+  // replicate from another zone come first. A Redis Cluster's cards are sorted by shard instead.
   std::vector<Card> cards;
   std::vector<Region> regions;  // sorted by name; empty if there is only one region
   Load total;

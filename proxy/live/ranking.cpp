@@ -10,14 +10,15 @@
 namespace azimuth::live {
 namespace {
 
-// A key is ranked only with this many samples. Under an even load, any key may be sampled once or
-// twice, and would then seem hot.
+// A key is ranked only if it appears in at least this many samples. Under an even load, any key may
+// be sampled once or twice, and would then seem hot.
 constexpr size_t kSamplesOfHotKeyMin = 3;
 
 class Tally {
  public:
   void add(Ranked list, const Rank& rank) {
-    // A connection may change its name or user, and is still the same one.
+    // Clients and hosts are identified by their address and node, and not by `detail`. A connection
+    // that changes its name or user thus stays in one row.
     const bool by_address = list == Ranked::kClients || list == Ranked::kHosts;
     Sum& sum = sums_[{list, rank.name, by_address ? rank.node : rank.detail}];
     const Rank before = std::exchange(sum.rank, rank);

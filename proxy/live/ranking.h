@@ -20,10 +20,14 @@ inline constexpr std::array<const char*, 6> kRankedNames = {"clients", "keys",  
 inline constexpr size_t kRanksMax = 8;
 
 struct Rank {
-  std::string name;    // an address, a key, a user or a command; for a reply its key, if known
-  std::string detail;  // a client's name or user, a key's database, a reply's command and host
-  std::string node;    // the node that receives the largest part of this load
-  float rate = 0;      // requests per second; for replies, bytes per second
+  // What is ranked: an address, a key, a user or a command. For a large reply, this is the key that
+  // was requested, if it is known.
+  std::string name;
+  // Extra text for the row. For a client it is the name or user, for a key the database, and for a
+  // large reply the command and the client's host.
+  std::string detail;
+  std::string node;          // the node that receives the largest part of this load
+  float rate = 0;            // requests per second; for replies, bytes per second
   uint64_t reply_bytes = 0;  // the size of the largest reply
   bool guarded = false;      // `name` is a key that only clients with a password have used
 };

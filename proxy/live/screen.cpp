@@ -65,8 +65,8 @@ std::string time_of_day(double unix_ms) {
   return {text.data(), std::strftime(text.data(), text.size(), "%b %d %H:%M:%S", &local)};
 }
 
-// Pads or shortens `text` to `width` columns. It cuts out the middle, because keys differ at their
-// ends.
+// Pads or shortens `text` to `width` columns. It cuts out the middle, because similar keys usually
+// differ at their beginning or end.
 std::string cell_of(std::string text, size_t width, bool numeric = false) {
   if (text.size() > width && width > 2) text.replace(width / 2 - 1, text.size() - width + 2, "..");
   return text.insert(numeric ? 0 : text.size(), width - std::min(width, text.size()), ' ');
@@ -221,7 +221,7 @@ Line rank_row(const json& rank, bool with_node, size_t width) {
   return {{name}, {cell_of(aside, left), kFaint}, {figure, kBold}};
 }
 
-// Rankings side by side, with at most `rows` rows each.
+// Appends the rankings in `band` side by side, with at most `rows` rows each.
 void add_band(std::vector<Line>& lines, const json& now, std::initializer_list<Ranking> band,
               size_t columns, size_t rows) {
   constexpr size_t kGap = 2;
@@ -352,7 +352,8 @@ std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
   add_regions(lines, now.value("regions", json::array()));
   add_rankings(lines, now, screen);
   add_usage(lines, now.at("cards"));
-  // On a short screen the blank lines and the charts give way to the latest events.
+  // If the screen has few rows, drop the blank lines and shorten or omit the charts, so that the
+  // latest events still fit.
   constexpr size_t kEventRows = 4, kChartRowsLeast = 3;
   if (lines.size() + kEventRows > screen.rows)
     std::erase_if(lines, [](const Line& each) { return each.empty(); });

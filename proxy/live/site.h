@@ -35,7 +35,8 @@ class Site {
 
   // Call once a second.
   void on_tick(const NodeReport& node, std::span<const WorkerMetrics* const> workers);
-  // Adds a finding if the primary is another node, and has said that its Redis refuses writes.
+  // Adds a finding to `node` if another node is the primary and has reported that its Redis refuses
+  // writes.
   void add_primary_finding(NodeReport& node) const;
   // Call before the node leaves its group.
   void leave();
@@ -60,11 +61,13 @@ class Site {
   Messenger* const messenger_;
   // The offset from the monotonic clock to Unix time. It is fixed at startup, so now() never jumps.
   const Duration day_;
-  // The start time, which makes this process's revisions differ from those of an earlier process.
+  // The time at which this process started. It is part of the events' revision, so that a browser
+  // fetches the events again after the node restarts.
   const std::string started_;
   Collector collector_;
   Instant watched_until_;
-  // /live/now for a remote viewer, for a local viewer, and for a viewer with the password.
+  // The cached /live/now document in three variants: for a remote viewer, for a local viewer, and
+  // for a viewer with the password.
   std::array<Cached, 3> present_;
   Cached history_, events_;
 };

@@ -13,7 +13,8 @@ namespace {
 constexpr Duration kSameEventWithin = seconds(3);
 constexpr Duration kSameWarningWithin = seconds(60);
 
-// {key} stands for a field of the log's line, {} for the node that logged it.
+// Describes how a log event is shown. In `title` and `detail`, {key} is replaced by the event's
+// field of that name, and {} by the id of the node that logged the event.
 struct Wording {
   std::string_view name;
   Tone tone;
@@ -66,8 +67,8 @@ constexpr Wording kWordings[] = {
     {"follow_trouble", Tone::kWarning, "Trouble with {server}{sentinel}", "{reason}"},
 };
 
-// A warning without a row in kWordings shows only these fields, as others may name clients and
-// users.
+// For a warning that has no row in kWordings, the page shows only these fields. Other fields could
+// reveal the names of clients and users.
 constexpr std::string_view kExplainingFields[] = {"node", "reason", "text", "effect", "advice"};
 
 const Wording* wording_of(std::string_view name) {
@@ -93,8 +94,9 @@ bool repeats(const Event& one, const Event& other) {
   const Duration apart{std::abs((one.at - other.at).ms)};
   const Wording* const wording = wording_of(one.name);
   if (wording == nullptr) return apart < kSameWarningWithin;
-  // While no primary can be elected, a node logs a ballot every second, as "for epoch N" and a
-  // cause. Ignore N, so that ballots with the same cause count as duplicates.
+  // While no primary can be elected, a node logs an election attempt ("ballot") every second. Its
+  // text is "for epoch N" followed by a cause. Ignore N, so that attempts with the same cause count
+  // as duplicates.
   const auto cause = [](const Event& ballot) {
     constexpr size_t kNumberAt = std::string_view("for epoch ").size();
     const size_t at = ballot.detail.find_first_not_of("0123456789", kNumberAt);
@@ -115,11 +117,13 @@ const char* to_string(Tone tone) {
 std::optional<Event> word_event(const LoggedEvent& logged, const std::string& node) {
   // Every replica starts a partial sync after every election, so only the sync's end is listed.
   if (logged.name == "sync_started" && logged.field("how") != "full") return std::nullopt;
-  // This is normal at startup, before a primary is known. The loss of a primary has its own event.
+  // Skip connections that were lost only because there is no primary. That is normal at startup,
+  // and the real loss of a primary has its own event.
   if (logged.name == "upstream_lost" && logged.field("reason") == kLostForNoPrimary) {
     return std::nullopt;
   }
-  // In a cluster, RedisPilot logs these events a second time, without an address. Skip its entries.
+  // In a cluster these events are logged twice. Skip the copy without an address, which comes from
+  // RedisPilot, the code that sets the local Redis's role.
   const bool logged_twice =
       logged.name == "redis_up" || logged.name == "redis_down" || logged.name == "redis_stuck";
   if (logged_twice && logged.field("addr").empty()) return std::nullopt;

@@ -51,10 +51,12 @@ export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 const TIMEOUT_MS = 5000;
 
-// Throws unless the node answers with success; the error then has the HTTP `status`, if any.
+// Fetches `path` from the node, and throws unless the request succeeds. If the node has answered,
+// the error has the HTTP code in its `status` property.
 /** @type {(path: string, options?: RequestInit) => Promise<Response>} */
 export async function request(path, options = {}) {
-  // fetch() refuses a base address that has a password in it.
+  // Build the URL without the login that the page's own address may contain, because fetch()
+  // refuses a URL with a password.
   const url = new URL(path, location.origin + location.pathname);
   const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS), ...options });
   if (response.ok) return response;

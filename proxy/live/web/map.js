@@ -41,7 +41,7 @@ function usage(redis) {
           `${count(redis.evicted_keys)} evicted`));
 }
 
-// The caption of the stream that ends at this card.
+// Returns the caption for the replication stream into this card: its source, lag and rate.
 /** @type {(card: Card) => Element} */
 function inlet(card) {
   const parts = dotted(
@@ -136,7 +136,8 @@ function drawStreams() {
       lane: Math.round(boxOf(item.closest('.zone')).top - origin.top) - LANE,
     }];
   }));
-  // Healthy streams go on top, so a shared stretch does not take the color of one slow replica.
+  // Draw healthy streams last, so that they lie on top. Where several streams overlap, the line
+  // then does not take the color of one slow replica.
   const ordered = [...cards].sort((a, b) => Number(a.tone === 'good') - Number(b.tone === 'good'));
   update(byId('streams'), ordered.map((card) => {
     const [from, to] = [card.source ?? card.id, card.target ?? card.id].map((id) => places.get(id));
