@@ -1,4 +1,4 @@
-// The address that a Sentinel or a Redis Cluster gives for a server. Pure.
+// Parses the address that a Sentinel or a Redis Cluster announces for a server. Pure.
 #pragma once
 
 #include <optional>
@@ -10,7 +10,7 @@
 namespace azimuth {
 
 // Returns nullopt for an address that nobody can connect to, such as port 0 or a wildcard host. The
-// result is never a UNIX socket, whatever the host is called.
+// result is always a TCP address, even if `host` looks like the name of a UNIX socket.
 inline std::optional<Endpoint> announced_address(std::string_view host, std::string_view port) {
   const bool ipv6 = host.find(':') != std::string_view::npos;
   const std::string name = ipv6 ? "[" + std::string(host) + "]" : std::string(host);

@@ -1,4 +1,6 @@
-// What a Redis must have to load a full copy of another. Otherwise it drops its data, and exits.
+// The properties that decide whether one Redis can load a full copy (a full resync) of another.
+// They must be compared beforehand, because a Redis that cannot load the copy drops its own data
+// and then exits.
 #pragma once
 
 #include <cstdint>

@@ -8,15 +8,16 @@
 namespace azimuth {
 
 struct Impairment {
-  // What has happened to most of the bad probes.
+  // The most common way in which the member's probes have failed. kLargeLost means that only large
+  // packets are lost.
   enum class Cause : std::uint8_t { kLate, kLost, kLargeLost };
 
-  // Two other voters each find at least this percentage of their probes to the member late or lost.
-  // It is 0 if the member is not impaired.
+  // The percentage of probes to the member that are late or lost. Two other voters have each
+  // measured at least this much. The value is 0 if the member is not impaired.
   std::uint8_t percent = 0;
   Cause cause = Cause::kLate;
-  // Whether the cluster acts on the verdict. False if the member is well, and if its
-  // cluster.avoid_impaired is off: the verdict is then only shown.
+  // Whether the cluster avoids the member. This is false for a healthy member. It is also false for
+  // an impaired member that has cluster.avoid_impaired off, whose impairment is only reported.
   bool avoided = false;
 
   explicit operator bool() const { return percent != 0; }

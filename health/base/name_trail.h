@@ -1,10 +1,10 @@
-// Decides from successive DNS answers whether a host name has left an address, so that connections
-// to that address must move.
+// Decides from successive DNS answers whether a host name has "left" an address, that is, no longer
+// points to it. Connections to that address must then move to a current one.
 //
 // One answer without the address proves nothing, because many name servers return only a few
 // addresses at a time. So the same answer must come several times in a row. A name "rotates" if
-// earlier addresses keep coming back. An address of such a name must also be absent for much longer
-// than any address has been before. Pure.
+// earlier addresses keep coming back. For a rotating name there is a second condition: the address
+// must be absent for much longer than any address that came back had been. Pure.
 #pragma once
 
 #include <cstddef>
@@ -19,7 +19,8 @@ namespace azimuth {
 class NameTrail {
  public:
   static constexpr unsigned kLikeAnswersLeast = 10;
-  // An address that has been in no answer for this long counts as left, even if the answers vary.
+  // If no answer has contained an address for this long, has_left() returns true for that address,
+  // even if the answers keep changing.
   static constexpr Duration kMemory = seconds(300);
   static constexpr std::size_t kAddressesMax = 256;
 
@@ -30,7 +31,8 @@ class NameTrail {
     return !answer_.empty() && !answer_.contains(address);
   }
   bool has_left(const std::string& address) const;
-  // More answers are needed soon, to tell whether the name has left `address`.
+  // Whether the caller should repeat the lookup soon. That is so if the last answer lacks
+  // `address`, but there are too few answers yet to be sure that the address is gone.
   bool in_doubt(const std::string& address) const {
     return lacks(address) && !rotates() && like_answers_ < kLikeAnswersLeast;
   }

@@ -1,8 +1,9 @@
 // One row for each WhyCode (why.h): the enumerator, its code in /status and between nodes, and its
 // sentence. In the sentence, {nodes} lists Why::nodes, and {0} to {2} are Why::details.
 //
-// Scripts match both the codes and the sentences, so keep both. Neighbouring releases exchange
-// details, so a sentence that needs other details needs a new code. The manual lists the codes.
+// Users' scripts match both the codes and the sentences, so change neither. Nodes of different
+// releases send each other the values for {0} to {2}. So if a sentence needs different values, give
+// it a new code. The manual lists the codes.
 
 // A new cluster waits for its first election.
 AZIMUTH_REASON(kAwaitsContact, "awaits_contact", "waiting to hear from the other nodes")
@@ -82,7 +83,7 @@ AZIMUTH_REASON(kForceLacksVotes, "force_lacks_votes",
 AZIMUTH_REASON(kForceLacksRedis, "force_lacks_redis", "{nodes} has no Redis that answers")
 AZIMUTH_REASON(kForceUncontrolled, "force_uncontrolled", "the Redis of {0} cannot be controlled")
 
-// A safer step than a forced election may help.
+// These reasons replace the advice to force an election when a safer step may help.
 AZIMUTH_REASON(kOtherKey, "other_key",
                "datagrams arrive with another cluster key: give all nodes the same "
                "cluster.key_file")

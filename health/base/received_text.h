@@ -1,5 +1,6 @@
-// Takes apart the sentences that arrive from another process without codes. Releases before 0.5.0
-// send all reasons that way. Keep such parsing in this file: other code reads a Why. Pure.
+// Parses reasons, such as why there is no primary, that another process has sent as English
+// sentences instead of codes (why.h). Releases before 0.5.0 send all reasons that way. Keep all
+// parsing of sentences in this file, so that other code only reads the fields of a Why. Pure.
 #pragma once
 
 #include <string>
@@ -10,7 +11,8 @@
 
 namespace azimuth {
 
-// Separates the fact from the advice. The result's text() equals `sentence`.
+// Splits `sentence` into the part that says what is wrong and the advice that follows it. The
+// result's text() equals `sentence`.
 Why why_from_sentence(const std::string& sentence);
 
 // Returns the reasons in a datagram: its `codes` if this release can read them, or else its
@@ -20,13 +22,15 @@ Reasons received_reasons(std::string_view codes, const std::string& sentence);
 // An older node joins all its reasons in one sentence. Returns that sentence without `clauses`.
 std::string without_clauses(std::string sentence, const std::vector<std::string>& clauses);
 
-// These two separate the advice from a sentence that every release sends as text: why a node's
-// Redis refuses writes (live::Vitals), and how members differ (config::Note).
+// These two functions split a sentence into what is wrong and the advice. The first takes the
+// reason why a node's Redis refuses writes (live::Vitals). The second takes a difference between
+// members (config::Note). Even the current release sends these two only as text.
 RedisTrouble write_trouble_from_sentence(const std::string& sentence);
 RedisTrouble difference_from_sentence(const std::string& sentence);
 
-// Respells the commands in `text` for a shell. Log events and the refusals of operators' commands
-// need this in every release, because they travel as text.
+// Rewrites the commands in `text` as they are typed in a shell: "AZIMUTH ELECT FORCE a1" becomes
+// "azimuth elect --force a1". Log events and the refusals of operators' commands need this even if
+// they come from the current release, because they are always sent as text.
 std::string in_shell_words(std::string text);
 
 }  // namespace azimuth

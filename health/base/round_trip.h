@@ -47,7 +47,7 @@ class RoundTrip {
   bool known() const { return smoothed_us_ >= 0; }
   // smoothed() and timeout() return 0 before the first measurement.
   Duration smoothed() const { return milliseconds((smoothed_us_ + 500) / 1000); }
-  // An answer that takes longer is late.
+  // Returns the time within which an answer is expected (the RTO of RFC 6298).
   Duration timeout() const { return milliseconds((smoothed_us_ + 4 * variation_us_) / 1000); }
 
   // Returns the timeout for an exchange of up to `trips` round trips. It is at least `floor`.
@@ -55,8 +55,9 @@ class RoundTrip {
     return std::max(floor, std::min(kDeadlineMost, milliseconds(timeout().ms * trips)));
   }
   // Returns the timeout for a TCP exchange with a machine that is known to be alive. TCP doubles
-  // its wait after each loss, so 64 round trips allow for five losses in a row. That term omits the
-  // variation, which on a fast network comes from busy machines rather than from the network.
+  // its wait after each loss, so 64 round trips allow for five losses in a row. Those 64 round
+  // trips use smoothed() instead of timeout() on purpose: timeout() adds the variation, which on a
+  // fast network comes from busy machines rather than from the network.
   Duration deadline_with_losses(Duration floor) const {
     return std::max(deadline(floor, 8), std::min(kDeadlineMost, milliseconds(smoothed().ms * 64)));
   }
@@ -66,10 +67,11 @@ class RoundTrip {
   Instant answered_;
 };
 
-// What gossip's pings have shown of another node.
+// The results of the gossip pings that this node has sent to one other node.
 struct PingRecord {
   RoundTrip round_trip;
-  std::uint64_t answers = 0;  // grows as long as datagrams get there and back
+  // The number of pings that the node has answered. A rising count shows that UDP works both ways.
+  std::uint64_t answers = 0;
 };
 
 }  // namespace azimuth

@@ -80,7 +80,8 @@ std::string punctuated_advice(const Why& why, Spelling spelling) {
   const bool in_shell = spelling == Spelling::kShell;
   if (why.written && !why.written->advice.empty())
     return in_shell ? why.written->shell_advice : why.written->advice;
-  // Scripts know the sentence in /status with the former name of `member lost`, which still works.
+  // `region lost` is the former name of the command `member lost`, and still works. The sentence in
+  // /status keeps the former name, because users' scripts match that sentence.
   const std::string_view lost = in_shell ? "member lost" : "region lost";
   std::string advice =
       fmt::format(fmt::runtime(remedy_sentence(why.remedy)),
@@ -111,7 +112,8 @@ std::optional<WhyCode> reason_named(std::string_view code) {
 std::string force_command(const std::string& node, Spelling spelling) {
   if (spelling == Spelling::kRedis)
     return fmt::format("{} {}", kForceCommand, node.empty() ? "<node>" : node);
-  // A shell command is shown only if it can be run as printed.
+  // Operators copy shell commands as printed. So without a node, describe the action in words
+  // instead of showing a command with a placeholder.
   if (node.empty()) return "a forced election of a member";
   return fmt::format("`azimuth elect --force {}`", node);
 }

@@ -49,15 +49,16 @@ enum class Remedy : std::uint8_t {
 enum class Spelling : std::uint8_t { kRedis, kShell };
 
 inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
-// Returns the command that elects `node` by force. An empty `node` leaves the choice to the
-// operator. In a shell, kHowToChoose should then follow the advice.
+// Returns the command that elects `node` by force. If `node` is empty, the text names no node, and
+// the operator must choose one. In that case, with Spelling::kShell, the caller should append
+// kHowToChoose to the advice.
 std::string force_command(const std::string& node, Spelling spelling);
 inline constexpr std::string_view kHowToChoose =
     ". Before you force an election, compare the members by `azimuth member list` and `azimuth top "
     "--once`. Then give azimuth elect --force the name of the one whose data is to be kept";
 
 struct Why {
-  // The sentence of a reason that another process has already put into words.
+  // The text of a reason that arrived from another process as a finished sentence.
   struct Written {
     std::string fact, advice, shell_advice;
 
@@ -66,11 +67,14 @@ struct Why {
 
   WhyCode code = WhyCode::kNone;
   std::vector<std::string> nodes = {};
-  std::vector<std::string> details = {};  // the other values in the sentence; at most three
+  // The values for the placeholders {0} to {2} in the sentence of `code` (reasons.inc).
+  std::vector<std::string> details = {};
   Remedy remedy = Remedy::kNone;
-  // The members whose forced election the remedy offers. Empty if the operator must choose one.
+  // The members that the advice suggests electing by force. The list is empty if the advice leaves
+  // that choice to the operator.
   std::vector<std::string> candidates = {};
-  std::string told_by = {};             // the voter that a client node has this reason from
+  // At a client node, the id of the voter that reported this reason.
+  std::string told_by = {};
   std::optional<Written> written = {};  // if set, it is shown instead of this release's sentence
 
   bool empty() const { return code == WhyCode::kNone; }
@@ -87,8 +91,9 @@ struct Why {
   friend bool operator==(const Why&, const Why&) = default;
 };
 
-// Gives a code to a `sentence` that another module writes. The row of `code` must be just "{0}".
-// An empty sentence gives an empty Why.
+// Wraps a finished `sentence` from another module in a Why. In reasons.inc, the template for `code`
+// must be just "{0}", so that the sentence is shown unchanged. An empty `sentence` gives an empty
+// Why.
 Why coded(WhyCode code, std::string sentence, std::vector<std::string> nodes = {});
 
 // Several reasons, the main one first. None of them is empty.
@@ -115,8 +120,8 @@ class Reasons {
 
 // A datagram carries reasons twice: as codes, and as a sentence for older releases.
 inline constexpr std::size_t kReasonCodesBytesMax = 600;
-// Returns "" if there is no reason, if one is known only as a sentence, or if the codes need more
-// than kReasonCodesBytesMax.
+// Encodes `reasons` as codes for a datagram. Returns "" in three cases: the list is empty, one of
+// the reasons is known only as a sentence, or the result would exceed kReasonCodesBytesMax.
 std::string encode_reasons(const Reasons& reasons);
 // Returns no reasons if `bytes` are malformed, or have a code or a remedy of a newer release.
 Reasons decode_reasons(std::string_view bytes);

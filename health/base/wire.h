@@ -24,7 +24,8 @@
 
 namespace azimuth {
 
-// For formats with fields of a fixed size, which is at most 8 bytes.
+// Writes `value` into exactly `size` bytes, for formats with fixed-size fields. `size` is at most
+// 8.
 inline void write_big_endian(char* to, std::size_t size, std::uint64_t value) {
   for (; size != 0; value >>= 8U) to[--size] = static_cast<char>(value);
 }
