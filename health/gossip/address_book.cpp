@@ -22,7 +22,8 @@ std::string_view take_book_field(std::string_view& rest, char end) {
 AddressBook::AddressBook(std::vector<std::string> seeds, std::string_view saved)
     : seeds_(std::move(seeds)) {
   std::set<std::string> saved_seeds;
-  // A last line without its line break is torn, and might name a wrong port.
+  // Ignore a last line that has no line break. It was only partly written, so its port may be cut
+  // short.
   while (saved.find('\n') != std::string_view::npos) {
     std::string_view line = take_book_field(saved, '\n');
     const std::string_view kind = take_book_field(line, ' ');

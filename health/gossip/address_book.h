@@ -1,9 +1,10 @@
-// The last known addresses of a cluster's other members and witnesses. A node that restarts at a
-// new address finds the others by them, even if its seeds name none of them.
+// Remembers the last known addresses of a cluster's other members and witnesses. A node that
+// restarts at a new address contacts these addresses to rejoin, which works even if cluster.seeds
+// lists none of those nodes.
 //
-// Invariants: the addresses are only hints for gossip, and count for nothing else. They are valid
-// only for the cluster and the seeds with which they were learned, so a data_dir that is copied to
-// a cluster with other seeds does not lead back to the original. Pure.
+// Invariants: the addresses only tell gossip whom to contact, and affect no other decision. They
+// are valid only for the cluster and the seeds with which they were learned. So if a data_dir is
+// copied to a node with other seeds, that node does not contact the original cluster. Pure.
 #pragma once
 
 #include <cstdint>
@@ -18,20 +19,22 @@ namespace azimuth {
 
 class AddressBook {
  public:
-  // `seeds` is cluster.seeds as written, and `saved` an earlier text(). Damaged lines are skipped.
-  // The book starts empty if there is a new seed, or if all seeds were taken away.
+  // `seeds` is the setting cluster.seeds, with host names unresolved. `saved` is an earlier result
+  // of text(), in which damaged lines are skipped. The saved addresses are discarded if a seed has
+  // been added since then, or if all seeds have been removed.
   AddressBook(std::vector<std::string> seeds, std::string_view saved);
 
-  // Notes the addresses of the living among `others`, and forgets the `removed` nodes. `founding`
-  // is the cluster's random id; a new one empties the book.
+  // Records the addresses of the live nodes in `others`, and forgets the `removed` nodes.
+  // `founding` is the cluster's random id. If that id has changed, all earlier addresses are
+  // dropped first.
   void update(std::uint32_t founding, const std::vector<const NodeRecord*>& others,
               const std::vector<std::string>& removed);
-  // Forgets the nodes that did not live at the last update(), except for the `voters`.
+  // Forgets the nodes that were not alive at the last update(), except for the `voters`.
   void forget_missing(const std::vector<std::string>& voters);
 
-  // The addresses of the nodes that did not live at the last update().
+  // Returns the addresses of the nodes that were not alive at the last update().
   std::vector<std::string> missing() const;
-  // The form that is saved. It is empty for an empty book.
+  // Returns the text to save to disk, or "" if no address is known.
   std::string text() const;
 
  private:

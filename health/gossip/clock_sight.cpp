@@ -3,7 +3,8 @@
 namespace azimuth {
 namespace {
 
-// After this long, even a slower answer replaces the estimate, since clocks drift and get reset.
+// A faster answer gives a more exact estimate, so slower answers are normally ignored. But once the
+// estimate is this old, any answer replaces it, since clocks drift and get reset.
 constexpr Duration kSightLasts = seconds(10);
 // This much skew is clearly a fault: clocks that use NTP are only a few milliseconds apart.
 constexpr Duration kAheadMost = milliseconds(100);

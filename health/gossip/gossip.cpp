@@ -20,19 +20,21 @@ constexpr std::size_t kGoodbyesTo = 8;
 // A tick that comes this late was held up by something: the machine was paused or starved.
 constexpr Duration kLate = milliseconds(50);
 
-// Other packets from a node excuse this many failed probes in a row. Beyond that, the node may be
-// able to send but not to receive.
+// If other packets still arrive from a node, up to this many failed probes of it in a row are
+// ignored. After that it is suspected anyway, because it may be able to send but not to receive.
 constexpr unsigned kExcusesMax = 3;
 // How many times one probe asks other nodes to ping the target. At 10 % packet loss, a single round
 // would cause two false suspicions per thousand probes, each gossiped to the whole cluster.
 constexpr unsigned kRoundsMax = 2;
-// A node that pings for another sends a kNack after this percentage of the timeout (Lifeguard).
+// When this node pings a target on another node's behalf and gets no answer, it reports that with a
+// kNack after this percentage of the probe timeout (Lifeguard).
 constexpr std::int64_t kNackShare = 80;
 constexpr Duration kRelayKept = seconds(2);
 // Allows for one iteration of a busy event loop. A probe waits for four round trips plus this time
 // before it asks other nodes for help.
 constexpr Duration kTurn = milliseconds(20);
-// A probe has time for its first ping and for one round trip after each round of asking others.
+// A probe lasts for at least this many round trips: one for the direct ping, and one for each time
+// that other nodes are asked to ping the target.
 constexpr unsigned kProbeTrips = 1 + kRoundsMax;
 constexpr Duration kPingKept = seconds(3);
 
@@ -189,8 +191,9 @@ void Gossip::on_packet(Instant now, std::string_view from, std::string_view byte
   if (!packet) return;
   random_.stir(bits);
   if (packet->sender.id == self_.id) return on_namesake(now, from, *packet);
-  // A sender with the status kLeft does not count as contact with the cluster. Diagnostic probes
-  // use that status too.
+  // A sender with the status kLeft is not part of the cluster, so its packet does not count as this
+  // node's first contact. That covers both a node that is leaving and a diagnostic probe, which
+  // sends the same status.
   const bool stays = packet->sender.status != NodeStatus::kLeft;
   if (first_contact_ == kNever && stays) first_contact_ = now;
 
@@ -401,7 +404,8 @@ void Gossip::probe_failed(Instant now, const GossipProbe& probe, GossipNode& tar
 }
 
 void Gossip::on_ping(std::string_view from, const GossipPacket& packet, const GossipNode* about) {
-  // Ignore a ping for a node that had this address earlier, so that the probe of that node fails.
+  // The ping may be meant for another node that used to have this address. Do not answer it then,
+  // or the sender would believe that the other node is still alive.
   if (packet.head.target != self_.id) return;
   send(from, {GossipKind::kAck, packet.head.number, self_.id, {}}, about, packet.sender.id);
 }

@@ -94,7 +94,8 @@ struct GossipPull {
   bool tell_on = false;  // whether to gossip the newly learned records to other nodes
 };
 
-// A running check of whether another live node has our id, as the record `other` claims.
+// A check in progress for a duplicate node id. The record `other` has this node's id but another
+// address, so this node pings that address to see whether a live node is there.
 struct GossipContest {
   NodeRecord other;
   Instant ask_again, deadline;
@@ -120,14 +121,17 @@ class Gossip {
   void set_day(Duration since_1970) { since_1970_ = since_1970; }
   // Returns how far the clock of the node `id` is ahead of ours, or nullopt if that is unknown.
   std::optional<ClockSight::Ahead> clock_of(std::string_view id) const;
-  // Empty for a node that is unknown or has not answered yet. A dead one has no `answers`.
+  // Returns the round-trip time and the number of answered pings for the node `id`. The record is
+  // empty if the node is unknown or has not answered yet. `answers` is reset to 0 when a node dies.
   PingRecord pings_of(std::string_view id) const;
-  // Pings a living node out of turn, at most every 50 ms. Its silence raises no suspicion.
+  // Sends an extra ping to the live node `id`, outside the regular probes, at most every 50 ms. If
+  // this ping goes unanswered, the node is not suspected for that.
   void ping(Instant now, std::string_view id);
-  // Call when any authenticated packet arrives from the node `id`. This excuses a few unanswered
-  // probes, but a node that never answers is still suspected.
+  // Call when any authenticated packet arrives from the node `id`. While such packets arrive, a few
+  // failed probes of that node are ignored. A node that never answers a probe is still suspected.
   void on_heard(Instant now, std::string_view id);
-  // Says goodbye to a few nodes, which tell the others. Nothing is sent or heard after.
+  // Announces to a few nodes that this node is leaving, and they tell the others. Afterwards, this
+  // object sends nothing and ignores all packets.
   void leave(Instant now, std::uint64_t random);
 
   Instant next_wakeup() const;
@@ -146,7 +150,8 @@ class Gossip {
   // gossip.cpp
   Instant timers() const;
   void forgive(Duration late);
-  // If `about` is set, its record is added first, ahead of the queued news.
+  // Sends a packet, filled up with the records that are queued for spreading. If `about` is set,
+  // that node's record comes first.
   void send(std::string_view to, const GossipHead& head, const GossipNode* about = nullptr,
             std::string_view to_id = {});
   void tell_due_news(Instant now);
@@ -185,7 +190,9 @@ class Gossip {
   void suspect(Instant now, GossipNode& node, const std::vector<std::string>& accusers);
   void check_suspects(Instant now);
   void declare(Instant now, GossipNode& node, NodeStatus status);
-  // Returns our entry for `sender` if the sender needs to refute it; otherwise null.
+  // Returns our entry for `sender` if that entry is wrong, for example because it says that the
+  // sender is dead. The sender must then see the entry, so that it can refute it. Otherwise returns
+  // null.
   const GossipNode* misbelief(const NodeRecord& sender) const;
 
   // gossip_news.cpp: this node
@@ -229,7 +236,7 @@ class Gossip {
   Duration since_1970_;  // see set_day(); 0 if unknown
 
   Instant next_probe_, next_meet_, next_pull_, next_forget_;
-  Instant told_news_;  // when news were pushed last
+  Instant told_news_;  // when changed records were last pushed to other nodes
   bool news_due_ = false;
 
   std::vector<GossipProbe> probes_;
@@ -245,7 +252,8 @@ class Gossip {
   std::optional<GossipContest> contest_;
   Instant silent_until_{-1};      // this node is silent until then, because its id is taken
   std::uint64_t rival_boot_ = 0;  // the boot id of the last other process seen with our id
-  unsigned rival_rounds_ = 0;     // how often we raised our incarnation above that process's
+  // How often this node has raised its incarnation to outbid the process `rival_boot_`.
+  unsigned rival_rounds_ = 0;
   std::uint64_t reported_boot_ = 0;
   Instant reported_{-1};
 };

@@ -1,4 +1,5 @@
-// Gossip's records: what this node believes of others and of itself, and how it fetches the rest.
+// Merges the records that gossip brings about other nodes and about this node, and fetches missing
+// records page by page.
 #include <algorithm>
 #include <cmath>
 #include <limits>
@@ -12,13 +13,15 @@
 namespace azimuth {
 namespace {
 
-// A suspect has time to be told and to refute, also when a few packets are lost.
+// A suspicion lasts for at least this many round trips. The suspect thus has time to learn of the
+// suspicion and to refute it, even if a few packets are lost.
 constexpr unsigned kSuspicionTrips = 4;
 // The flags that describe a node's release. Older releases drop them when they forward a record.
 constexpr bool NodeRecord::*kReleaseFlags[] = {
     &NodeRecord::knows_regions, &NodeRecord::marks_cursors, &NodeRecord::answers_probes};
 
-// A node that has been in contact with others for this long assumes that it had its id first.
+// If two nodes have the same id, a node that has been in contact with the cluster for this long
+// assumes that it had the id first.
 constexpr Duration kEstablished = seconds(2);
 constexpr Duration kSilence = seconds(3);
 constexpr unsigned kRivalRoundsMax = 3;
@@ -29,7 +32,8 @@ constexpr unsigned kAskedMax = 5;
 // Once this node has joined, the interval between attempts to reach seeds grows by this factor.
 constexpr std::int64_t kSeedPatience = 5;
 
-// Copies the fields that a release without `answers_probes` drops. Returns true if `to` has
+// Copies the fields that describe a node's health. They need special care, because an older release
+// (one without `answers_probes`) drops them when it forwards a record. Returns true if `to` has
 // changed.
 bool copy_condition(const NodeRecord& from, NodeRecord& to) {
   const auto condition = [](auto& of) {
@@ -76,7 +80,8 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
     node->record.offset = record.offset;
     if (record.version == known.version && record.address == known.address) {
       node->record.listing = record.listing;
-      node->record.diverged = record.diverged;  // an older release drops these, too
+      // An older release also drops `diverged` and `needs` from the records that it forwards.
+      node->record.diverged = record.diverged;
       node->record.needs = record.needs;
       if (copy_condition(record, node->record)) emit(News::kUpdated, record.id);
     }
@@ -89,9 +94,10 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
   if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes_.enqueue(*node);
 }
 
-// After a partition, each region believes the other one dead. So if another region reports the
-// death of a member that is alive in our region, forward the report to that member to refute.
-// Returns true in that case, and the caller must then ignore the report.
+// Handles the record `said`, which came from another region. After a partition, each region
+// believes the other one dead. So `said` may report the death of a member of our region that we
+// know to be alive. In that case, this function forwards the report to that member, so that it can
+// refute it, and returns true. The caller must then ignore the report.
 bool Gossip::tell_accused(const NodeRecord& said) {
   const GossipNode* node = said.status == NodeStatus::kDead ? nodes_.find(said.id) : nullptr;
   if (node == nullptr || !said.member || remote(said) ||
@@ -174,7 +180,8 @@ void Gossip::suspect(Instant now, GossipNode& node, const std::vector<std::strin
 }
 
 void Gossip::check_suspects(Instant now) {
-  const std::vector<GossipNode*> suspects = nodes_.suspects();  // declaring changes the list
+  // Iterate over a copy, because declare() removes nodes from the list.
+  const std::vector<GossipNode*> suspects = nodes_.suspects();
   for (GossipNode* node : suspects) {
     Suspicion& suspicion = *node->suspicion;
     if (now >= suspicion.next_question()) {
@@ -323,14 +330,16 @@ void Gossip::report_namesake(Instant now, const NodeRecord& other, std::string_v
 // empty page ends the list. A joining node fetches all pages at once. The periodic sync fetches one
 // page every few seconds from a random node, so its traffic does not grow with the cluster.
 
-// Requests the records of one unmet seed or dead node, to join or to heal a partition.
+// Requests all records from one node that this node has no contact with: a seed, or a node that is
+// believed dead. This is how a node joins the cluster, and how a partition heals.
 void Gossip::meet(Instant now) {
   const bool alone = nodes_.live() == 0;
   const bool lost = std::ranges::any_of(nodes_.dead(), [](const GossipNode* node) {
     return node->record.status == NodeStatus::kDead;
   });
-  // A client node that knows no live member must keep trying the seeds. Members that stopped
-  // cleanly do not count as `lost`, and no longer know the client nodes when they restart.
+  // A client node that knows no live member must keep trying the seeds often. If all members have
+  // stopped cleanly, `lost` is false. But after their restart they have forgotten the client nodes,
+  // so it is up to the client node to make contact.
   const bool no_member = !self_.member && std::ranges::none_of(nodes_.all(), [](const auto& each) {
     return each.second.record.lives() && each.second.record.member;
   });
@@ -396,7 +405,8 @@ void Gossip::on_pull(Instant now, std::string_view from, const GossipPacket& pac
     if (!page.add(at->second.record, {})) break;
   }
   outbox_.packets.push_back({std::string(from), page.take()});
-  // A sender that is new to us may know more such nodes, so fetch its records too.
+  // If the sender was unknown to us or believed dead (`stranger`), it may know other nodes that we
+  // are missing. So fetch its records too.
   if (!stranger || pull_) return;
   pull_ = GossipPull{.to = std::string(from), .asked_max = 2, .whole = true, .tell_on = true};
   ask_page(now);

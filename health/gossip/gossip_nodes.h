@@ -25,12 +25,14 @@ namespace azimuth {
 
 struct Suspicion {
   Instant begun;
-  // The earliest deadline. It leaves time for one more ping after the latest confirmation.
+  // The suspect is not declared dead before this time. Each confirmation by another node shortens
+  // the suspicion, so this lower bound leaves time to ping the suspect once more.
   Instant not_before{};
   Duration least, most;
   unsigned wanted = 0;
-  std::vector<std::string> accusers;  // all but the first count as confirmations
-  unsigned asked = 0;                 // how many pings next_question() has triggered
+  // The ids of the nodes that suspect the node. Each one after the first is a confirmation.
+  std::vector<std::string> accusers;
+  unsigned asked = 0;  // how many pings next_question() has triggered
 
   Instant deadline() const;
   // When to ping the suspect again, in case this node has missed its refutation. The pings are due
@@ -42,13 +44,15 @@ struct Suspicion {
 
 struct GossipNode {
   NodeRecord record;
-  Instant since;       // when the node got its current status
-  Instant heard{-1};   // when any packet last arrived from the node
-  Instant told{-1};    // when the node was last sent a record of itself to refute
+  Instant since;      // when the node got its current status
+  Instant heard{-1};  // when any packet last arrived from the node
+  // When we last sent the node our outdated record of it, so that it can refute that record.
+  Instant told{-1};
   Instant pinged{-1};  // when the node was last pinged outside the probe order
   PingRecord pings;
   ClockSight clock;
-  unsigned excused = 0;  // failed probes in a row that were ignored because of `heard`
+  // How many failed probes in a row were ignored because other packets arrived from the node.
+  unsigned excused = 0;
   std::optional<Suspicion> suspicion;  // while kSuspect
 
   std::vector<std::string> accusers() const {
@@ -58,7 +62,8 @@ struct GossipNode {
  private:
   friend class GossipNodes;
   unsigned sends_ = 0;
-  std::uint64_t queued_ = 0;  // its place in the queue; 0: not in it
+  // The sequence number of the node's entry in the queue of records to spread; 0 if not queued.
+  std::uint64_t queued_ = 0;
 };
 
 // SplitMix64. It is good enough to spread load, and is not used for secrets.

@@ -93,8 +93,8 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   // Any cause is accepted, so that a later release can add one.
   codec.byte(m.impairment.percent, 100), codec.byte(m.impairment.cause, UINT8_MAX);
   codec(m.impairment.avoided), codec.byte(m.slow_save_tenths, UINT8_MAX);
-  // `lossless_from` takes up to ten bytes of the space reserved for names. Omit it if the names are
-  // too long.
+  // A record's size limit has no room of its own for `lossless_from`, which takes up to ten bytes.
+  // So the field is sent only if the four names leave ten bytes of their maximum length unused.
   const std::size_t names = m.id.size() + m.zone.size() + m.region.size() + m.leader.size();
   if (codec.more(m.lossless_from != 0 && names + 10 <= 4 * kNameBytesMax)) codec(m.lossless_from);
 }

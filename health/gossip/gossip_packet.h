@@ -1,4 +1,4 @@
-// What gossip says on the wire: one packet, one datagram.
+// The wire format of gossip. Each packet is sent as one datagram.
 //
 //   version u8 | kind u8 | block: head | block: the sender's record | item ...   to the end
 //   item = block: (block: record | number of accusers | their ids)
@@ -6,9 +6,10 @@
 // Each block carries its length, so that a newer release may append fields; an older one skips
 // them. Numbers, texts and blocks: health/base/wire.h.
 //
-// Invariants: every packet carries its sender's own record, whole and fresh: whoever hears from a
-// node knows what it says of itself. No packet exceeds kGossipPacketBytesMax. What decodes is
-// within all bounds, and its texts, but for the listing, are printable ASCII without spaces. Pure.
+// Invariants: every packet carries its sender's complete, current record, so any packet brings the
+// receiver up to date on the sender. No packet exceeds kGossipPacketBytesMax. In a packet that
+// decodes successfully, every field is within its size limit. All texts except NodeRecord::listing
+// are printable ASCII without spaces. Pure.
 #pragma once
 
 #include <cstdint>
@@ -24,10 +25,10 @@ namespace azimuth {
 
 enum class GossipKind : std::uint8_t {
   kPing = 1,         // asks for a kAck
-  kPingRequest = 2,  // ask `target` at `address` for me
-  kAck = 3,          // `target` lives
-  kNack = 4,         // `target` has not answered me yet, but I am here
-  kPull = 5,         // send me the records that follow `target` in the order of ids
+  kPingRequest = 2,  // asks the receiver to ping `target` at `address` on the sender's behalf
+  kAck = 3,          // reports that `target` has answered a ping
+  kNack = 4,         // answers kPingRequest: `target` has not answered the sender's ping yet
+  kPull = 5,         // asks for the records whose ids sort after `target`
   kPage = 6,         // answers kPull; an empty page means that no records follow
   kNews = 7,         // only carries records, and needs no answer
 };

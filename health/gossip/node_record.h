@@ -28,15 +28,19 @@ struct NodeRecord {
   bool readable = false;      // a replica that is in sync: may serve reads
   bool counts_reads = false;  // its Redis evicts the least-read keys (LocalRedis)
   bool hasty = false;         // its clock is ahead of the primary's, so keys expire too early there
-  bool shares_config = false;   // its release keeps users and settings alike (health/config)
-  bool outdated = false;        // its Redis may lack the cluster's latest users, and is not read
-  bool users_alike = false;     // the leader has found its Redis's users to be the primary's
+  bool shares_config = false;  // its release syncs ACL users and settings (health/config)
+  // Its Redis may lack the cluster's latest ACL users, so no reads are sent there.
+  bool outdated = false;
+  // The leader has verified that this node's Redis has the same ACL users as the primary.
+  bool users_alike = false;
   bool direct_clients = false;  // clients bypass azimuth to use its Redis (direct_clients.h)
   bool sentinels = false;       // Sentinels are connected to its Redis
   bool members_differ = false;  // it leads, and has found members with other users or settings
   bool can_leave = false;       // its release supports `azimuth leave` (leave.h)
   bool has_left = false;        // its cluster was dissolved
-  bool forwards = false;        // there is no cluster yet, and it passes requests on to the source
+  // No cluster exists yet, and the node forwards requests to the external Redis that the cluster is
+  // going to take over from (health/operations/takeover.h).
+  bool forwards = false;
   std::uint32_t bootstrap_expect = 1;
   bool tries_tcp = false;      // its release takes part in the TCP reachability checks
   bool redis_loading = false;  // its Redis is reading its data at this moment
@@ -46,20 +50,24 @@ struct NodeRecord {
   std::string leader;          // the leader of `epoch`, as far as the node knows
   std::string replid;          // the replication id of its Redis
   std::uint64_t offset = 0;    // the replication offset that its Redis has applied
-  // The node's port through which its Redis replicates from the primary of `epoch`; 0 if none.
+  // The port of the node's replication tunnel. Its Redis connects to this port in order to
+  // replicate from the primary of `epoch`. The value is 0 if the node announces no port.
   std::uint16_t replica_port = 0;
-  // Set by a leader, for nodes that save no cluster state. `begin` is the offset at which the
-  // leader's epoch began. `after` is the epoch that it continues, or 0 if there is none.
+  // Only a leader sets these two fields. They are meant for nodes that save no cluster state.
+  // `begin` is the replication offset at which the leader's epoch began. `after` is the earlier
+  // epoch whose data the leader's epoch continues, or 0 if there is none.
   std::uint64_t begin = 0, after = 0;
   std::uint32_t founding = 0;  // the random id of its cluster (GroupState); 0 if none yet
   std::uint32_t release = 0;   // its Redis's version (release_number); 0 if unknown
-  // Where it serves clients (proxy/base/directory.h); opaque to gossip. Together with `address`, at
-  // most kGossipAddressBytesMax.
+  // Says where the node serves clients, in the format of proxy/base/directory.h. Gossip does not
+  // parse this text. `listing` and `address` together have at most kGossipAddressBytesMax bytes.
   std::string listing = {};
   std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
   bool diverged = false;       // its Redis has failed to apply a write (LocalRedis)
   bool was_busy = false;       // its Redis has lately stalled as the primary (LocalRedis)
-  CopyNeeds needs = {};  // set only if its Redis is the primary, has diverged or has few databases
+  // The properties of its Redis that decide whether a full copy can be loaded. They are set only if
+  // that Redis is the primary, has diverged, or has few databases.
+  CopyNeeds needs = {};
   bool answers_probes = false;     // its release has the probes of health/impairment
   bool aof_pending = false;        // no write reaches its append-only file yet (LocalRedis)
   bool needs_checkpoints = false;  // its Redis needs checkpoints (LocalRedis)
@@ -67,7 +75,9 @@ struct NodeRecord {
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
   std::uint8_t slow_save_tenths = 0;
-  std::uint64_t lossless_from = 0;  // if it leads: as in GroupView
+  // Only a leader sets this. It is the epoch since which no change of primary has lost a write
+  // (GroupView::lossless_from).
+  std::uint64_t lossless_from = 0;
 
   unsigned release_major() const { return release >> 8U & 0xFFU; }
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
