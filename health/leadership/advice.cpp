@@ -154,8 +154,9 @@ Reasons Advice::with_safest_advice(const Why& why) const {
   if (!hanging.empty() && core_.hears_majority())
     return instead_of_force({WhyCode::kDiskHangs, hanging});
   if (!loading.empty()) return instead_of_force({WhyCode::kAwaitsLoading, loading});
-  // The awaited nodes run, and only their Redis is down. So the operator can repair or discard the
-  // data at those nodes.
+  // With kAwaitsRedis, the nodes that the election waits for are running, and only their Redis is
+  // down. So advise starting that Redis instead of forcing an election. The operator can repair or
+  // discard its data at that node.
   return why.code == WhyCode::kAwaitsRedis ? why.advising(Remedy::kStartRedis) : why;
 }
 

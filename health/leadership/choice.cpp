@@ -137,14 +137,16 @@ std::string rested_leader(const Question& q) {
   return found.empty() ? "" : found.front();
 }
 
-// Whether the voter's offset or checkpoint accounts for all `quorum` writes that it holds.
+// Whether the voter's data can be compared by position. That needs either a known offset, or a
+// checkpoint from a time when every `quorum` write was covered by one (`checkpoints_from`).
 bool has_position(const Promise& promise) {
   return promise.known || promise.checkpoint >= promise.checkpoints_from;
 }
 
-// Returns rested_leader() if that leader wrote no checkpoints, since only its file is then known to
-// hold every write. The file may have been truncated since, so returns "" if another voter has an
-// intact Redis or a later checkpoint.
+// Returns the last leader if it shut down cleanly, wrote no checkpoints, and has no known offset
+// now. Positions cannot be compared then, but that leader's file should hold every write, so it
+// wins. Otherwise returns "". The result is also "" if another voter has an intact Redis or a later
+// checkpoint, because the leader's file may have been truncated since the shutdown.
 std::string rested_without_checkpoints(const Question& q) {
   std::string leader = rested_leader(q);
   if (leader.empty() || promise_of(q, leader).known) return {};
@@ -171,8 +173,9 @@ std::uint64_t behind(const Question& q, Position position) {
   return known.offset > common ? known.offset - common : 0;
 }
 
-// Whether a Redis that failed to apply a write must be passed over (I15). That requires a healthy
-// Redis that has the write and lags by at most kElectionLagBytesMax.
+// Whether the voter must be passed over because its Redis has failed to apply a write (I15). It is
+// passed over only if a healthy Redis can replace it. That Redis must have the failed write, and
+// lag by at most kElectionLagBytesMax.
 bool is_outdone(const Question& q, const Promise& diverged) {
   const auto has_the_data = [&](const Promise* other) {
     return obeys(other) && other->diverged_at == Position{} && has_data(*other) &&
@@ -182,7 +185,7 @@ bool is_outdone(const Question& q, const Promise& diverged) {
   return diverged.diverged_at != Position{} && !voters_where(q, has_the_data).empty();
 }
 
-// The Redises that answer and may win.
+// Returns the voters that may win: their Redis answers, and is not ruled out by is_outdone().
 Names contenders(const Question& q) {
   return voters_where(
       q, [&](const Promise* promise) { return answers(promise) && !is_outdone(q, *promise); });
@@ -218,9 +221,10 @@ Names uncertain_members(const Question& q) {
   return members;
 }
 
-// Whether a voter that has promised is known to hold every `quorum` write (I3). Each such write is
-// on the last leader, and on copies_for() members. So it is enough that the last leader is intact,
-// or that fewer than copies_for() members are `uncertain`.
+// Whether some voter that has promised is known to hold every `quorum` write (I3). Each `quorum`
+// write is on the last leader, and on copies_for() members in total. So either of two conditions is
+// enough. The last leader's Redis is intact, which means that it has lost no write. Or the
+// `uncertain` members are too few to hold all copies of a write.
 //
 // This also holds across a change of voters. Older writes reach enough new voters before the change
 // (copies_are_there()). Once only the new voters count, every majority knows of the change.
@@ -237,9 +241,11 @@ bool has_all(const Question& q, const Names& uncertain) {
 
 // --- who holds most ------------------------------------------------------------------------------
 
-// Returns a sort key; the highest wins. At equal known positions, a Redis loaded from an AOF wins,
-// since it may hold more. But if `whole`, that extra data includes no `quorum` write. A Redis with
-// a known offset then wins, because it spares the others a full resync.
+// Returns the voter's sort key; the highest key wins. `whole` means that some voter is known to
+// hold every `quorum` write. It decides a tie between a Redis with a known offset and one that was
+// loaded from an AOF, whose position is only a lower bound. Normally the AOF wins, since it may
+// hold more. With `whole`, that extra data includes no `quorum` write, so the known offset wins,
+// which spares the others a full resync.
 auto rank(const Question& q, const std::string& voter, bool whole) {
   const Promise& promise = promise_of(q, voter);
   Position at = holds(promise);
@@ -268,9 +274,10 @@ std::string fullest(const Question& q, bool whole) {
   });
 }
 
-// Picks the winner after a split in which no side had a majority. `best` left the common history
-// last. A voter whose side wrote more wins instead, if it cannot lack a `quorum` write (I3). That
-// is so if fewer members are ahead of it than such a write has copies.
+// Picks the winner after a network split in which no side had a majority. `best` is the voter with
+// the most data from before the split. A voter that took more writes during the split wins instead,
+// provided that it has every `quorum` write (I3). It has them all if the members ahead of it are
+// too few to hold all copies of a `quorum` write.
 std::string with_most_writes(const Question& q, std::string best) {
   const Names whole = voters_where(q, is_whole);
   if (whole.size() < members_of(q)) return best;
@@ -330,9 +337,9 @@ Why cannot_lead(const Question& q, const std::string& best) {
       .advising(Remedy::kForceWithoutUncontrolled);
 }
 
-// Whether a checkpoint covers every `quorum` write beyond `position`. Only the `uncertain` members
-// are checked. A leader that wrote without checkpoints is one of them, unless a candidate is known
-// to hold all of its writes.
+// Whether a checkpoint covers every `quorum` write beyond `position`. It is enough to check the
+// `uncertain` members. If a leader wrote without checkpoints, then either that leader is among
+// them, or some candidate is already known to hold all of its writes.
 bool is_covered_from(const Question& q, Position position, const Names& uncertain) {
   const auto has_gap = [&](const auto& entry) {
     const auto& [voter, promise] = entry;
@@ -342,9 +349,10 @@ bool is_covered_from(const Question& q, Position position, const Names& uncertai
   return std::ranges::none_of(q.promises, has_gap) || defective(Defect::kAnyCheckpointTrusted);
 }
 
-// `winner` died during its promotion, so its file holds only what earlier primaries wrote. Returns
-// whether `best` has all of that. A Redis that has kept running does. One that has restarted may
-// have lost writes, so its position must reach the offset of the winner's snapshot.
+// Whether `best` has all the data in the file of `winner`. `winner` won the previous election but
+// died during its promotion, so its file holds only what earlier primaries wrote. If the Redis of
+// `best` has kept running, it has all of that. If it has restarted, it may have lost writes, so its
+// position must reach the offset of the snapshot that `winner` has loaded.
 bool reaches_file(const Question& q, const std::string& best, const std::string& winner) {
   const Promise& its = promise_of(q, best);
   const Position end{q.forks.back().epoch, promise_of(q, winner).position.offset};
@@ -359,8 +367,9 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
     if (has_position(its) || (best == rested && its.checkpoints_from == kNoLimit)) return {};
   }
   const bool covered = is_covered_from(q, holds(promise_of(q, best)), uncertain);
-  // Data that predates the cluster has no position either, but is no reason to object. Either its
-  // Redis has not restarted, or no leader has ever taken writes.
+  // Data from before the cluster existed also has no position, but contains no `quorum` write, and
+  // must not block the election. The next two statements exclude such data: either no leader has
+  // ever taken writes, or the Redis that holds the data has not restarted.
   if (q.forks.empty() && holds(promise_of(q, best)) == Position{}) return {};
   Names files =
       voters_where(q, [](const Promise* each) { return is_unplaced(each) && each->restarted; });
@@ -432,8 +441,10 @@ Why doubt_about(const Question& q, const std::string& best, const Names& uncerta
   return why.empty() ? held_by_others(q, best) : why;
 }
 
-// A power cut takes more from some AOFs than from others, so a member without a vote often holds
-// most. If that is the only `doubt` about `best`, that member wins, and later hands over.
+// Handles the objection `doubt` to electing `best`. After a power cut, each AOF has lost a
+// different amount, so a member without a vote often holds the most data. If that is the only
+// objection, that member is asked for a Promise, wins, and later hands over to a voter. Otherwise
+// nobody wins, and `doubt` tells the operator why.
 Choice invite_or_ask_operator(const Question& q, const std::string& best, const Names& uncertain,
                               const Why& doubt) {
   Choice choice = nobody(doubt);
@@ -452,8 +463,9 @@ Choice invite_or_ask_operator(const Question& q, const std::string& best, const 
   return confirms ? Choice{choice.invited, {}} : choice;
 }
 
-// Returns a Choice that waits for the `missing` voters, and for the silent Redis of the `unseen`
-// ones. `best` is the voter that would win if all of them had lost their data.
+// Returns a Choice without a winner, which says whom the election waits for. The `missing` voters
+// have not answered. The `unseen` voters have answered, but their Redis has not. `best` is the
+// voter that would win if both groups had lost their data.
 Choice await(const Question& q, std::string best, const Names& uncertain, const Names& missing,
              const Names& unseen) {
   // Do not suggest `best` without a majority, or if it is empty while absent voters may have data.
@@ -516,7 +528,8 @@ Choice choose_first(const Question& q, const Names& missing) {
     return std::tuple(!promise.reluctant, promise.provenance.use, !promise.priority_zero,
                       reachability(q, member), copied_by(q, member), liking(q, member));
   });
-  // To promote a replica whose primary lives elsewhere would make two primaries of one data set.
+  // If the winner still replicates from a primary outside the cluster, elect nobody. Promoting it
+  // would create a second primary for the same data.
   const Provenance& from = promise_of(q, winner).provenance;
   if (!from.linked) return {winner, {}};
   return nobody({WhyCode::kOutsidePrimary, {winner}, {from.primary}});
@@ -553,7 +566,8 @@ Choice choose(const Question& q) {
   const bool whole = has_all(q, uncertain);
   const std::string best = fullest(q, whole);
   if (majority_promised(q)) {
-    // A majority knows every epoch that had a lease, so absent voters matter only for their data.
+    // A majority has promised, so no absent voter can know of a later leader. Absent voters then
+    // matter only for their data. Do not wait for those whose data is not needed.
     const auto is_not_needed = [&](const std::string& voter) {
       return whole ? is_witness(q, voter) : std::ranges::count(uncertain, voter) == 0;
     };

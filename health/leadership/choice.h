@@ -1,11 +1,13 @@
-// Who wins an election, given what the voters have promised and shown. Free functions.
+// Decides who wins an election, from the data positions that the voters report in their promises.
 //
 // Invariants:
 //   - Nobody wins while a member that answers is known to hold more of the same history, or while
 //     an absent one may alone hold a `quorum` write (I3, I5). README.md says what is known.
-//   - Offsets of two lineages are never compared: all positions come from one fork table.
-//   - Of a split's history only the base counts as its position (splits.md).
-//   - There are two exceptions, and both say so: the first election and an operator's command.
+//   - Offsets of unrelated replication histories are never compared. All positions refer to one
+//     fork table, which lists where each epoch began (group_state.h).
+//   - Writes made without a majority during a network split do not raise a position. Only the
+//     point at which the data left the majority's history counts (splits.md).
+//   - A new cluster's first election and an operator's forced election are exempt from these rules.
 //
 // Pure.
 #pragma once
@@ -38,13 +40,15 @@ struct Question {
   const Electorate& electorate;
   const Promises& promises;
   const std::vector<Fork>& forks;
-  std::string_view preferred;  // wins among equals: the successor of a planned hand-over
-  std::string_view forced;     // the winner that an operator has forced, or empty
+  // The successor of a planned switchover, if any. It wins among voters with equal data.
+  std::string_view preferred;
+  std::string_view forced;  // the winner that an operator has forced, or empty
   bool bootstrap = false;
   Holdings others = {};
   // The voters known to have no Redis. A voter's Promise overrides this list.
   std::vector<std::string> witnesses = {};
-  // Each voter's rank by cluster.prefer, lower is better. It breaks the last tie before the id.
+  // Each voter's rank by cluster.prefer; lower is better. The rank decides only between voters that
+  // are equal in all else. If it is equal too, the lowest id wins.
   std::map<std::string, std::size_t> places = {};
   // For each voter, how many nodes cannot reach it by TCP (0 if not listed). Among voters with
   // equal data, the lowest count wins.
@@ -57,10 +61,12 @@ struct Choice {
   std::string winner;  // empty: nobody yet
   Why why;             // why there is no winner; empty if there is one
   bool whole = false;  // the winner has every `quorum` write, so no more answers are needed
-  // If only absent members block the election: the voter that would win without them. Empty if no
-  // voter has data, if another node may hold more, or if more promises are needed.
+  // The voter that would win if the election stopped waiting for absent members. It is set only if
+  // their absence is the sole obstacle. So it is empty if no voter has data, if another node may
+  // hold more, or if no majority has promised.
   std::string without_absent = {};
-  // A member without a vote that will win if its Promise confirms what it has reported.
+  // A member without a vote that has reported more data than any voter. The caller should ask it
+  // for a Promise. The member wins if its Promise confirms that report.
   std::string invited = {};
 };
 

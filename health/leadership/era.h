@@ -1,8 +1,8 @@
-// An era is a range of epochs. An operator begins a new one by giving up lost voters
-// (lost_voters.md), and no node counts its way from one era into the next.
+// An era is a large range of epochs. A new era begins when an operator declares voters lost for
+// good (lost_voters.md). Ordinary elections never raise the epoch into the next era.
 //
-// The number alone says the era, so positions, tokens, links and gossip need no field for it.
-// 1,457,230,000,000,002 is epoch 2 of the era number 145,723. Pure.
+// The era can be computed from the epoch number, so positions, tokens, links and gossip need no
+// extra field for it. For example, 1,457,230,000,000,002 is epoch 2 of era number 145,723. Pure.
 #pragma once
 
 #include <algorithm>
@@ -10,7 +10,9 @@
 
 namespace azimuth {
 
-inline constexpr std::uint64_t kEraEpochs = 10'000'000'000;  // room for nearly 10,000 splits
+// The number of epochs in an era. Each network split skips many epochs (conf/split_epoch.h), and
+// this leaves room for nearly 10,000 splits.
+inline constexpr std::uint64_t kEraEpochs = 10'000'000'000;
 // No split may begin within this many epochs of an era's end.
 inline constexpr std::uint64_t kEraReserve = kEraEpochs / 100;
 inline constexpr std::uint64_t kSecondEra = 100'000'000'000'000;
@@ -22,15 +24,16 @@ constexpr std::uint64_t era_of(std::uint64_t epoch) noexcept {
   return epoch < kSecondEra ? 0 : epoch - epoch % kEraEpochs;
 }
 
-// Returns the last epoch of the era that contains `epoch`. That epoch never has a leader. A client
-// node reports it to ask for a later era.
+// Returns the last epoch of the era that contains `epoch`. No leader ever has that last epoch, so
+// it serves as a signal: a client node reports it to ask the cluster to move to a later era.
 constexpr std::uint64_t era_end(std::uint64_t epoch) noexcept {
   return std::max(era_of(epoch) + kEraEpochs, kSecondEra) - 1;
 }
 
-// Returns the first epoch of an era later than that of `epoch`. `draw` selects it from the next
-// quarter of the eras left below kExactEpochs, which is 222,000 eras the first time. Two draws that
-// differ by 1 to 999 never select the same era.
+// Returns the first epoch of an era later than that of `epoch`. The pseudo-random number `draw`
+// picks the era. The choice is limited to the first quarter of the eras that remain below
+// kExactEpochs, which is 222,000 eras the first time. Two values of `draw` that differ by 1 to 999
+// never pick the same era.
 constexpr std::uint64_t next_era(std::uint64_t epoch, std::uint64_t draw) noexcept {
   const std::uint64_t first = era_end(epoch) + 1;
   const std::uint64_t left = (kExactEpochs - std::min(first, kExactEpochs)) / kEraEpochs;

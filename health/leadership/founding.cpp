@@ -65,8 +65,9 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
     if (core.settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
-    // Outside a StatefulSet, a member with bootstrap_expect 0 only wants to join. Skip it if it
-    // wants no vote or if this node is a pod. Otherwise the check below reports the mismatch.
+    // A member that is not a pod of this StatefulSet and has bootstrap_expect 0 only wants to join
+    // an existing cluster. It is ignored here in two cases: it wants no vote, or this node is a
+    // pod. In any other case, the next check reports that the two bootstrap_expect settings differ.
     const bool apart = !facts.wants_vote || !core.settings.stateful_set.empty();
     if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
     if (!ordinal && facts.member && facts.bootstrap_expect != core.settings.bootstrap_expect) {

@@ -127,7 +127,7 @@ std::string with_checksum(std::string text) {
   return text;
 }
 
-// The lines between the title and the checksum.
+// Verifies the title line and the checksum of `text`, and returns the lines between them.
 Result<std::vector<std::string_view>> lines_of(std::string_view text, std::string_view title) {
   if (!text.starts_with(title) || text.substr(title.size(), 1) != "\n")
     return damaged("its first line is not '" + std::string(title) + "'");

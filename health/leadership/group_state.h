@@ -28,15 +28,15 @@ struct Fork {
   friend bool operator==(const Fork&, const Fork&) = default;
 };
 
-// The voters of the group, and who was taken out of it. Versions differ by one voter at most
-// (Raft's single-server change), so that any majority of one meets any majority of the next. No
-// node is in both lists.
+// The cluster's voters, and the nodes that were removed from the cluster. No node is in both lists.
+// Consecutive versions differ by at most one voter (Raft's single-server change), so any majority
+// of one version overlaps with any majority of the next.
 struct Electorate {
   std::uint64_t epoch = 0;          // the epoch of the leader that made this version
   std::uint64_t version = 0;        // 0: the group does not exist yet
   std::vector<std::string> voters;  // sorted
-  // Taken out by an operator, and kept out until an operator takes them in again. Sorted; at most
-  // kRemovedMax with kRemovedBytesMax of names.
+  // The nodes that an operator has removed. They stay out until an operator adds them again. The
+  // list is sorted, and has at most kRemovedMax names with at most kRemovedBytesMax bytes in total.
   std::vector<std::string> removed = {};
   // The primary region, if an operator has set one. Only its members should then vote, regardless
   // of cluster.voter. If this is empty, cluster.voter decides.
@@ -47,8 +47,9 @@ struct Electorate {
   bool removes(std::string_view node) const noexcept;
   bool has_room_to_remove(std::string_view node) const;
   bool has_room_for_region(std::string_view name) const;
-  // Returns `removed` in the form that is saved and sent, with "@" + region as an extra name. A
-  // release without regions thus preserves the region. The size limits of `removed` include it.
+  // Returns `removed` in the form that is saved and sent, with "@" + region as an extra name. An
+  // older release that knows no regions takes that name for a removed node, and so preserves it.
+  // The extra name counts towards the size limits of `removed`.
   std::vector<std::string> removed_and_region() const;
   void set_removed_and_region(std::vector<std::string> names);
   // Whether both lists are sorted and share no name, and all names are unique and consist of
@@ -70,17 +71,18 @@ struct SplitState {
   // `led` is true if this node was that leader, and has followed no other node since.
   std::uint64_t accepted = 0;
   bool led = false;
-  // The old fork table, which still describes the local Redis's data. It is kept from the arrival
-  // of a diverging table until Redis is in sync. A restore or an election can also bring such a
-  // table.
+  // The previous fork table. When a new leader's table describes a different history, only the
+  // previous table gives the local Redis's data a position. So it is kept here until Redis has
+  // synced with that leader. Besides a split, a restore or an election can also cause this.
   std::vector<Fork> kept;
   bool wrote = false;  // its Redis has been a primary, and may hold writes to merge
 
   friend bool operator==(const SplitState&, const SplitState&) = default;
 };
 
-// A run of electorate versions that a majority has saved, all with the same leader and voters.
-// Within one history, a version number never stands for two different saved electorates.
+// A range of consecutive electorate versions that a majority has saved, all with the same leader
+// and voters. A cluster never saves two different electorates under one version. So if two nodes
+// have different digests for a version, some data_dir was restored from an old copy.
 struct VersionRange {
   std::uint64_t first = 0, last = 0;
   std::uint32_t digest = 0;  // a hash of the leader's and the voters' ids
@@ -97,17 +99,20 @@ struct Behind {
   friend bool operator==(const Behind&, const Behind&) = default;
 };
 
-// What a node remembers of the others, in a file of its own. A node without that file is as safe as
-// release 0.3.0, which has none. An outdated `behind` or `checkpoints_from` would be unsafe.
+// What a node remembers about the other nodes. It is saved in a separate file, group.members.
+// Losing that file is harmless: the node is then as safe as release 0.3.0, which has no such file.
+// But a file with an outdated `behind` or `checkpoints_from` would be unsafe.
 struct MembersState {
   // Other nodes with a Redis, and witnesses. Sorted; each at most kRememberedMax.
   std::vector<std::string> with_redis = {}, witnesses = {};
   std::vector<Behind> behind = {};           // the lagging voters, if this node led the last epoch
   std::vector<VersionRange> committed = {};  // the latest ranges, oldest first
-  // an upper bound on the length of any live lease granted by this node
+  // An upper bound on the length of any unexpired lease that this node has granted. After a
+  // restart, the node waits at least this long before it votes.
   std::uint32_t lease_ms = 0;
-  // In the epochs that this node has accepted, every `quorum` write beyond this position is covered
-  // by a checkpoint. kNoLimit means that even the latest epoch has no such guarantee.
+  // A checkpoint is a replication position that the primary writes into the data. Every `quorum`
+  // write beyond `checkpoints_from` is covered by one, in the epochs that this node has accepted.
+  // kNoLimit means that this is not guaranteed even for the latest epoch.
   Position checkpoints_from = kNoLimit;
 
   friend bool operator==(const MembersState&, const MembersState&) = default;
@@ -166,8 +171,8 @@ std::optional<Position> position_of(const std::vector<Fork>& forks, std::string_
                                     std::int64_t second_offset);
 std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalRedis& redis);
 
-// The latest of this cluster's checkpoints in the data of `redis`. Nothing if there is none, or if
-// that data may be a backup.
+// Returns the latest of this cluster's checkpoints in the data of `redis`. Returns nullopt if there
+// is none, or if the data may come from a backup whose restore has not completed.
 std::optional<Checkpoint> checkpoint_of(const GroupState& state, const LocalRedis& redis);
 
 // Returns `forks` cut off after the epoch of `from`, with `fork` appended. Without `from`, the
@@ -179,20 +184,25 @@ std::uint64_t digest(const std::vector<Fork>& forks);
 std::uint64_t digest(const std::vector<std::string>& names);
 
 // --- fork tables that end in the epochs of a split (conf/split_epoch.h) --------------------------
-// Invariant: what a split wrote never counts as progress in the majority's history. Elections and
-// followers compare bases, so that no `quorum` write gives way to a split (I3, I5).
+// Invariant: writes made without a majority during a network split never count as progress.
+// Elections and followers compare positions without those writes (base_of()), so a split's data
+// never replaces a `quorum` write (I3, I5).
 
 bool ends_in_split(const std::vector<Fork>& forks);
 
-// The base of `position`: where its history left the last epoch that a majority led. A split that a
-// majority has since continued is part of the majority's history.
+// Returns `position` without the writes made during a split. If `position` lies in the split epochs
+// at the end of `forks`, the result is the point at which that split began. Otherwise it is
+// `position` itself. An earlier split whose data a majority has since taken over counts as ordinary
+// history.
 Position base_of(const std::vector<Fork>& forks, Position position);
 
-// The table that describes the data of `redis`: the leader's, or the one that the node has kept.
+// Returns the fork table that describes the data of `redis`. That is either the leader's table
+// (`state.forks`) or this node's previous one (`state.split.kept`).
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis);
 
-// Returns `forks` up to `from`, with room for forked() to add a split's epoch without dropping the
-// majority's last epoch. Returns nullopt if no room can be made.
+// Returns `forks` cut off after the epoch of `from`, ready for forked() to append a split's epoch.
+// forked() drops the oldest entry of a full table, and that must not be the majority's last epoch.
+// So this function frees another entry if necessary. Returns nullopt if it cannot.
 std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Position from);
 
 }  // namespace azimuth

@@ -113,7 +113,9 @@ void Leadership::move_progress(Instant now) {
   if (!move) return;
   if (!move->event.name.empty()) event(move->event.name, move->event.text, move->event.level);
   if (move->cause == policy::Move::Cause::kCutOff) return stand_aside(now, move->event.text);
-  // A move of the primary region must not stay half done, with voters in both regions.
+  // No client's running request may cancel an urgent hand-over. A hand-over into a new primary
+  // region is urgent, because the region move would otherwise stay half done, with voters in both
+  // regions.
   const bool urgent = move->cause == policy::Move::Cause::kUnreached ||
                       policy::is_outside(core_, core_.settings.node);
   const Transfer plan{.to = move->to, .urgent = urgent};
@@ -300,8 +302,9 @@ std::string Leadership::why_no_hand_over(Instant now) const {
 
 // Returns why the hand-over cannot begin, or "". An empty `plan.to` means the best successor.
 std::string Leadership::begin_hand_over(Instant now, Transfer plan, Need need) {
-  // A request replaces an automatic move whose successor still catches up. An operator's switchover
-  // gives way only to this node's shutdown, which cannot wait for it.
+  // An earlier switchover may still be waiting for its successor to catch up (`catch_up_`). If that
+  // one was automatic, the new request replaces it. If an operator asked for it, only this node's
+  // shutdown replaces it, because a shutdown cannot wait.
   const bool is_operators = catch_up_ && hands_over_for_;
   if (is_operators && (plan.by_hand || !core_.leaving)) return why_no_hand_over(now);
   const auto [to, obstacle] = successors_.choose(now, plan.to, need);

@@ -2,9 +2,10 @@
 // node has one Leadership, a state machine that takes events and returns actions. See README.md.
 //
 // Invariants: an epoch has at most one leader (I1). A promise is saved before it is sent. A leader
-// counts its lease from before it asked (I2). Only the highest position among a majority that has
-// lost no state can win an election (I3, I5). Offsets of unrelated histories are never compared.
-// Pure; owned by the control thread.
+// measures its lease from the time at which it sent the request, not from the answer (I2). An
+// election needs a majority of voters that still have their saved state, and the highest data
+// position among them wins (I3, I5). Offsets of unrelated histories are never compared. Pure; owned
+// by the control thread.
 #pragma once
 
 #include "conf/result.h"
@@ -38,13 +39,15 @@ class Leadership final : public Consensus {
   policy::Names unreached_by(std::string_view node) const override {
     return successors_.unreached_by(node);
   }
-  // Whether datagrams arrive that were sealed with another cluster key.
+  // Reports whether this node is receiving datagrams that were encrypted with another cluster key.
   void on_other_key(Instant now, bool heard);
 
-  // Sets cluster.prefer. A changed list applies even after an operator's switchover.
+  // Sets cluster.prefer. An operator's switchover suspends that setting, but changing the list of
+  // names puts it back into effect.
   void set_preference(Instant now, Preference preference);
   const Preference& preference() const { return core_.settings.prefer; }
-  // While this node leads: why the primary is not where it is preferred. Empty if it is.
+  // At the leader, returns a message that says why the primary has not moved to the member that
+  // cluster.prefer ranks higher. The message is empty if there is no such member.
   const std::string& placing() const { return mover_.placement.why(); }
   // Call when the Redis of `node` is waiting for a full resync from this node. A leader may direct
   // it to another replica instead. Do not send a copy to the nodes in copied_elsewhere().
@@ -66,11 +69,14 @@ class Leadership final : public Consensus {
   // set a primary region.
   bool wants_vote() const;
 
-  // A restore (RestoreProgress). Only a replica that votes and is in sync can begin one.
+  // Begins to restore a backup into the local Redis. RestoreProgress describes the steps. Returns
+  // an error unless this node is a replica that votes and is in sync.
   Outcome begin_restore(Instant now);
-  // The local Redis has loaded the backup under the replication id `replid`, and is to be elected.
+  // Call once the local Redis has loaded the backup, and has the replication id `replid`. This node
+  // then asks the primary to step down in its favour.
   void commit_restore(Instant now, std::string_view replid);
-  // Must follow each begin_restore(). A Redis that was not elected follows the primary again.
+  // Call once for each begin_restore(), whatever the outcome. If this node was not elected, its
+  // Redis replicates from the primary again.
   void end_restore(Instant now);
   RestoreProgress restore_progress(Instant now) const;
 

@@ -60,8 +60,10 @@ void fields(auto& codec, MaybeConst<Provenance> auto& m) {
 namespace {
 
 void promise_fields(auto& codec, auto& m) {
-  // Release 0.4.0 is told that a `hidden_from_older` member does not answer. Also send a made-up
-  // `trouble`, so that its cluster.force_after_ms does not force an election without this member.
+  // Release 0.4.0 cannot compare the data of a `hidden_from_older` member, so the encoding tells it
+  // that the member's Redis does not answer. A made-up `trouble` is sent as well. It keeps a 0.4.0
+  // coordinator from forcing an election without this member after cluster.force_after_ms. A newer
+  // release undoes both changes when it decodes the message.
   constexpr const char* kNewer = "a newer release";
   std::string trouble = m.hidden_from_older && m.trouble.empty() ? kNewer : m.trouble;
   bool alive = m.alive && !m.hidden_from_older;
@@ -72,7 +74,9 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more()) codec(m.copy_format);
   if (codec.more()) codec(m.restarted);
   if (codec.more()) codec(m.hidden_from_older, m.checkpoint);
-  // For an AOF, release 0.4.0 sends an estimate here, which cannot be compared with a checkpoint.
+  // Only release 0.4.0 sets both flags, for a Redis that was loaded from an AOF. It then sends an
+  // estimated position in place of `checkpoint`. The estimate cannot be compared with real
+  // checkpoints, so the decoder discards it.
   [[maybe_unused]] const bool is_older_aof = alive && m.hidden_from_older;
   if constexpr (kDecodes<decltype(codec)>) {
     if (is_older_aof) m.hidden_from_older = false, m.checkpoint = {}, m.restarted = true;
@@ -83,7 +87,8 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more()) codec(m.restored);
   if (codec.more()) codec(m.provenance);
   if (!codec.more()) return;
-  Position estimate;  // only release 0.4.0 fills these in
+  // Only release 0.4.0 fills in `estimate` and `keyless`. They remain to keep the wire format.
+  Position estimate;
   bool keyless = false;
   codec(estimate, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
   codec.list(m.behind, kVotersMax, codec);
@@ -215,7 +220,8 @@ std::string written(const GroupMessage& message) {
   return out.take();
 }
 
-// The sum covers a Promise's node names, its `trouble`, and 190 bytes for its numbers.
+// A Promise must fit into one datagram. The sum is its size without the optional parts: the names
+// of voters and removed nodes, the text `trouble`, and 190 bytes for the numbers.
 static_assert(kVotersMax * (kNameBytesMax + 1) + kRemovedBytesMax + kRemovedMax +
                       kReasonBesideElectorateBytesMax + 190 <=
                   kGroupMessageBytesMax,

@@ -19,25 +19,30 @@
 
 namespace azimuth {
 
-// The leader asks for its lease to be renewed, and says what its followers must know.
+// The leader sends this regularly to ask for a renewal of its lease. It also carries the cluster
+// state that followers need.
 struct Renew {
   std::uint64_t epoch = 0;
   std::uint64_t boot = 0;  // the leader's boot id, so it can ignore answers to an earlier process
-  std::uint64_t asked_ms = 0;  // the leader's clock; comes back in the answer
+  std::uint64_t asked_ms = 0;  // the send time on the leader's clock; the Grant repeats it
   std::uint64_t offset = 0;    // the primary's replication offset
   bool ready = false;  // the leader's Redis is promoted, so its fork table ends in this epoch
-  std::uint64_t readmitted = 0;  // the receiver's boot id if it may vote again, or 0
+  // Lets a voter that had lost its saved state vote again. The field then holds that voter's boot
+  // id, and is otherwise 0.
+  std::uint64_t readmitted = 0;
   // `electorate` and `forks` are left empty if the receiver is known to have them already.
   Electorate electorate;
   std::vector<Fork> forks;
-  std::uint64_t quorum_copies = 0;  // as the leader's view says
+  std::uint64_t quorum_copies = 0;  // the number of copies that a `quorum` write needs
   // Tells the receiver to replicate from `source`, or from the leader if that is empty
   // (tunnel_tree.h). `source_version` rises with each such order, and is 0 if there is no order.
   std::uint64_t source_version = 0;
   std::string source;
   std::uint32_t founding = 0;  // the cluster's random id (GroupState::founding), in all messages
   bool restored = false;       // `forks` begins with a backup that an operator is restoring
-  Position counted_to = {};    // the receiver's Behind::counted_to; {} if it is not lagging
+  // If the receiver lags, the position beyond which no `quorum` write relies on its copy
+  // (Behind::counted_to). Otherwise {}.
+  Position counted_to = {};
   std::vector<VersionRange> committed = {};  // as in MembersState; omitted if it does not fit
   Position checkpoints_from = kNoLimit;      // as in MembersState
   std::uint64_t lossless_from = 0;           // as in GroupView
@@ -54,10 +59,11 @@ struct Grant {
   std::uint64_t leader_boot = 0;
   std::uint64_t asked_ms = 0;
   bool granted = false;    // false if the sender cannot vote, since it has no state yet or lost it
-  bool forgetful = false;  // was a voter and has lost its state: waits to be readmitted
+  bool forgetful = false;  // the sender has lost its saved state, and waits to vote again
   std::uint64_t boot = 0;
   bool has_redis = false;
-  bool in_sync = false;      // its first sync of this epoch is over, and it counts as a copy
+  // The sender's Redis has synced with this epoch's primary, and counts for `quorum` writes.
+  bool in_sync = false;
   bool intact = false;       // its Redis holds all that it ever acknowledged
   std::uint64_t offset = 0;  // the replication offset; belongs to this epoch if `in_sync`
   std::uint64_t electorate_epoch = 0, electorate_version = 0;
@@ -74,14 +80,14 @@ struct Grant {
   std::uint64_t copies_broken = 0;
   std::uint32_t copy_format = 0;    // the snapshot format of its Redis (server_release.h)
   std::uint32_t prefer_digest = 0;  // a hash of the sender's cluster.prefer setting
-  bool reluctant = false;           // see kReluctantText
+  bool reluctant = false;           // the sender asks not to lead; kReluctantText lists why
   std::uint32_t lease_ms = 0;       // how long the grant lasts; 0: an older release does not say
   bool priority_zero = false;       // its Redis has replica-priority 0
 
   friend bool operator==(const Grant&, const Grant&) = default;
 };
 
-// A Renew came too late: another epoch has been promised.
+// Rejects a Renew, because the sender has already promised a later epoch.
 struct Refuse {
   std::uint64_t epoch = 0;  // the epoch of the refused Renew
   std::uint64_t promised = 0;
@@ -92,8 +98,9 @@ struct Refuse {
 // Asks whether the receiver still honours a leader's lease. A Probe changes no state. Client nodes
 // send it to learn why there is no leader.
 struct Probe {
-  std::uint64_t epoch = 0;     // the latest epoch that the sender knows
-  std::uint64_t released = 0;  // the epoch that the asker itself led and does not lead any more
+  std::uint64_t epoch = 0;  // the latest epoch that the sender knows
+  // If the sender was the leader and has given up its lease, the epoch of that lease; otherwise 0.
+  std::uint64_t released = 0;
 
   friend bool operator==(const Probe&, const Probe&) = default;
 };
@@ -108,14 +115,16 @@ struct ProbeReply {
   // True if the sender's Redis may hold cluster data at an unknown position, because it does not
   // answer or has lost its replication id.
   bool unplaced = false;
-  std::string why;         // for an asker without a vote: why there is no leader
+  // Why there is no leader. It is filled in only if the Probe came from a node without a vote.
+  std::string why;
   bool forgetful = false;  // it has lost its state, and promises nothing
   std::uint32_t founding = 0;
   bool restarted = false;             // as in Promise
   Position leader_at = {};            // as in Promise
   std::uint64_t leader_heard_ms = 0;  // the age of `leader_at`
-  // The latest checkpoint in the sender's Redis. If Redis has neither a checkpoint nor keys, its
-  // position is sent here instead of in `position`.
+  // A lower bound on the position of the sender's data, normally the latest checkpoint in its
+  // Redis. A Redis with neither a checkpoint nor keys reports its position here, and leaves
+  // `position` empty.
   Position at_least = {};
   std::string why_codes = {};  // `why` as encode_reasons() writes it; older releases send none
 
@@ -130,7 +139,8 @@ struct Prepare {
   bool bootstrap = false;      // there is no group yet: `electorate` is the one proposed
   Electorate electorate;       // the voters as the coordinator knows them
   std::uint32_t founding = 0;
-  std::uint32_t round = 0;  // how often the ballot was repeated in this epoch, for a slow disk
+  // How often the coordinator has repeated the ballot in this epoch, as it does for a slow disk.
+  std::uint32_t round = 0;
 
   friend bool operator==(const Prepare&, const Prepare&) = default;
 };
@@ -139,25 +149,35 @@ struct Promise {
   std::uint64_t epoch = 0;
   bool has_redis = false;
   bool alive = false;
-  bool empty = false;     // Redis has no keys, and nothing shows that clients deleted them
-  bool intact = false;    // Redis has lost no acknowledged write, and `position` is final
-  bool known = false;     // Redis's replication id is in the fork table
-  Position position;      // where its history ends; unless `known`, only a snapshot's offset
+  // Redis has no keys, and may have lost them. This is false if clients are known to have deleted
+  // all keys.
+  bool empty = false;
+  bool intact = false;  // Redis has lost no acknowledged write, and `position` is final
+  bool known = false;   // Redis's replication id is in the fork table
+  // The position at which Redis's data ends. If `known` is false, the epoch is 0, and the offset is
+  // that of the snapshot that Redis has loaded, if any.
+  Position position;
   std::uint64_t led = 0;  // equals `accepted` if the sender led that epoch; otherwise 0
   std::uint64_t accepted = 0;
-  std::string trouble;            // why its Redis cannot be the primary; its data is still compared
-  bool rested = false;            // the sender shut down cleanly as the leader of the epoch `led`
-  bool reluctant = false;         // as in Grant, or it is impaired, or about to leave
+  // Why the sender's Redis cannot be the primary, or empty. Its data counts in the election anyway.
+  std::string trouble;
+  bool rested = false;  // the sender shut down cleanly as the leader of the epoch `led`
+  // The sender asks not to be elected, because it is impaired, is shutting down, or has one of the
+  // reasons in kReluctantText.
+  bool reluctant = false;
   Position leader_at;             // the epoch and offset that a leader last reported to the sender
   Electorate electorate;          // set only if it is newer than the coordinator's
   std::uint32_t copy_format = 0;  // as in Grant
-  bool restarted = false;  // its Redis has restarted and not synced, so it has only its files' data
-  // True if release 0.4.0 could not compare this member's data. The encoding then tells that
-  // release that the member's Redis does not answer.
+  // The sender's Redis has restarted and not synced since, so it has only the data from its disk.
+  bool restarted = false;
+  // True if the sender's data has no known offset, so that a coordinator of release 0.4.0 could not
+  // compare it with other members' data. The message is then encoded so that release 0.4.0 reads it
+  // as "Redis does not answer", while newer releases see the real state.
   bool hidden_from_older = false;
   // If `known` is false: the latest checkpoint in Redis, which is a lower bound of its position.
   Position checkpoint;
-  // If the data ends in a split: 1 + the number of bytes written after `position`. Otherwise 0.
+  // Measures the writes that Redis took during a network split, which `position` leaves out. The
+  // value is their size in bytes plus 1. It is 0 if the data does not end in a split's epoch.
   std::uint64_t apart = 0;
   bool restored = false;            // its Redis holds a backup that an operator is restoring
   Provenance provenance = {};       // where Redis's data came from; set only before the node joins
@@ -168,8 +188,10 @@ struct Promise {
   // write relies on that Redis (I15).
   Position diverged_at = {};
   bool priority_zero = false;  // as in Grant
-  std::uint64_t boot = 0;      // the sender's boot id; 0 if it did not fit, or from release 0.4.0
-  std::uint32_t round = 0;     // repeats Prepare::round
+  // The sender's boot id. It is 0 if the datagram had no room for it, or if the sender runs release
+  // 0.4.0.
+  std::uint64_t boot = 0;
+  std::uint32_t round = 0;               // repeats Prepare::round
   Position checkpoints_from = kNoLimit;  // as in MembersState
 
   friend bool operator==(const Promise&, const Promise&) = default;
@@ -177,10 +199,10 @@ struct Promise {
 
 enum class RejectReason : std::uint8_t {
   kPromised,    // the voter has promised this epoch to another coordinator, or a later epoch
-  kLease,       // another leader's lease lives
-  kWaiting,     // has just started, and may have granted a lease that it forgot
-  kForgetful,   // has lost its state
-  kOtherGroup,  // belongs to a group already, or to none yet
+  kLease,       // the voter still honours another leader's lease
+  kWaiting,     // the voter has just started, and may have forgotten a lease that it granted
+  kForgetful,   // the voter has lost its saved state
+  kOtherGroup,  // a new cluster's ballot omits the voter, or the voter is in a cluster already
   kNotReady,    // its Redis has not answered yet
 };
 
@@ -200,7 +222,7 @@ struct Elected {
   bool forced = false;
   Electorate electorate;
   std::uint32_t founding = 0;
-  bool by_hand = false;    // an operator's switchover: cluster.prefer is not to undo it
+  bool by_hand = false;    // an operator chose the winner, so cluster.prefer must not undo it
   std::uint64_t boot = 0;  // the winner's Promise::boot; always 0 if release 0.4.0 coordinates
   std::uint64_t lossless_from = 0;  // as in GroupView
 
@@ -221,12 +243,13 @@ struct Wish {
   // kRemove removes `node` from the cluster, and kAdd lets it back in. kRestore asks to elect the
   // sender, which has loaded a backup (RestoreProgress).
   //
-  // kMove makes `node` the primary region. kMoveToFewer does so even if fewer members vote then.
-  // Both are done once a majority has saved the region. kAwaitMove is done once the votes and the
-  // primary have moved there. kResetRegion lets cluster.voter decide again.
+  // For kMove, `node` names a region, which becomes the primary region. kMoveToFewer is the same,
+  // but is allowed even if it leaves fewer voters. Both are done once a majority has saved the
+  // region's name. kAwaitMove is done once the votes and the primary have moved to the region.
+  // kResetRegion clears the primary region, so that cluster.voter decides again who votes.
   //
-  // kLose previews giving up the nodes or regions listed in `node`, separated by spaces.
-  // kLoseConfirmed gives them up. These two are handled locally, and are never sent.
+  // kLoseConfirmed declares nodes or regions lost for good. `node` lists their names, separated by
+  // spaces. kLose is a dry run of the same. These two are handled locally, and are never sent.
   enum class Kind : std::uint8_t {
     kSwitchOver,
     kForce,
@@ -258,7 +281,7 @@ enum class WishStanding : std::uint8_t {
   kDone,     // a majority has saved the change
   kRefused,  // for the reason that the text says; nothing was changed
   kAlready,  // the requested state already held, so nothing was changed
-  kNotYet,   // nobody can say at this moment: ask again
+  kNotYet,   // the command cannot be decided yet, so the caller should resend it
 };
 
 // The prefix of the answer to a Wish::Kind::kLose that passes all checks. The preview follows it.
@@ -288,7 +311,8 @@ struct HasApplied {
   friend bool operator==(const HasApplied&, const HasApplied&) = default;
 };
 
-// A voter on a side without a majority offers to lead it.
+// During a network split, a voter that cannot reach a majority offers to lead the nodes on its
+// side.
 struct Claim {
   std::uint64_t promised = 0;
   Position base;             // where the sender's data left the majority's history (splits.md)
@@ -299,8 +323,8 @@ struct Claim {
   friend bool operator==(const Claim&, const Claim&) = default;
 };
 
-// The Renew of a split's epoch. It is a kind of its own, so that an older release cannot take it
-// for a majority's.
+// The Renew of a leader that has no majority during a network split. It is a separate message type,
+// so that an older release cannot mistake the sender for a leader with a majority.
 struct SplitRenew {
   Renew renew;
 
@@ -317,7 +341,7 @@ struct Unreached {
 // Asks the primary for its offset. The sender uses the answer to learn how stale its local Redis is
 // (proxy/group/replication/proofs.h).
 struct AskOffset {
-  std::uint64_t asked_ms = 0;  // the member's clock; comes back in the answer
+  std::uint64_t asked_ms = 0;  // the send time on the sender's clock; HasOffset repeats it
 
   friend bool operator==(const AskOffset&, const AskOffset&) = default;
 };
@@ -330,7 +354,8 @@ struct HasOffset {
   friend bool operator==(const HasOffset&, const HasOffset&) = default;
 };
 
-// An operator has given up the voters that the receiver knows (lost_voters.md).
+// Tells the receiver that its list of voters is obsolete. An operator has declared voters lost, and
+// `electorate` has the new ones (lost_voters.md).
 struct NewEra {
   Electorate electorate;
   std::uint32_t founding = 0;

@@ -44,7 +44,7 @@ struct LeadershipSettings {
   std::string stateful_set = {};  // this pod's StatefulSet; empty if there is none
 };
 
-// What a pod knows of the size of its StatefulSet. 0: not known.
+// The size of the Kubernetes StatefulSet, as far as this pod knows it. A value of 0 means unknown.
 struct PodCount {
   std::uint32_t replicas = 0;
   std::uint32_t founders = 0;  // a new cluster is created by pods 0 to `founders` - 1
@@ -52,8 +52,8 @@ struct PodCount {
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
 
-// A save counts as hung after this long, unless the disk is known to be that slow. The node then
-// neither votes nor leads.
+// A save of the state counts as hung after this long. A disk that is already known to be slow gets
+// more time. While a save hangs, the node neither votes nor leads.
 inline constexpr Duration kSaveHangs = seconds(5);
 
 // What gossip knows of another node of the cluster.
@@ -109,20 +109,20 @@ struct GroupView {
   friend bool operator==(const GroupView&, const GroupView&) = default;
 };
 
-// A restore, as leadership sees it. A replica loads the file while the primary keeps the old data,
-// and is then elected in place of the primary. Its Redis has a replication id that no fork table
-// knows, so its epoch begins a new history: the other members take full copies, nothing is merged,
-// and sessions are told of a loss.
+// The progress of restoring a backup. A replica loads the backup while the primary keeps the old
+// data. The replica is then elected in place of the primary. Its Redis has a replication id that no
+// earlier epoch had, so the new epoch begins a new history. The other members take full copies, no
+// old writes are merged, and client sessions are told that writes were lost.
 //
 //   kFencing -> kFenced -> (the caller loads the file) -> kAsking -> kSpreading -> kDone
 //
-// Invariants: from begin_restore() until it leads, this Redis follows nobody. Only a forced ballot
-// elects the file, also after a failure or a restart (GroupState::restoring), and a restore's
-// ballot elects no Redis that has lost the file.
+// Invariants: from begin_restore() until it leads, the restoring Redis replicates from nobody. A
+// Redis that holds the backup can win only a forced election, even after a failure or a restart
+// (GroupState::restoring). The restore's own election fails if that Redis has lost the backup.
 struct RestoreProgress {
   enum class Stage : std::uint8_t {
     kFencing,    // Redis may still follow the primary
-    kFenced,     // Redis may be given other data
+    kFenced,     // Redis has stopped replicating, so the caller may load the backup
     kAsking,     // the primary is asked to step down
     kSpreading,  // this node has been elected, and the others copy its data
     kDone,       // every member that answers has the data

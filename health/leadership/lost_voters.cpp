@@ -1,5 +1,6 @@
-// An operator gives up voters that are lost for good, and the survivors go on in a new era. The
-// protocol: lost_voters.md.
+// Checks an operator's command to declare voters lost for good, and picks new voters among the
+// surviving nodes. The survivors then continue in a new era, a later range of epochs (era.h).
+// lost_voters.md describes the protocol.
 #include <algorithm>
 #include <tuple>
 
@@ -13,7 +14,8 @@ namespace {
 // How long to wait for the survivors' answers: twice the longest supported round trip.
 constexpr Duration kSurveyTakes = milliseconds(1200);
 
-// What a survivor's Redis is worth as the new primary; higher is better.
+// How suitable a surviving node's data is for the new primary; higher is better. kSilent means that
+// its Redis does not answer, and kPlaced that the data has a known position.
 enum class Stock : std::uint8_t { kSilent, kEmpty, kOfUnknownAge, kPlaced };
 
 Stock stock_of(const ProbeReply& reply) {

@@ -133,8 +133,9 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
         "there is no room to record it: it takes a name of at most 63 bytes, or `azimuth member "
         "add NODE` to forget a node that was removed and is gone for good");
   }
-  // Count the members that vote now. Cap the count at the primary region's size, because two
-  // regions vote while an earlier move is unfinished.
+  // Count the members that vote now, to see whether the move would leave fewer. During an
+  // unfinished earlier move, two regions vote, which inflates the count. So cap it at the number of
+  // members in the current primary region.
   const std::size_t before =
       std::min(present.voters.size() - core.witnesses_of(present).size(),
                present.region.empty() ? kVotersMax : members_in(core, present.region).size());
@@ -234,7 +235,8 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
       const bool fit =
           !facts.member || (known.grant && known.grant->in_sync && known.grant->intact);
       if (!heard || !fit || full) continue;
-      // Do not propose a lagging second voter, because `quorum` writes would at once wait for it.
+      // While a `quorum` write needs only one copy, do not propose a lagging member. The proposal
+      // would raise that number to two at once, and all `quorum` writes would wait for the member.
       const bool lags =
           facts.member && known.grant->offset + kHandOverLagBytesMax < core.redis.offset;
       if (lags && core.quorum_copies() == 1) continue;
@@ -303,7 +305,8 @@ Names voters_outside(const Core& core) {
   return voters;
 }
 
-// The primary region's non-voters, dead or alive. Empty if there is no room for another voter.
+// Returns the members of the primary region that have no vote yet, including dead ones. The list is
+// empty if there are kVotersMax voters, and none outside the region can give up its vote.
 Names awaiting_votes(const Core& core) {
   Names can_make_room = voters_outside(core);
   std::erase(can_make_room, core.settings.node);

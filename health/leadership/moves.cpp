@@ -35,7 +35,8 @@ constexpr Duration kAllHaveTried = seconds(3);
 // On a lossy path, several connection attempts in a row can fail by chance. A node must then report
 // the primary unreachable for this long before the primary moves.
 constexpr Duration kNoLongerChance = seconds(20);
-// A path counts as lossy if this many Renews went unanswered since the first such report.
+// The path to a node counts as lossy once this many Renews have gone unanswered since the node
+// first reported the primary unreachable.
 constexpr std::int64_t kLossyFromRenewals = 3;
 // An impaired primary steps down if no healthy member has applied any of its writes for this long.
 constexpr Duration kReplicationStands = seconds(5);
@@ -70,7 +71,8 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // If an unreachable primary has already tried a hand-over, it may step down without a pause.
+  // If a hand-over away from an unreachable primary has failed, stepping down is the second half of
+  // the same attempt. So it does not wait for the back-off between attempts.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -124,8 +126,9 @@ std::optional<Move> Mover::unreached_move(Instant now, const Names& missing) con
   return std::nullopt;
 }
 
-// An impaired primary hands over to a member that is well (I17). It steps down, and so leaves its
-// last writes to be merged, only if its writes reach no such member any more.
+// An impaired primary (slow to reach, or losing packets) hands over to a healthy member (I17). If
+// its writes no longer reach any healthy member, no successor can catch up, so it steps down
+// instead. Its unreplicated writes must then be merged into the new primary later.
 std::optional<Move> Mover::impaired_move(Instant now) const {
   if (!core_.impaired) return std::nullopt;
   Names well = core_.other_voters();
@@ -147,8 +150,9 @@ std::optional<Move> Mover::impaired_move(Instant now) const {
   }
   const Successors::Need need = Successors::Need::kWell;
   const std::string to = successors_.best(now, need, Successors::Lag::kAllowed).node;
-  // If the successor too was impaired of late, the trouble may be the load, which follows the
-  // primary. So each such move waits longer than the one before, from 7.5 s up to four minutes.
+  // If the successor was recently impaired too, the cause may be the clients' load, which impairs
+  // whichever member is the primary. Moving would not help then. So the wait before the move
+  // doubles with each relapse of the successor, from 7.5 s up to four minutes.
   const Duration wait{successors_.recovery_of(now, to).ms / 8};
   if (to.empty() || now < impaired_since_ + wait) return std::nullopt;
   return Move{.to = {}, .event = event, .need = need};

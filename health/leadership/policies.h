@@ -26,7 +26,7 @@ inline Objection not_yet(std::string text) { return {WishStanding::kNotYet, std:
 
 // --- successors.cpp ---
 
-// Members whose Redis is too old to load a full copy from `node`.
+// Returns the members whose Redis is too old to load a full copy from `node`.
 Names too_old_for(const Core& core, const std::string& node);
 std::string why_too_old(const Names& older, const std::string& node);
 // Why this node cannot begin a hand-over now; empty if it can.
@@ -52,16 +52,19 @@ class Successors {
   // Records which nodes this node cannot reach by TCP. Returns the reports to send to other nodes.
   Sends on_reach(Names unreached);
   void on_unreached(Instant now, std::string_view from, const Unreached& told);
-  // Call after each input. Notes how offsets and impairments develop.
+  // Call after each input. Records when each member's offset last advanced, and when the member was
+  // last impaired.
   void observe(Instant now);
 
   Names unreached_by(std::string_view node) const;
-  // If `node` has been impaired of late: for how long it must be well to count as recovered. That
-  // is a minute, and twice as long after each relapse. Otherwise 0.
+  // Returns how long `node` must stay healthy after its last impairment to count as recovered. That
+  // time starts at one minute, and doubles with each relapse. Returns 0 if the node has recovered,
+  // or was never impaired.
   Duration recovery_of(Instant now, const std::string& node) const;
   // At the leader: whether `node` lags so little that writes can be paused while it catches up.
   bool is_close(const std::string& node) const;
-  // At the leader: for how long `node` has lacked writes without applying any.
+  // At the leader, returns how long the replication of `node` has been stalled: the node lags, but
+  // its offset does not advance.
   Duration stands_still_for(Instant now, const std::string& node) const;
   // unready() returns why `node` is not healthy and in sync; empty if it is. unfit() does the same,
   // but also requires that `node` has a Redis, is a voter, and has a usable replica-priority.
@@ -69,8 +72,9 @@ class Successors {
                     Lag lag = Lag::kRefused) const;
   std::string unready(Instant now, const std::string& node, Lag lag = Lag::kRefused) const;
   Pick best(Instant now, Need need = Need::kOrdinary, Lag lag = Lag::kRefused) const;
-  // Picks `to` if a switchover to it is possible once it has caught up. If `to` is empty, picks the
-  // best member.
+  // Picks the successor for a switchover. If `to` names a member, picks that member or says why it
+  // cannot take over. Lag is no obstacle, since the member can catch up first. If `to` is empty,
+  // picks the best member.
   Pick choose(Instant now, const std::string& to, Need need) const;
 
  private:
@@ -127,7 +131,8 @@ class Placement {
   // Call after attempting a move, unless on_tick() chose that move. Starts a pause (is_paused()).
   // The first pause lasts for `first`. Each further attempt doubles the pause.
   void pause_after_attempt(Instant now, Duration first);
-  // Extends the pause by the duration of a failed attempt, so that the attempt does not use it up.
+  // Extends the pause by `taken`, the duration of a failed attempt. The pause began together with
+  // the attempt, so a long attempt would otherwise leave no pause before the next one.
   void prolong_pause(Duration taken) { paused_until_ = paused_until_ + taken; }
   // Whether a move must still wait. An `urgent` move (one that ends an outage) waits 60 s at most.
   bool is_paused(Instant now, bool urgent) const {
@@ -188,7 +193,8 @@ class Mover {
   const Core& core_;
   const Successors& successors_;
   Instant cut_off_since_ = kNever, impaired_since_ = kNever;
-  // For each node that cannot reach this primary, Peer::unanswered when it first said so.
+  // For each node that cannot reach this primary by TCP, the value of Peer::unanswered at its first
+  // such report. A rise since then shows that the path loses datagrams too.
   std::map<std::string, std::int64_t> unanswered_before_;
   bool offered_ = false;  // a hand-over was already tried because nodes cannot reach this primary
   Instant unready_at_ = kLongAgo;

@@ -1,4 +1,5 @@
-// A replica that is given a backup, and the primary that makes way for it (RestoreProgress).
+// The policy for restoring a backup: a replica loads the backup, and the primary steps down so that
+// this replica is elected. RestoreProgress describes the steps.
 #include <algorithm>
 #include <utility>
 
@@ -86,7 +87,8 @@ RestoreProgress Restorer::progress(Instant now) const {
   if (core_.redis.run_id != run_id_ || !core_.redis.alive) {
     return {Stage::kFailed, "the Redis of " + core_.settings.node + " has stopped"};
   }
-  // A primary that has agreed at the last moment is given the time to step down.
+  // Wait beyond `ask_until_` before reporting a failure. The primary may have agreed just before
+  // that deadline, and then still needs time to step down.
   const Duration grace = agreed_ ? core_.settings.hold + core_.times.patience : core_.times.lease;
   if (now < ask_until_ + grace) return {Stage::kAsking};
   if (!refusal_.empty()) return {Stage::kFailed, refusal_};

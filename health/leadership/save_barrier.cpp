@@ -26,7 +26,8 @@ void SaveBarrier::add(LeadershipOutbox outbox, const GroupView& view) {
 
   Batch& batch = next_ ? *next_ : *running_;
   if (outbox.save) batch.outbox.save = std::move(outbox.save);
-  // Leadership repeats its questions until they are answered. One copy of each is enough.
+  // Leadership resends its requests until they are answered, so duplicates pile up during a save.
+  // Queue each message only once.
   for (LeadershipOutbox::Send& send : outbox.sends) {
     if (std::ranges::count(batch.outbox.sends, send) == 0)
       batch.outbox.sends.push_back(std::move(send));
@@ -117,8 +118,8 @@ bool SaveBarrier::cut_down(Renew& renew) const {
 }
 
 bool SaveBarrier::cut_down(Grant& grant, const GroupState& made_from) const {
-  // Grant no lease longer than the saved lease_ms, which is all that this voter would wait out
-  // after a restart.
+  // After a restart, this voter waits only for the lease length that is on its disk before it
+  // votes. So it must not grant a longer lease until the new length is saved.
   if (!has_accepted(state_, grant.epoch) || state_.members.lease_ms < grant.lease_ms) return false;
   grant.granted = grant.granted && !state_.forgetful;
   grant.intact = grant.intact && made_from.intact_run_id == state_.intact_run_id;

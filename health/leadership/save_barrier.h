@@ -1,11 +1,11 @@
-// Holds back what Leadership has decided until the state that it depends on is on the disk.
+// Holds back Leadership's output until the state that the output depends on is saved to disk.
 //
 //   Leadership --add()--> next save --> running save --end_save()--> take() --> network, Redis
 //
-// Invariant: messages, results, the order to Redis and the view leave in their order, and only
-// after the state from which they were made is saved (I1, I3). Only the lease passes a running
-// save: its messages are cut down to what the disk already has. So a slow disk costs no lease.
-// Pure; owned by the control thread.
+// Invariant: messages, results, the RedisOrder and the view are released in sequence, and only
+// after the state that they were computed from is saved (I1, I3). The lease messages (Renew and
+// Grant) are the exception. They are sent even during a save, with all unsaved facts removed. So a
+// slow disk does not make the leader lose its lease. Pure; owned by the control thread.
 #pragma once
 
 #include <optional>
@@ -18,9 +18,10 @@ class SaveBarrier {
  public:
   explicit SaveBarrier(GroupState on_disk) : state_(std::move(on_disk)) {}
 
-  // Takes each outbox of Leadership, with the view of that moment.
+  // Call with each outbox of Leadership. `view` is Leadership's view at the time of that outbox.
   void add(LeadershipOutbox outbox, const GroupView& view);
-  // Returns the state to save next, once. Returns nothing while an earlier save is running.
+  // Returns the next state to save. The caller must save it, and then call end_save(). Returns
+  // nullopt if there is nothing to save, or while an earlier save is running.
   std::optional<GroupState> take_save();
   // Ends the running save, if there is one. If the save has failed, the caller must not act on
   // take() until a later one succeeds.
@@ -36,7 +37,7 @@ class SaveBarrier {
   const GroupState& state() const { return state_; }
 
  private:
-  // A state, and all that was decided before the state changed again.
+  // One state to save (`outbox.save`), and all output that must wait for that save.
   struct Batch {
     LeadershipOutbox outbox;
     GroupView view;

@@ -110,8 +110,9 @@ Duration Successors::recovery_of(Instant now, const std::string& node) const {
   return now < its.impaired_at + its.recovery ? its.recovery : Duration{};
 }
 
-// A report from another region is old when it arrives. That delay must not count as lag.
-// So use the offset that this primary had when it asked for the report (at `known.heard`).
+// Returns how many bytes `node` lags behind this primary. An offset reported from another region is
+// already old when it arrives, and that delay must not count as lag. So such a report is compared
+// with the offset that this primary had when it asked (at `known.heard`).
 std::uint64_t Successors::bytes_behind(const std::string& node) const {
   const Peer& known = core_.peers.at(node);
   const std::uint64_t due = core_.region_of(node) == core_.settings.region
@@ -130,7 +131,8 @@ Duration Successors::stands_still_for(Instant now, const std::string& node) cons
   return now - history_of(node).advanced_at;
 }
 
-// An impaired node's failures to connect are its own fault, and do not count against `node`.
+// Reports from impaired nodes are left out. If an impaired node cannot connect to `node`, the fault
+// probably lies with the impaired node.
 Names Successors::unreached_by(std::string_view node) const {
   Names nodes;
   if (!core_.leaving && !core_.impaired && std::ranges::count(unreached_, node) != 0)
@@ -182,7 +184,8 @@ std::string Successors::unready(Instant now, const std::string& node, Lag lag) c
 Successors::Pick Successors::best(Instant now, Need need, Lag lag) const {
   const auto rank = [&](const std::string& node) {
     const Peer& known = core_.peers.at(node);
-    // A member in an impaired primary's zone is probably sick too, even without a verdict yet.
+    // If this primary is impaired, a member in the same zone is probably affected too, even if it
+    // has not been found impaired yet.
     const bool shares_trouble = core_.impaired && known.facts.zone == core_.settings.zone;
     return std::tuple(!known.grant->priority_zero, !known.facts.impaired, !shares_trouble,
                       -std::ssize(unreached_by(node)), -std::ssize(too_old_for(core_, node)),
@@ -208,7 +211,8 @@ Successors::Pick Successors::choose(Instant now, const std::string& to, Need nee
   if (to.size() > kNameBytesMax) return {{}, "no node has such a name"};
   if (std::string busy = why_no_hand_over(core_, now); !busy.empty()) return {{}, std::move(busy)};
   if (to.empty()) {
-    // A primary that stops, or cannot write, has no time to wait for the best successor.
+    // A primary that is shutting down, or whose disk fails, cannot wait for a lagging successor to
+    // catch up. So it first looks for a member that is already close.
     const bool hurries = core_.leaving || !core_.redis.disk_trouble.empty();
     Pick pick = hurries ? best(now, need) : Pick{};
     return pick.node.empty() ? best(now, need, Lag::kAllowed) : pick;

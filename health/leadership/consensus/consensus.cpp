@@ -182,8 +182,9 @@ void Consensus::on_followed(Instant now, std::uint64_t epoch) {
 void Consensus::on_rest(Instant now) {
   const bool whole =
       ready_redis() && redis.run_id == state.intact_run_id && !redis.spared && !redis.aof_pending;
-  // Record that no write after the last checkpoint relies on another voter. If this node returns
-  // with that checkpoint in its file, the election need not wait for the other voters.
+  // The leader is shutting down, so record in `behind` that no `quorum` write after its last
+  // checkpoint relies on another voter's copy. If this node returns with that checkpoint in its
+  // data, the next election then need not wait for the other voters.
   if (lead && !in_split() && redis.last_checkpoint.epoch == lead->epoch) {
     for (const std::string& voter : other_voters()) {
       if (counted_to(voter) == Position{})
@@ -361,7 +362,8 @@ Instant Consensus::next_wakeup() const {
   return due;
 }
 
-// A node that has broken one of these rules stops before it saves or sends anything more.
+// Aborts the process if a safety rule is broken. This runs before anything is saved or sent, so a
+// wrong state reaches neither the disk nor other nodes.
 void Consensus::check_invariants() const {
   const int roles = int{lead.has_value()} + int{ballot_.has_value()} + int{follows(last_now)};
   AZIMUTH_CHECK(roles <= 1);
@@ -370,7 +372,8 @@ void Consensus::check_invariants() const {
   AZIMUTH_CHECK(state.promised >= saved_.promised && state.accepted >= saved_.accepted);
   AZIMUTH_CHECK(state.promised >= state.accepted);
 
-  // Whatever the node takes part in belongs to the epoch that it has promised last.
+  // This node may lead, run a ballot or answer a ballot only in the epoch that it has promised
+  // last.
   AZIMUTH_CHECK(!lead || (lead->epoch == state.promised && is_self(state.leader)));
   AZIMUTH_CHECK(!ballot_ || (ballot_->epoch == state.promised && is_self(state.promised_to)));
   AZIMUTH_CHECK(!pending_ || pending_->prepare.epoch == state.promised);
@@ -378,7 +381,8 @@ void Consensus::check_invariants() const {
 
 LeadershipOutbox Consensus::take_outbox() {
   check_invariants();
-  // A node that is in no cluster yet creates no file merely to remember other nodes.
+  // Until this node is in a cluster, a change of `members` alone must not create a state file. So
+  // treat that part as saved.
   if (!in_group()) saved_.members = state.members;
   if (state != saved_) outbox_.save = saved_ = state;
   outbox_.order = order;

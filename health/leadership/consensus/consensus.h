@@ -2,9 +2,10 @@
 //
 // Invariants: take_outbox() asks for a save whenever `state` differs from the last one saved. So a
 // change is saved before any message that depends on it is sent. A node has at most one role at a
-// time: it leads, grants a lease, or runs a ballot. (A ballot is one attempt at an election.) A
-// promise never falls. check_invariants() asserts these two, also in a release. The methods in the
-// section "commands" do nothing if the call would be unsafe. Pure.
+// time: it leads, grants a lease, or runs a ballot. (A ballot is one attempt at an election.) The
+// promised epoch never decreases. check_invariants() asserts these last two rules, even in a
+// release build. The methods in the section "commands" do nothing if the call would be unsafe.
+// Pure.
 #pragma once
 
 #include <algorithm>
@@ -27,18 +28,21 @@ class Consensus : private ConsensusState {
   void on_redis(Instant now, const LocalRedis& facts);
   // Call during a hand-over (a switchover), once all writes in flight have ended.
   void on_drained(Instant now);
-  // The hand-over is waiting for a request of `client`, a text for people; empty: of no client.
+  // Reports which client's running request the hand-over is waiting for. `client` describes that
+  // client for log and error messages. Pass "" if the hand-over waits for no client.
   void set_busy_client(std::string client) {
     if (hand_over) hand_over->busy_client = std::move(client);
   }
-  // This node is stopping, so no hand-over may wait for the clients' work beyond `deadline`.
+  // Call when this node is shutting down. Hand-overs then wait for the clients' running requests
+  // only until `deadline`.
   void set_work_deadline(Instant deadline) { work_deadline = deadline; }
   // Call when this node, in `epoch`, has connected to the node `source` to replicate from it.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
-  // The offset after a restarted voter's checkpoint, until its Redis is in sync; otherwise 0. A
-  // copy from another replica must reach it, or `quorum` writes in that voter's files are erased
-  // (I5).
+  // Returns the offset that another replica must have reached before this node may take a full copy
+  // from it. A copy with less would erase `quorum` writes that this voter's Redis has loaded from
+  // its files (I5). The result is one past Redis's latest checkpoint. It is 0 unless this node is a
+  // voter whose Redis has restarted and is not in sync yet.
   std::uint64_t offset_to_keep() const;
   // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
   // Client nodes never go back to a lower epoch, so a leader that is behind starts a higher one.
@@ -54,11 +58,12 @@ class Consensus : private ConsensusState {
   void on_rest(Instant now);
   // If this node leads, asks `node` to renew the lease now, ahead of the next regular renewal.
   void ask_again(Instant now, std::string_view node);
-  // What this node's own gossip record says of it, as in PeerFacts.
+  // Reports this node's own health, as its gossip record shows it. The arguments mean the same as
+  // PeerFacts::impaired and PeerFacts::slow_save.
   void set_condition(Instant now, bool is_impaired, Duration save_takes);
-  // Call after each take_outbox(), with whether this node still `waits` for its disk, and with the
-  // GroupState::promised of the last outbox that was let out (SaveBarrier). Returns true if there
-  // may be a new outbox.
+  // Call after each take_outbox(). `waits` is true while output is held back until a save ends
+  // (SaveBarrier). `saved_promise` is GroupState::promised in the last state whose output was
+  // released. Returns true if the caller should call take_outbox() again.
   bool set_saving(Instant now, bool waits, std::uint64_t saved_promise);
 
   Instant next_wakeup() const;
@@ -148,9 +153,11 @@ class Consensus : private ConsensusState {
   struct OwnSave {
     Instant since = kNever;    // since when this node has been waiting for its disk, if it is
     Instant tell_at = kNever;  // when to send the next Saving
-    std::uint64_t saved_promise = 0;  // no message of a later epoch has left this node
+    // The promised epoch that is on disk. Messages of later epochs are still held back.
+    std::uint64_t saved_promise = 0;
   } saving_;
-  // When this node, or another that has promised the same epoch, was last known to be saving.
+  // The last time at which a slow save was known to be running, either at this node or at another
+  // node that has promised the same epoch.
   Instant last_saving_ = kLongAgo;
 
   // --- the local Redis ---
@@ -187,7 +194,7 @@ class Consensus : private ConsensusState {
   // The last epoch that an earlier process of this node has promised. See still_holds().
   const std::uint64_t promised_before_start_ = state.promised;
   Instant quiet_until_{};           // this node starts no election before this time
-  Instant aside_until_ = kLongAgo;  // until then it does not vote either: see stand_aside()
+  Instant aside_until_ = kLongAgo;  // this node does not vote before this time (stand_aside())
 
   // --- a coordinator ---
 
@@ -212,8 +219,8 @@ class Consensus : private ConsensusState {
     // Empty if the ballot began without a Probe.
     std::set<std::string, std::less<>> expected = {};
     unsigned attempt = 0;  // how often this ballot was repeated because a rival ballot blocked it
-    // After a hand-over: where the ended epoch has stopped, and Elected::lossless_from for a winner
-    // that holds all of it.
+    // These two are set only after a hand-over. `handed_over` is the old primary's final position.
+    // If the winner has reached that position, `lossless_from` is sent as Elected::lossless_from.
     Position handed_over = {};
     std::uint64_t lossless_from = 0;
   };
@@ -222,13 +229,15 @@ class Consensus : private ConsensusState {
     std::uint32_t round = 0;  // see next_round(); `since` is the start of this round
     Instant since{}, next_send{}, announced{};
     Instant begun{};          // the start of the first round
-    Instant last_promised{};  // when one more voter has last promised
+    Instant last_promised{};  // when the latest voter was added to `promises`
     Instant preferred_saves_until = kLongAgo;
-    // A member that is asked even if it does not vote: an operator's, or Choice::invited.
+    // A member that is asked for a promise even if it is not a voter. It is either the winner that
+    // an operator has forced, or the non-voter with the most data (Choice::invited).
     std::string named = forced;
     bool asks(std::string_view node) const { return electorate.has(node) || node == named; }
     bool names_non_voter() const { return !named.empty() && !electorate.has(named); }
-    // Whether `node` is a voter that is able to vote. A promise to a rival does not rule it out.
+    // Whether `node` is a voter that is able to vote. That includes a voter that has refused this
+    // ballot only because it has promised a rival coordinator.
     bool has_vote(std::string_view node) const {
       const auto refuser = refusers.find(node);
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
@@ -273,7 +282,9 @@ class Consensus : private ConsensusState {
   }
   RedisOrder wanted_order(Instant now);
   GroupView present_view(Instant now) const;
-  std::string neighbour() const;  // a member in this zone. Only a simulated defect uses this.
+  // Returns another member in this node's zone. Only a bug that tests inject on purpose uses this
+  // (conf/defects.h).
+  std::string neighbour() const;
 
   // --- lease.cpp ---
 

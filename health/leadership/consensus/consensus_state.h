@@ -87,7 +87,7 @@ struct ConsensusState {
     Instant in_sync_at{};              // when the peer last said that it was in sync
     std::optional<Instant> uncounted;  // when `quorum` writes stopped counting the peer's copy
     RoundTrip round_trip;
-    std::int64_t unanswered = 0;  // Renews sent less Grants received; it grows on a lossy path
+    std::int64_t unanswered = 0;  // Renews sent minus Grants received; grows on a lossy path
     Instant hastened = kLongAgo;  // when on_grant() last sent the peer an early Renew
     bool refuses = false;
     // A peer is forgetful if it has lost its saved state. The next two fields hold the boot id of
@@ -117,7 +117,9 @@ struct ConsensusState {
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the voters before this leader last changed them
-    Why forced_while;      // why the cluster had no primary. Only a forced election sets this.
+    // After a forced election, the reason why the cluster had no primary before it. Otherwise
+    // empty.
+    Why forced_while;
     bool invited = false;  // this node is no voter, and won only because it held the most data
   };
 
@@ -138,7 +140,7 @@ struct ConsensusState {
     Stage stage = Stage::kDraining;
     Instant stage_since{}, next_ask{};
     std::uint64_t target = 0;  // the offset that the successor must reach
-    Instant work_until{};      // the wait for the clients' work ends then
+    Instant work_until{};      // when to stop waiting for the clients' running requests
     bool awaits_work = true;
     std::string busy_client = {};  // the client whose request has been awaited longest, or empty
   };
@@ -186,7 +188,8 @@ struct ConsensusState {
   Instant last_now;
   Instant resting_until;  // this node does not vote before this time
   std::map<std::string, Peer, std::less<>> peers;
-  std::set<std::string, std::less<>> foreign;  // nodes of another group that have been heard
+  // Nodes known to be in another cluster of the same name.
+  std::set<std::string, std::less<>> foreign;
   PutBack put_back;
   LocalRedis redis;
   std::optional<Lead> lead;
@@ -218,7 +221,7 @@ struct ConsensusState {
   bool leads_undisturbed(Instant now) const {
     return leading(now) && lead->ready && !hand_over && !in_split();
   }
-  // Whether another node leads, and has been heard within a lease.
+  // Whether this node follows another node, and has received a Renew from it within the last lease.
   bool follows(Instant now) const {
     return state.promised == state.accepted && news.epoch == state.accepted &&
            now < news.valid_until;
@@ -243,7 +246,8 @@ struct ConsensusState {
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
   std::vector<std::string> silent_voters() const;
   bool hears_majority() const;
-  // Whether `node` has lost its saved state. Only voters and future voters (`is_to_vote`) count.
+  // Whether `node` has lost its saved state and must be readmitted. This is false for a node that
+  // neither is a voter nor is meant to become one (`is_to_vote`).
   bool has_forgotten(std::string_view node, const Peer& known, bool is_to_vote) const;
   std::string other_group(const std::vector<std::string>& nodes) const;
   std::string put_back_in_words() const;

@@ -189,7 +189,7 @@ Choice Consensus::choose_winner(std::vector<std::string> awaited) const {
   return choose(question);
 }
 
-// When a ballot that has a winner stops waiting for further answers.
+// Returns the time at which a ballot that already has a winner stops waiting for further answers.
 Instant Consensus::decides_at(bool awaits_non_voters) const {
   // A hand-over's successor (`preferred`) gets more time to promise if it is in another region, or
   // is still saving its promise.
@@ -200,8 +200,8 @@ Instant Consensus::decides_at(bool awaits_non_voters) const {
                         : awaits_non_voters ? times.hearing
                                             : times.grace;
   if (last_saving_ <= ballot_->since) return ballot_->since + wait;
-  // Slow disks may have used up the wait, so allow `grace` after the latest promise for the next
-  // one.
+  // A slow save has delayed this ballot, so `wait` may have passed before the voters could answer.
+  // Keep waiting until no new promise has arrived for `times.grace`.
   const Instant at = later_of(ballot_->since + wait, ballot_->last_promised + times.grace);
   return awaited ? later_of(at, ballot_->preferred_saves_until) : at;
 }
@@ -228,8 +228,9 @@ void Consensus::ballot_progress(Instant now) {
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
-  // A non-voter that holds the most data is invited to promise. It may be far away, so start a new
-  // round for it. Skip that if a node runs an older release, which answers only the first round.
+  // A non-voter that holds the most data is asked for a promise, so that it can win. It may be far
+  // away, so restart the ballot's timeout with a new round. No new round is started if any node
+  // runs an older release, since that node's promise counts only in the first round.
   if (!choice.invited.empty() && choice.invited != ballot_->named) {
     ballot_->promises.erase(std::exchange(ballot_->named, choice.invited));
     const bool all_new = std::ranges::all_of(others_asked(), [&](const std::string& node) {
@@ -340,8 +341,9 @@ void Consensus::try_again_or_yield(Instant now) {
 
 void Consensus::on_promise(Instant now, std::string_view from, const Promise& promise) {
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
-  // Ignore a promise after the ballot's timeout: readmit() assumes that promises expire by then.
-  // This node's own promise cannot be forgotten while its ballot runs, and is given only once.
+  // Ignore a promise that arrives after the round's timeout. A voter may lose its disk and forget
+  // its promise, and readmit() assumes that no ballot counts the promise after that timeout. This
+  // node's own promise is exempt: it is given only once, and a restart would end the ballot too.
   const bool is_current = promise.round == ballot_->round && now < ballot_->since + times.ballot;
   if (!is_current && !is_self(from)) return;
   // The sender's data_dir is an old copy if its history of voters contradicts this node's. The
@@ -411,8 +413,9 @@ void Consensus::announce(Instant now, const std::string& winner) {
 
 // Whether this node, the winner, still has the data that it was elected for (I5). That is certain
 // only if neither the node nor its Redis has restarted since the Promise that won. A restarted node
-// answers the same ballot again, but the coordinator may have decided on the first answer. If the
-// result does not say whose answer won, no earlier process may have answered at all.
+// answers the same ballot again, but the coordinator may have decided on the first answer. So
+// `elected.boot` must be this process's boot id. If the coordinator has sent no boot id, the result
+// is accepted only if this node had not promised the epoch before its restart.
 bool Consensus::still_holds(const Elected& elected) const {
   const bool is_same_node =
       elected.boot != 0 ? elected.boot == boot_ : elected.epoch > promised_before_start_;
@@ -456,7 +459,8 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
     quiet_until_ = later_of(quiet_until_, now + times.ballot);
     return;
   }
-  // If this node leaves the result unused, the ballot times out, and the next one compares anew.
+  // It is safe to ignore the result. The coordinator's ballot then times out, and the next ballot
+  // compares the members' data again.
   if (!still_holds(elected)) return;
   adopt(elected.electorate);
   if (in_group()) become_leader(now, elected);
@@ -482,9 +486,10 @@ bool Consensus::adopt(const Electorate& electorate) {
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // A removed pod must stay `adopted`, so that the cluster may overwrite its Redis. If the pod was
-  // removed before `stateful_set` was configured, the code below has cleared that flag. Undo that.
-  // `intact_run_id` shows that the pod's Redis was once in the cluster.
+  // `adopted` allows the cluster to overwrite this node's Redis, and must stay set for a removed
+  // pod. But if the pod was removed before `stateful_set` was configured, an earlier call has
+  // cleared the flag (see below). Set it again, provided that the pod's Redis was once in the
+  // cluster, which `intact_run_id` shows.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // An operator may reuse a removed node's Redis, so forbid the cluster to overwrite it. A pod

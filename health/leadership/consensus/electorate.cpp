@@ -151,8 +151,8 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // The election that made this node the leader is enough, if it began after the old ballots had
-  // timed out.
+  // No new election is needed if the one that made this node the leader began late enough: after
+  // all ballots that could count a forgotten promise had timed out.
   const auto has_expired = [&](const Peer* known) {
     return lead->balloted >= known->forgetful_since + readmission;
   };
@@ -208,8 +208,9 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// An era (era.h) is a range of epochs. Read the sender's era from `electorate.version`, because a
-// node on an older release can send an `epoch` from a later era while it still has the old voters.
+// An era (era.h) is a range of epochs, and a new era's electorate versions start at its first
+// epoch. The sender's era is read from `electorate.version` rather than from `epoch`, because an
+// older release can send an epoch of a later era while it still has the old voters.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {

@@ -13,8 +13,8 @@ namespace azimuth {
 void Consensus::transfer(Instant now, const Transfer& plan) {
   if (!leads_undisturbed(now)) return;
   hand_over = HandOver{plan, Stage::kDraining, now};
-  // Give running requests only part of `hold`, because paused requests must wait for the election
-  // too.
+  // New writes are paused from now on, and may wait for at most `settings.hold`. That time must
+  // cover the election too, so the requests that are already running get only two fifths of it.
   hand_over->work_until =
       now + std::min(milliseconds(kOpenWorkMsMax), Duration{settings.hold.ms * 2 / 5});
 }
@@ -25,15 +25,16 @@ void Consensus::stand_aside(Instant now, std::string_view reason) {
   aside_until_ = now + times.grant + times.lease + times.lease;
 }
 
-// If an impaired leader is alive but no longer renews its lease, it has called stand_aside(). An
-// impaired follower then stays out of the election too. It may hold more data than the healthy
-// members, and would otherwise win.
+// Keeps an impaired follower out of the election after its impaired leader has stepped down
+// (stand_aside()). The sign is that the leader is alive but no longer renews its lease. The
+// follower may hold more data than the healthy members. If it took part, it would win, and the new
+// primary would be impaired too.
 void Consensus::stand_aside_with_leader(Instant now) {
   if (is_self(state.leader)) return;
   const PeerFacts& leader = known_of(state.leader).facts;
   if (!impaired || !leader.impaired || !leader.alive)
-    // A dead leader cannot merge its last writes later, so this node's data must count in the
-    // election.
+    // Take part in elections as usual. If the leader is dead, it cannot merge its last writes
+    // later, so this node's copy of them must count in the election.
     aside_until_ = kLongAgo;
   else if (now >= held_until_ - times.renew)
     aside_until_ = later_of(aside_until_, held_until_ + times.lease + times.lease);
@@ -118,8 +119,8 @@ void Consensus::hand_over_progress(Instant now) {
   }
 }
 
-// Whether the ballot follows a hand-over, with no other leader in between, and its winner holds all
-// that the demoted Redis held.
+// Whether the switchover has lost no write. That is so if the ballot's winner has reached the old
+// primary's final position, and no voter has followed another leader since.
 bool Consensus::winner_lacks_nothing() const {
   const Position end = ballot_->handed_over;
   const auto followed_nobody_else = [&](const auto& one) {

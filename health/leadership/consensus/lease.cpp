@@ -1,4 +1,5 @@
-// The lease: a leader asks for it, voters grant it, and both keep time by their own clocks.
+// The leader's lease. The leader requests it with a Renew, and each voter answers with a Grant.
+// Each node measures the lease on its own clock.
 #include <algorithm>
 #include <functional>
 #include <utility>
@@ -99,7 +100,7 @@ std::string Consensus::redis_lost() const {
   return {};
 }
 
-// The lease lasts for as long as the grants of a majority do.
+// Extends the lease to the latest time at which a majority of the voters' grants are still valid.
 void Consensus::renew_lease(Instant now) {
   std::vector<Instant> ends;
   for (const std::string& voter : state.electorate.voters) {
@@ -145,8 +146,8 @@ void Consensus::hold_or_lose(Instant now) {
     end_lead(now, "no majority of the voters has answered for long");
 }
 
-// Returns when a leader without a lease steps down. A new leader waits longer, because the voters
-// must save the epoch before their first grants.
+// Returns the time at which a leader without a lease steps down. A new leader waits longer, because
+// the voters must save the epoch before their first grants.
 Instant Consensus::gives_up_at() const {
   if (lead->without_since != lead->since) return lead->without_since + times.lease;
   return later_of(lead->since, last_saving_) + times.ballot;
@@ -335,9 +336,10 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // `adopted` lets the cluster overwrite this voter's Redis. If that Redis may still take writes
-    // (`open`), allow this only if the first ballot was forced or knew of its data (`agreed`).
-    // If the ballot saw an empty Redis, clients may have written to it since.
+    // `adopted` lets the cluster overwrite this voter's Redis. A Redis that may still take clients'
+    // writes (`open`) needs care. If the first election saw it empty, it may have gained data
+    // since, which must not be erased. So it is adopted only if that election was forced, or
+    // already knew that it had data (`agreed`).
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -373,8 +375,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   // Ignore `counted_to` in a delayed Renew: the leader may be counting this Redis's copy again.
   const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
   if (is_newest && now > in_sync_at_ + times.grace) news.counted_to = renew.counted_to;
-  // Take the leader's value for its own epoch. But do not forget writes without checkpoints in an
-  // earlier epoch, which the leader may not know of.
+  // Update the position from which checkpoints cover all `quorum` writes. For the leader's own
+  // epoch, the leader's value is right. But this node may know of writes without checkpoints in an
+  // earlier epoch, so it lowers its own value no further than to the start of the leader's epoch.
   if (Position& own = state.members.checkpoints_from; is_newest && !in_split())
     own = std::max(std::min(own, {renew.epoch, 0}), renew.checkpoints_from);
   if (state.forgetful && renew.readmitted == boot_) {
@@ -428,9 +431,10 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
   Peer* known = peer(from);
   if (known) --known->unanswered;
   if (!known || known->heard > asked) return;  // a Grant for a later Renew has arrived first
-  // Only this node changes the voters in its epoch. If it has forgotten such a change, it would
-  // count grants and copies by the wrong voters. In an election, the voter's Promise brings the
-  // newer list back. A node that is not on this node's list would not be asked for a Promise.
+  // The voter has a newer list of voters from this epoch. Only this leader can have made that list,
+  // so its data_dir must be an old copy, and it would count the wrong voters' grants and copies.
+  // Call an election, in which the voter's Promise brings the newer list back. That works only if
+  // the sender is on this node's list, since other nodes are not asked for a Promise.
   if (grant.electorate_epoch == lead->epoch &&
       grant.electorate_version > state.electorate.version && state.electorate.has(from))
     return re_elect(now, "its data_dir is from before its last change of voters");
@@ -454,7 +458,8 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // A replica needs two Renews after its sync to become `intact`. Send the next one early.
+  // After a sync, a replica needs two Renews to confirm that it has every acknowledged write (see
+  // watch_intactness()). Send the next Renew early, to speed that up.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);

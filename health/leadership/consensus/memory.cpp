@@ -12,7 +12,8 @@ void Consensus::memory_progress(Instant now) {
     in_sync_at_ = now;
     news.counted_to = {};
   }
-  // The saved length must cover every live grant. So save an increased lease_ms at once, but a
+  // After a restart, this node waits for the saved lease length before it votes. So that length
+  // must be at least as long as any unexpired grant. Save an increased lease_ms at once, but a
   // decreased one only after the grants from before the restart have expired.
   std::uint32_t& saved = state.members.lease_ms;
   if (saved < times.lease.ms || (saved > times.lease.ms && now >= resting_until))
@@ -50,8 +51,9 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 
 // --- checkpoints ---------------------------------------------------------------------------------
 
-// Updates `checkpoints_from` when the primary starts or stops writing checkpoints. A stop must be
-// saved before a write without a checkpoint is acknowledged.
+// Updates `checkpoints_from` when the primary starts or stops writing checkpoints. When it stops,
+// that fact must reach the disk before any write without a checkpoint is acknowledged. Otherwise an
+// election would trust checkpoints that do not cover all writes.
 void Consensus::watch_checkpoints(Instant now) {
   Position& from = state.members.checkpoints_from;
   const Position last = redis.last_checkpoint;

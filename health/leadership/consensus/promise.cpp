@@ -62,7 +62,8 @@ void Consensus::watch_intactness() {
   if (!in_split()) state.intact_run_id = redis.run_id;
 }
 
-// Whether the cluster may overwrite ("adopt") this Redis's data. Saves a yes in state.adopted.
+// Whether the cluster may overwrite ("adopt") this Redis's data. Once the answer is true, it is
+// remembered in state.adopted.
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
@@ -161,7 +162,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   if (const std::optional<Position> at = own_position(); at && ready_redis())
     (redis.empty ? reply.at_least : reply.position) = base_of(history(), *at);
   if (checkpoint() != Position{}) reply.at_least = checkpoint();
-  // This node's fork table is from an outdated data_dir (notice_put_back()), so report no position.
+  // A former leader is `forgetful` if its data_dir was restored from an old copy
+  // (notice_put_back()). Its record of epochs is then outdated, so it reports no position.
   if (state.forgetful && is_self(state.leader)) reply.position = reply.at_least = {};
   reply.unplaced = holds_unplaced();
   reply.restarted = settings.has_redis && restarted();
@@ -195,7 +197,7 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
       (prepare.epoch == state.promised && state.promised_to != from &&
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
-  // a repeat of a Prepare already promised
+  // The coordinator has resent a Prepare that this node has already promised, so accept it again.
   if (prepare.epoch == state.promised) return std::nullopt;
   // A voter that `forgot` its state may have granted a lease before it restarted. It must wait
   // until that lease has expired.
@@ -203,8 +205,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
   const Duration wait = busy(now, from, prepare.released);
-  // This node may stop standing aside at any moment, if its leader turns out to be dead
-  // (stand_aside_with_leader()). So it names a short wait, and the coordinator soon asks again.
+  // This node is staying out of elections on purpose. That can end at any moment, if its leader
+  // turns out to be dead (stand_aside_with_leader()). So reply with a short wait, which makes the
+  // coordinator ask again soon.
   if (wait.ms > 0 && now < aside_until_) return reject(RejectReason::kWaiting, times.again);
   if (wait.ms > 0)
     return reject(now < resting_until ? RejectReason::kWaiting : RejectReason::kLease, wait);
@@ -215,7 +218,8 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   if (is_foreign(from, prepare.founding)) return;
   see(prepare.epoch);
   if (!prepare.bootstrap) notice_put_back(now, from, prepare.electorate);
-  // This epoch is reserved for splits. Only an older release would use it for a ballot.
+  // Ignore a ballot for an epoch number that is reserved for network splits. Only an older release
+  // would choose such a number.
   if (is_split_epoch(prepare.epoch)) return;
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);

@@ -1,5 +1,6 @@
-// Elections on slow disks. Each step of an election is saved before the next can begin. A node that
-// waits for its disk says so (Saving), and the deadlines of that election then start anew.
+// Keeps elections from timing out on slow disks. Each step of an election must be saved before the
+// next can begin. A node that is waiting for its disk sends the message Saving, and the receivers
+// then restart their timeouts for that election.
 #include <utility>
 
 #include "health/leadership/consensus/consensus.h"
@@ -7,10 +8,12 @@
 namespace azimuth {
 namespace {
 
-// The time between two notices. A save that ends sooner fits into the usual deadlines.
+// The interval between Saving messages. A save that takes less time needs no message, because the
+// usual timeouts allow for it.
 constexpr Duration kTellSavingEvery = milliseconds(100);
-// An election that could go on without a saving node waits only so long for it, unless this node's
-// disk is slow too. Clients' writes are held meanwhile, by default for five seconds at most.
+// The longest wait for a node that is still saving, if the election could go on without that node.
+// The wait is extended if this node's own disk is slow too. It must stay short, because clients'
+// writes are paused meanwhile, and by default they time out after five seconds.
 constexpr Duration kOptionalWait = milliseconds(2500);
 // How long an election waits after a node's last Saving notice. This allows for a few lost notices,
 // and for blocking writes at Redis after the save.
@@ -28,15 +31,16 @@ bool Consensus::set_saving(Instant now, bool waits, std::uint64_t saved_promise)
     // A coordinator sends its notice at once, before another node begins a rival ballot.
     saving_.tell_at = ballot_ ? now : now + kTellSavingEvery;
   }
-  // The Renews and Grants that were sent during the save have left out what was being saved.
+  // The Renews and Grants that were sent during the save left out all unsaved facts (SaveBarrier).
+  // So send complete ones as soon as the save has ended.
   if (!waits && lead) lead->next_round = now;
   if (!waits && follows(now)) send_grant(state.leader, state.accepted, true);
   settle(now);
   return true;
 }
 
-// During a save, neither Redis nor the workers nor other nodes learn of a decision. So the timers
-// that wait for their reaction start again.
+// Restarts the timers that wait for a reaction from Redis, the worker threads or other nodes. This
+// node's output is held back during a save, so none of them can have reacted yet.
 void Consensus::await_own_save(Instant now) {
   if (pending_) pending_->since = now;
   if (ballot_ && ballot_->epoch > saving_.saved_promise) ballot_->since = now;
@@ -62,11 +66,12 @@ void Consensus::saving_progress(Instant now) {
 void Consensus::on_saving(Instant now, std::string_view from, const Saving& saving) {
   if (foreign.contains(from)) return;
   const bool is_worth_waiting = std::cmp_less(saving.for_ms, kOptionalWait.ms + 2 * slow_save.ms);
-  // The sender is saving for a later ballot. Start no rival ballot, which all would have to save
-  // too.
+  // The sender is saving its promise for a ballot in a later epoch. Do not start a rival ballot
+  // meanwhile, since every voter would then need another slow save.
   if (saving.epoch > state.promised && is_worth_waiting)
     quiet_until_ = later_of(quiet_until_, now + kAfterLastNotice);
-  // Keep staying out (stand_aside()) during a slow election, or this node could join late and win.
+  // If this node is staying out of the election on purpose (stand_aside()), extend that time while
+  // the election is delayed. Otherwise this node could join late and win.
   if (saving.epoch > state.promised && now < aside_until_)
     aside_until_ = later_of(aside_until_, now + times.ballot);
   if (saving.epoch != state.promised || std::cmp_less(saving.for_ms, kTellSavingEvery.ms)) return;
@@ -83,9 +88,10 @@ void Consensus::on_saving(Instant now, std::string_view from, const Saving& savi
   }
 }
 
-// Repeats a ballot in its own epoch, so that nobody has to save again. A longer ballot would not
-// do, because readmit() relies on all promises that count being given within one `times.ballot`.
-// So the voters are asked anew, and only their answers to this round count.
+// Repeats the ballot in the same epoch, so that no voter has to save a new promise. Simply
+// extending the ballot's timeout would be unsafe, because readmit() assumes that no promise counts
+// for longer than `times.ballot`. So the voters are asked again, and only their answers to the new
+// round count.
 void Consensus::next_round(Instant now) {
   ++ballot_->round;
   ballot_->since = ballot_->next_send = now;

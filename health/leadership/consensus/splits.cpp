@@ -11,8 +11,9 @@
 namespace azimuth {
 namespace {
 
-// Returns a number that gives each side of a split its own epoch. It differs for each voter. The
-// digest separates two sides that know different lists of voters.
+// Returns a number that keeps the sides of a network split from choosing the same epoch. It
+// includes the index of `node` among the voters. Two sides may have different lists of voters, and
+// thus the same index, so it also includes a hash of the list.
 std::uint64_t side_number(const Electorate& electorate, std::string_view node) {
   if (defective(Defect::kSidesShareEpoch)) return 0;
   const auto& voters = electorate.voters;
@@ -59,8 +60,8 @@ std::optional<Claim> Consensus::own_claim(Instant now) const {
     return std::nullopt;
   if (redis.diverged || (redis.priority_zero && !redis.master)) return std::nullopt;
   if (is_beyond_era(highest_ + kEraReserve)) return std::nullopt;
-  // A majority has replaced this primary. Its unreplicated writes may already be partly merged into
-  // the new primary, so it must not add more.
+  // Do not lead if this Redis is a former primary that a majority has since replaced. Its
+  // unreplicated writes may already be partly merged into the new primary, so it must not add more.
   const std::uint64_t wrote = redis.master ? epoch_of(history(), redis.replid) : 0;
   if (wrote != 0 && wrote < majority_epoch()) return std::nullopt;
   const std::optional<Position> at = own_position();
@@ -143,10 +144,13 @@ void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   state.leader = leader;
 }
 
-// Adopts the leader's fork table. If it diverges from the old table, the old one goes into `kept`
-// until Redis has synced. Redis's data thus keeps a position, which an election needs if the new
-// leader's data is lost first. Tables diverge after a restore, after a winner that loaded an AOF,
-// or if the winner branched off early. The data of a failed restore gets no position.
+// Adopts the leader's fork table, which lists where each epoch began. The new table may describe a
+// different history than the old one. That happens after a restore, after the election of a Redis
+// that loaded an AOF, or if the winner's data branched off in an earlier epoch.
+//
+// The old table then goes into `kept` until the local Redis has synced. Redis's data thus keeps a
+// position, which an election needs if the new leader's data is lost first. The data of a failed
+// restore gets no position.
 void Consensus::take_forks(const std::vector<Fork>& forks, bool restored) {
   const bool lacks_last = !state.forks.empty() && epoch_of(forks, state.forks.back().replid) == 0;
   const auto is_shared = [&](const Fork& old) { return epoch_of(forks, old.replid) != 0; };
