@@ -11,7 +11,8 @@ namespace {
 constexpr unsigned kFailedLoadsMin = 2;
 constexpr Duration kSetAsideEvery = seconds(3600);
 
-// From aof.c and rdb.c of Redis 6.0 to 8.8 and Valkey 9. Each is logged as a warning.
+// The log messages with which Redis reports a damaged file. They come from aof.c and rdb.c of Redis
+// 6.0 to 8.8 and Valkey 9, and all have the log level "warning".
 constexpr std::string_view kDamageWords[] = {"Bad file format reading the append only file",
                                              "Unexpected end of file reading the append only file",
                                              "the truncated file is not the last file",
@@ -49,8 +50,9 @@ bool LoadEvidence::blames_files(bool valkeys_format) const {
   return refused_ || (crashed_loading_ && crashed_as_primary_);
 }
 
-// A primary in a split does not qualify, since it may lack acknowledged writes. And unless the
-// local Redis is `adopted`, its data is not the cluster's to replace.
+// A primary without a majority (in a network split) does not qualify, since it may lack
+// acknowledged writes. The local Redis must also be `adopted`, which means that its data belongs to
+// the cluster. Other data must never be replaced.
 bool has_primary_to_copy(const GroupView& view, const GroupState& state) {
   return view.leader_ready && !view.leader.empty() && view.leader != state.node &&
          !is_split_epoch(view.epoch) && !view.removed && state.adopted;

@@ -1,9 +1,10 @@
-// Decides whether a Redis has ended because its data files are damaged, and whether its member may
-// set them aside to take a full copy.
+// Decides whether a Redis has exited because its data files are damaged. If so, decides whether the
+// node may move those files into another folder ("set them aside"), so that Redis can start empty
+// and take a full copy.
 //
-// Invariants: files are set aside only on Redis's own evidence from two starts in a row, and only
-// while a majority's primary holds every `quorum` write. No file is deleted or overwritten, so both
-// the number of kept folders and their rate are limited. Pure.
+// Invariants: files are moved only if Redis's own log shows damage at two starts in a row, and only
+// while a primary with a majority holds every `quorum` write. No file is deleted or overwritten. To
+// save disk space, the number of such folders and the frequency of moves are limited. Pure.
 #pragma once
 
 #include <cstddef>
@@ -51,8 +52,8 @@ struct AsideFolder {
 Result<std::size_t> choose_aside_folder(unsigned failed_loads, bool has_primary,
                                         const std::vector<AsideFolder>& folders);
 
-// The Redis of redis.command cannot load the files in `directory`. `why_kept` says why they are not
-// set aside, and is empty outside a cluster.
+// Reports that the Redis that this node starts (redis.command) cannot load the files in
+// `directory`. `why_kept` says why the files were not moved away, and is empty outside a cluster.
 Finding cannot_load(const std::string& directory, const std::string& why_kept);
 Finding data_set_aside(const std::string& folder);
 

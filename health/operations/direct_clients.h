@@ -24,9 +24,10 @@ struct DirectClients {
   friend bool operator==(const DirectClients&, const DirectClients&) = default;
 };
 
-// Reads the reply to CLIENT LIST. `own`: the local addresses of this process's connections, as
-// Redis prints them. Connections by a UNIX socket have no address, so they are left out if
-// azimuth's own are among them (`own_by_unix`).
+// Parses `list`, the reply to CLIENT LIST, and counts the connections that are not azimuth's. `own`
+// has the local addresses of azimuth's connections, as Redis prints them. Pass `own_by_unix` if
+// azimuth connects by a UNIX socket. All UNIX connections are then ignored, because they have no
+// address that would tell them apart.
 DirectClients read_direct_clients(std::string_view list, const std::set<std::string>& own,
                                   bool own_by_unix);
 

@@ -18,7 +18,8 @@
 namespace azimuth {
 namespace {
 
-// A replica whose clock is further ahead than this serves no reads (is_hasty).
+// Clocks that differ by more than this cause a warning. It is the same limit at which a replica
+// whose clock is ahead of the primary's stops serving reads (is_hasty()).
 constexpr std::int64_t kClocksApartMs = 100;
 
 Finding as_warning(Finding finding) {

@@ -77,17 +77,19 @@ struct NetworkSight {
   std::optional<NodeAnswer> advertised = {};
   bool doubted = false;  // no other node is known to reach this one by UDP
   std::vector<NodeAnswer> others = {};
-  std::vector<std::string> unheard = {};  // voters whose address is not known
+  // Voters that this node has not heard from, so their address is unknown.
+  std::vector<std::string> unheard = {};
   // nodes that report that they cannot connect to this one
   std::vector<std::string> unreached_by = {};
   std::vector<NodeRecord> records = {};  // the latest gossip records of this node and of `others`
 };
 Findings network_findings(const NetworkSight& sight);
-// Heavy loss and a hanging disk look like a firewall or like wrong TLS settings. If `sight.records`
-// show such a cause for the node_finding() of `node`, this puts that cause into the advice.
+// Improves the advice in `finding`, which is the node_finding() of `node`. Heavy packet loss or a
+// hanging disk has the same symptoms as a firewall or wrong TLS settings. If the gossip records in
+// `sight` show packet loss or a slow disk, the advice names that cause instead.
 void advise_by_records(const NetworkSight& sight, const NodeAnswer& node, Finding& finding);
-// Adds a warning if a living node says that it is impaired, one if its disk is slow, and one if
-// its Redis was replaced for being busy.
+// Adds a warning to `all` for each trouble that a live node reports in `record`: it is impaired,
+// its disk is slow, or its Redis was recently busy for so long that it caused an election.
 void add_record_findings(const NodeRecord& record, Findings& all);
 
 // --- Redis ---------------------------------------------------------------------------------------
@@ -96,27 +98,30 @@ void add_record_findings(const NodeRecord& record, Findings& all);
 // `listening` is another local address at which something listens on the same port, or empty.
 Finding redis_unreachable(const std::string& address, const std::string& error, bool is_untrusted,
                           const std::string& listening);
-// A Redis of redis.command that does not answer. `found`: whether `program` can be run.
+// Reports that the Redis that this node starts itself (redis.command) does not answer. `found` is
+// true if `program` exists and can be run.
 Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 // `error` is Redis's reply. `member` is true for a cluster member, which needs the login to work.
 Finding login_refused(const std::string& address, const std::string& error, bool member);
-// `fault`: a sentence about the password_file or password_command of the listener at `address`.
+// Reports that the listener at `address` has no working Redis password. `fault` is a sentence that
+// says what is wrong with its password_file or password_command.
 Finding secret_fails(const std::string& address, const std::string& fault);
-// `address` names the Redis that refuses writes, or its node.
+// Reports that a Redis refuses writes. `address` is its address, or the name of its node.
 Finding writes_fail(const std::string& address, const RedisTrouble& why);
 // Warns of a Redis outside the cluster that uses the default port and needs no password.
 Finding stray_redis(const std::string& address, std::uint64_t keys);
-// `why`: a sentence that names the slots and their server.
+// Reports that a shard of a Redis Cluster is down. `why` names the slots and their server.
 Finding shard_down(const std::string& why);
 // Reports that the primary's Redis answered `error` to a login that the local Redis accepts.
 Finding password_differs(const std::string& primary, const std::string& error);
 // Reports a replica that has failed to apply a write. `lack` says why it may be unable to load a
 // full copy (why_no_copy), and is empty if no obstacle is known.
 Finding replica_diverged(const std::string& replica, const std::string& lack = {});
-// `refusal`: a result of explain_refusal().
+// Reports that Redis refuses a command that azimuth needs. `refusal` comes from explain_refusal().
 Finding command_refused(const RedisTrouble& refusal);
-// Whether a member's Redis login has all rights, or lacks those to merge a former primary's writes.
-// Refused commands are reported separately, by command_refused().
+// The ACL rights of azimuth's login at a member's Redis. kNoMerge means that the login lacks the
+// rights to merge a former primary's unreplicated writes. Other refused commands are reported by
+// command_refused().
 enum class Rights : std::uint8_t { kAll, kNoMerge, kUnknown };
 Finding rights_finding(const std::string& address, Rights rights);
 // Reports whether a Sentinel `knows` the primary of `group`. `error` is its error reply, if any.
@@ -177,9 +182,10 @@ Finding certificate_expired(const std::string& fault);
 // Reports that this node cannot serve clients. Suggests `azimuth doctor` if `advice` is empty.
 Finding not_ready(const std::string& reason, const std::string& advice);
 Finding settings_unknown();
-// For an admin listener without a password. Requires `settings.admin`.
+// Reports who can use an admin listener that has no password. `settings.admin` must be set.
 Findings admin_findings(const Settings& settings);
-// For a Redis that serves clients without a login. A warning if other machines reach a listener.
+// Reports that Redis needs no password. The finding is a warning if other machines can reach one of
+// this node's listeners, and is otherwise only informative.
 Finding redis_open(const std::string& address, const Settings& settings);
 
 }  // namespace azimuth

@@ -10,7 +10,8 @@
 namespace azimuth::leave {
 namespace {
 
-// The time limit for each step of an attempt. No election is possible while pledges are gathered.
+// The time limit for each step of an attempt. The limit matters because nodes that have pledged
+// take part in no election until the attempt ends.
 constexpr Duration kStepWithin = seconds(8);
 constexpr Duration kBusyInterval = milliseconds(20);
 constexpr Duration kWaitingInterval = milliseconds(250);
@@ -99,7 +100,9 @@ Answer Machine::answer(Instant now, const Question& question, const Sight& sight
     case Question::Kind::kPreview:
     case Question::Kind::kWish:
       return answer_wish(now, question, sight, random);
-    case Question::Kind::kOutcome:  // never answered with yes: kLeave announces a decision
+    // This request is never answered with yes. If the cluster is dissolved, the asking node learns
+    // that from a kLeave request instead.
+    case Question::Kind::kOutcome:
       return has_left() || is_attempting() ? not_yet() : no({});
     case Question::Kind::kCheck:
     case Question::Kind::kPledge:
@@ -142,7 +145,8 @@ Answer Machine::answer_check(const Question& question, const Sight& sight) {
 
 Answer Machine::answer_leave(const Plan& plan, const Sight& sight) {
   if (!has_left()) {
-    // This node had pledged, so only a forced election can have produced a later primary.
+    // Do not leave while this node follows a later primary. It had pledged to elect nobody, so an
+    // operator must have forced that election.
     if (sight.epoch > plan.epoch && !sight.leader.empty()) {
       return not_yet(node_ + " follows " + sight.leader + ", a later primary");
     }
@@ -160,8 +164,8 @@ void Machine::on_answer(const std::string& node, const Question& asked,
   if (asked.kind == Question::Kind::kOutcome) {
     const bool given_up =
         answer->kind == Answer::Kind::kNo && state_.stage == Stage::kPledged && !pledged_anew_;
-    // Drop the pledge even if the save fails. After a restart, the node just asks the primary
-    // again.
+    // Drop the pledge in memory even if the save fails. That is harmless: if a restart brings the
+    // pledge back, the node just asks the primary again.
     if (given_up && !save({}).empty()) state_ = {};
     return;
   }

@@ -6,10 +6,11 @@
 //   decide  the primary's node saves the decision to end the cluster; the decision is final
 //   leave   each node saves that decision, and restores the original settings of its Redis
 //
-// Invariants: the primary's Redis needs its lease until all nodes have pledged and the decision is
-// saved. From then on, no second primary can be elected (I2). Redis's settings change only after
-// the decision. A timeout or a restart before the decision abandons the attempt. Every request
-// (Question) is safe to repeat. Pure; owned by the control thread.
+// Invariants: the primary's Redis takes writes only under a lease until all nodes have pledged and
+// the decision is saved. From then on it needs no lease, because no second primary can be elected
+// (I2). Redis's settings change only after the decision. A timeout or a restart before the decision
+// abandons the attempt. Every request (Question) is safe to repeat. Pure; owned by the control
+// thread.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +29,9 @@
 namespace azimuth::leave {
 
 struct Plan {
-  std::uint64_t id = 0;  // identifies the attempt; in kPreview and kWish, the operator's command
+  // Identifies the attempt to dissolve the cluster. In a kPreview or kWish request, it identifies
+  // the operator's command instead.
+  std::uint64_t id = 0;
   std::uint64_t epoch = 0;
   std::string primary = {};
   std::vector<std::string> replicas = {};  // the other members
@@ -59,7 +62,9 @@ struct Question {
   enum class Kind : std::uint8_t {
     kPreview,  // asks the primary's node for a dry run; a yes says what would happen
     kWish,     // asks the primary's node to dissolve the cluster; a yes carries the report
-    kOutcome,  // a pledged node asks the primary's node; a no means that the attempt was given up
+    // A node that has pledged asks the primary's node how the attempt has ended. A no means that
+    // the attempt was given up.
+    kOutcome,
     kCheck,
     kPledge,
     kLeave,
@@ -97,7 +102,7 @@ struct Job {
   std::string text = {};
 };
 
-// What the node knows of its group at one moment.
+// A snapshot of what this node knows about its cluster.
 struct Sight {
   struct Node {
     std::string id;
@@ -137,9 +142,10 @@ class Machine {
 
   const State& state() const { return state_; }
   bool has_left() const { return state_.stage >= Stage::kLeft; }
-  // The decision is on this node's disk, so others may learn of it.
+  // Whether the decision to dissolve the cluster is saved on this node's disk. Only then may other
+  // nodes be told of it.
   bool is_final() const { return has_left() && !unsaved_; }
-  // The primary's Redis takes writes without azimuth's help.
+  // Whether this node's Redis is the primary, and now takes writes without a lease from azimuth.
   bool unfenced() const { return unfenced_; }
   // Returns why this node has not finished leaving, or "". The primary also reports on its
   // replicas.

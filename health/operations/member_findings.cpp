@@ -52,7 +52,8 @@ void advise_by_records(const NetworkSight& sight, const NodeAnswer& node, Findin
   const bool link_fails = node.tcp == Tcp::kRefuses || (node.tcp == Tcp::kUnreachable && node.udp);
   if (!is_silent && !link_fails) return;
   const auto blame = [&](const NodeRecord& record, const Finding& cause) {
-    // The record of a node that counts as dead may be outdated, so the usual advice stays.
+    // A dead node's last record may be outdated. In that case, keep the original advice as a second
+    // suggestion.
     finding.advice = cause.advice + " (" + cause.text + ")" +
                      (record.lives() ? "" : ". If that is over, " + finding.advice);
   };

@@ -149,7 +149,8 @@ void Operations::Pending::put_off(Instant now, const std::string& why) {
 void Operations::Pending::on_reply(Instant now, const WishResult& reply) {
   const bool not_yet = reply.standing == WishStanding::kNotYet;
   if (reply.accepted && not_yet) {
-    // A successor is still catching up, and the primary limits how long that may take.
+    // The primary reports that the successor is still catching up, so extend the timeouts. This
+    // cannot go on for ever, because the primary has its own time limit for the catch-up.
     const OperationTimes times = times_of(kind);
     deadline = later_of(deadline, now + times.patience);
     if (times.repeats) retry_until = later_of(retry_until, now + times.retry_for);
@@ -157,7 +158,7 @@ void Operations::Pending::on_reply(Instant now, const WishResult& reply) {
   }
   switch (kind) {
     case OperationKind::kSwitchOver:
-    case OperationKind::kForce:  // success shows in the view
+    case OperationKind::kForce:  // on_view() detects success, so only a refusal matters here
       if (!reply.accepted && is_asked()) put_off(now, reply.text);
       return;
     case OperationKind::kMemberChange:

@@ -12,7 +12,8 @@ std::optional<Finding> overcommit_finding(const RedisSight& sight, bool member, 
   if (!forks) return std::nullopt;
   const std::string text = "vm.overcommit_memory is " + std::to_string(policy);
   const std::string redis = "Redis at " + sight.address;
-  // The kernel's default, 0, refuses only requests that obviously exceed the machine's memory.
+  // Policy 0, the kernel's default, refuses only requests that obviously exceed the machine's
+  // memory. So a fork is safe if Redis fits into the memory twice.
   const bool fits_twice = std::max(state.memory_used, state.memory_max) <= sight.machine_bytes / 2;
   if (policy == 1 || (policy == 0 && fits_twice)) {
     return Finding{Finding::Level::kOk, "overcommit", sight.address,

@@ -7,9 +7,9 @@
 
 namespace azimuth {
 
-// `policy` is vm.overcommit_memory on Redis's machine: 0, 1 or 2. Returns nothing for a Redis that
-// has no reason to fork. A cluster's `member` always has one, since it may have to send a copy.
-// The finding is at most a warning.
+// Returns a finding that is at most a warning. `policy` is vm.overcommit_memory on Redis's machine:
+// 0, 1 or 2. Returns nullopt for a Redis that never forks, because it has neither persistence nor
+// replicas. The Redis of a cluster `member` may always have to fork, to send a full copy.
 std::optional<Finding> overcommit_finding(const RedisSight& sight, bool member, int policy);
 
 }  // namespace azimuth

@@ -87,7 +87,8 @@ void Scaling::on_node(Instant now, std::string_view node, std::uint64_t boot, bo
   const std::optional<std::uint32_t> ordinal = pod_ordinal(set_, node);
   if (!ordinal || *ordinal == ordinal_) return;
   PodLife& life = pods_[*ordinal];
-  // The primary asks at once whether `replicas` was raised for this pod.
+  // A pod has started whose ordinal is at least the last known `replicas`. The StatefulSet may have
+  // grown, so the primary asks the Kubernetes API again at once.
   if (view_.leading && life.boot != boot && *ordinal >= last_replicas_) asked_.reset();
   life = {alive, boot, life.boot == boot ? life.since : now};
 }
@@ -153,8 +154,10 @@ void Scaling::on_answer(ScaleAnswer answer) {
   answer_ = std::move(answer);
 }
 
-// If the API fails, cluster.bootstrap_expect gives the number of founders, but only if it is above
-// 1. The StatefulSet may have grown since that setting was written.
+// The founders are the pods that must all be up to create a new cluster. Their number is normally
+// `replicas`. If the API fails, cluster.bootstrap_expect is used instead, unless it is 1. The
+// StatefulSet may have grown since that setting was written, and one pod on its own could then
+// create a second cluster.
 PodCount Scaling::count(Instant now) const {
   PodCount count{answer_ ? answer_->replicas : 0, last_replicas_};
   if (count.founders == 1 && now < started_ + kListenAlone) count.founders = 0;
@@ -202,9 +205,10 @@ bool Scaling::may_stop(Instant now) const {
 
 // --- what is shown -------------------------------------------------------------------------------
 
-// The PodDisruptionBudget does not count a dead voter beyond `replicas`, so it could allow an
-// eviction that ends the majority. Two pods must appear unready to block that, since Kubernetes
-// still lets a single unready pod be evicted.
+// After a scale-down, a dead pod whose ordinal is at least `replicas` may still be a voter. The
+// PodDisruptionBudget does not count that pod as missing, so it could allow an eviction that ends
+// the majority. To block that, two pods report themselves unready. One would not be enough, since
+// Kubernetes still lets a single unready pod be evicted.
 std::string Scaling::why_budget_is_held() const {
   std::vector<std::string> dead = surplus_voters(), living = view_.electorate.voters;
   std::erase_if(dead, [this](const std::string& voter) { return lives(voter); });

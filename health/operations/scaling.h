@@ -1,9 +1,9 @@
 // Adds and removes members to match the `replicas` of a Kubernetes StatefulSet. See scaling.md.
 //
-// Invariants: it sends the same requests as `azimuth member remove` and `add`, so no `quorum` write
-// is lost (I3). A pod is never removed on the basis of a `replicas` value that was requested before
-// the pod appeared. Nodes outside the StatefulSet are never touched. Pure; owned by the control
-// thread.
+// Invariants: scaling uses the same requests as `azimuth member remove` and `add`, so no `quorum`
+// write is lost (I3). A pod is removed only if `replicas` was fetched after the pod appeared, since
+// an older value may predate a scale-up. Nodes outside the StatefulSet are never touched. Pure;
+// owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -31,11 +31,12 @@ struct ScaleAnswer {
 struct PodLife {
   bool alive = false;
   std::uint64_t boot = 0;
-  Instant since{};  // when this node first saw that boot
+  Instant since{};  // when this node first saw the pod with the boot id `boot`
 };
 using PodLives = std::map<std::uint32_t, PodLife>;  // by ordinal
 
-// The changes of members that `answer` calls for, the most urgent first. Their ids are 0.
+// Returns the additions and removals that make the members match `answer.replicas`, the most urgent
+// first. Wish::id is left at 0.
 std::vector<Wish> changes_due(std::string_view set, const ScaleAnswer& answer, const PodLives& pods,
                               const GroupView& view);
 
@@ -59,10 +60,11 @@ class Scaling {
   std::optional<Wish> wish(Instant now) const;
   void on_result(Instant now, const OperationResult& result);
 
-  // The node was told to stop. It goes on voting until may_stop().
+  // Call when this node is told to stop. It must keep running and voting until may_stop() is true.
   void on_stop(Instant now);
   bool may_stop(Instant now) const;
-  // Whether this pod is beyond `replicas` and still a member.
+  // Whether this pod is still a member although it was scaled away, that is, its ordinal is at
+  // least `replicas`.
   bool awaits_removal() const;
 
   // Returns why this pod must appear unready, so that the PodDisruptionBudget blocks evictions.
@@ -73,7 +75,8 @@ class Scaling {
  private:
   bool lives(std::string_view node) const;
   // Returns the voters whose ordinal is `replicas` or higher. If the API request has failed,
-  // returns the dead voters above the highest live pod.
+  // `replicas` is unknown. The result is then the voters whose ordinal is higher than that of every
+  // live pod.
   std::vector<std::string> surplus_voters() const;
 
   const std::string set_;

@@ -22,8 +22,9 @@ constexpr std::array<std::string_view, 9> kWatchingCommands = {
     "info", "role", "config", "slowlog", "latency", "memory", "dbsize", "replconf", "psync"};
 constexpr std::array<std::string_view, 8> kOpeningCommands = {"acl",  "client", "NULL",  "hello",
                                                               "auth", "ping",   "reset", "select"};
-// A connection counts as just opened for this many seconds. It may be azimuth's own, opened while
-// writes were paused but after the member reported its ports.
+// A connection counts as just opened for this many seconds. A connection that new may be azimuth's
+// own even if its port is not listed, because a member may open one after it has reported its
+// ports.
 constexpr std::uint64_t kOpeningAgeMaxS = 4;
 
 struct SourceClient {
@@ -107,8 +108,9 @@ std::vector<std::vector<std::string>> commands_for_users(const UserRules& copied
     auto& command =
         commands.emplace_back(std::vector<std::string>{"ACL", "SETUSER", name, "reset"});
     command.insert(command.end(), rules.begin(), rules.end());
-    // Redis 6.0 has no channel rules, and allows all channels. So allow them explicitly on a newer
-    // Redis. has_reset() detects one, since RESET came in the same release as channel rules.
+    // A user without channel rules comes from Redis 6.0, which allows all channels. If the local
+    // Redis has channel rules, it must be told so explicitly. has_reset() serves as the test, since
+    // RESET and channel rules both came with Redis 6.2.
     const bool names_channels = std::ranges::any_of(rules, [](const std::string& rule) {
       return rule == "resetchannels" || rule.starts_with('&');
     });

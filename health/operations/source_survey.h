@@ -15,20 +15,23 @@
 
 namespace azimuth {
 
-// Why a Redis of the release `own` cannot copy from this source, and what to do; empty if it can.
+// Returns why a Redis of the release `own` cannot replicate from `source`, with advice. Returns ""
+// if it can.
 std::string why_not_copied(const RedisState& source, const ServerRelease& own);
 
 // Returns a readable list of the source's clients that may write, other than azimuth, or "".
-// `ports` holds the local ports of the members' connections. If that set is not `complete`, every
-// client on a host that uses one of those ports counts as azimuth.
+// azimuth's connections are recognized by their local ports, which are in `ports`. If that set is
+// not `complete`, they are recognized by host instead: once a host has a connection from one of
+// those ports, all of its connections count as azimuth's.
 std::string source_writers(std::string_view client_list, const std::set<std::uint16_t>& ports,
                            bool complete);
 
-// Each user's rules, from the lines of ACL LIST.
+// Maps each ACL user's name to its rules. read_users() builds this from the lines of ACL LIST.
 using UserRules = std::map<std::string, std::vector<std::string>>;
 UserRules read_users(const std::vector<std::string>& lines);
 
-// Returns the ACL commands that change the users from `copied` to `wanted`, for the release `own`.
+// Returns the ACL commands that turn the users in `copied` into those in `wanted`. `own` is the
+// release of the Redis that will run the commands.
 std::vector<std::vector<std::string>> commands_for_users(const UserRules& copied,
                                                          const UserRules& wanted,
                                                          const ServerRelease& own);

@@ -17,7 +17,8 @@ constexpr std::array<std::string_view, 8> kTakeoverStageNames = {
     "waiting", "copying", "cut off", "following", "holding", "drained", "caught up", "committed"};
 constexpr Duration kNoticeEvery = milliseconds(250);
 constexpr Duration kNoticeEveryHeld = milliseconds(20);
-// Writes flow for at least this long before a takeover is retried automatically.
+// After an attempt has paused writes, they run for at least this long before the takeover is
+// retried automatically.
 constexpr Duration kResumeAfter = seconds(3);
 
 bool is_held(TakeoverStage stage) {

@@ -10,9 +10,10 @@
 // forwards to the source any more, and its primary has every write that the source acknowledged
 // through azimuth. A member that sees another one committed finishes as soon as it can. Pure.
 //
-// After a scale-down, the election no longer needs the removed pod, which may have gone back to the
-// source. So the election waits until all have committed, and until then a scale-down undoes a
-// commit too.
+// A scale-down of the StatefulSet is a special case. The election then no longer needs the removed
+// pod's vote, although that pod may be forwarding writes to the source again. So the election does
+// not begin until all members have committed. Before the election, a scale-down aborts the attempt
+// even at a member that has committed.
 #pragma once
 
 #include <cstdint>
@@ -28,9 +29,9 @@ namespace azimuth {
 
 // The values are part of the wire format, so keep their order.
 enum class TakeoverStage : std::uint8_t {
-  kWaiting,  // has not begun to copy
+  kWaiting,  // the member's Redis has not begun to copy the source
   kCopying,
-  kCutOff,  // has a whole copy, which does not keep up with the source
+  kCutOff,  // the member's Redis has a complete copy, but no longer keeps up with the source
   kFollowing,
   kHolding,
   kDrained,
@@ -40,7 +41,9 @@ enum class TakeoverStage : std::uint8_t {
 std::string_view to_string(TakeoverStage stage);
 
 struct TakeoverTerms {
-  bool force = false;  // take over despite direct clients of the source, and despite Sight::unlike
+  // Take over even if the source still has direct clients, or differs from the members' Redis in a
+  // way that would make clients fail (Sight::unlike).
+  bool force = false;
   bool without_source = false;  // the source is lost: the copies are taken as they are
   bool keep_source = false;     // do not block writes at the source afterwards
 
@@ -55,8 +58,8 @@ struct TakeoverNotice {
   TakeoverStage stage = TakeoverStage::kWaiting;
   std::uint64_t attempt = 0;  // the last attempt that the sender joined or refused
   TakeoverTerms terms;
-  // Why the sender does not follow the source or, if it does, why it gave up `attempt`. At most
-  // kReasonBytesMax bytes.
+  // Before kFollowing, this says why the sender does not replicate from the source. From kFollowing
+  // on, it says why the sender gave up `attempt`, if it did. It has at most kReasonBytesMax bytes.
   std::string why;
   // The local ports of the sender's connections to the source. Set from kDrained on.
   std::vector<std::uint16_t> ports;
@@ -74,7 +77,8 @@ class Takeover {
   struct Sight {
     TakeoverStage stage = TakeoverStage::kWaiting;  // never later than kFollowing
     std::string why = {};  // why the local Redis does not follow the source
-    // How the local Redis differs from the source so that clients would fail, for example at login.
+    // Describes a difference between the local Redis and the source that would make clients fail
+    // after the takeover, for example at login. Empty if there is none.
     std::string unlike = {};
     std::string replid = {};  // the local Redis's replication id, while it has a whole copy
     std::uint64_t offset = 0;
@@ -87,12 +91,12 @@ class Takeover {
 
   Takeover(std::string node, std::uint64_t boot);
 
-  // Call in each round, and after each of the inputs below.
+  // Reports this member's current state. Call it regularly, and after each of the inputs below.
   void on_sight(Instant now, Sight sight);
   void on_notice(const std::string& from, TakeoverNotice notice);
   // Why a takeover cannot begin; empty if it can.
   std::string obstacle(const TakeoverTerms& terms) const;
-  // Requires that there is no obstacle.
+  // Begins a new attempt to take over. Call it only if obstacle() returns "".
   void begin(Instant now, const TakeoverTerms& terms);
   // Call after a restart if this member had committed on `terms`. It may already have voted.
   void resume(const TakeoverTerms& terms);
@@ -102,7 +106,8 @@ class Takeover {
   std::uint64_t wants_end() const;
   // Reports the source's final offset. `attempt` is what wants_end() returned before the request.
   void on_end(std::uint64_t attempt, std::string replid, std::uint64_t offset);
-  // Does nothing unless holds().
+  // Abandons the current attempt. Does nothing unless this member is pausing writes for one
+  // (holds()).
   void give_up(std::string why);
 
   bool holds() const;

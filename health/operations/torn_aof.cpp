@@ -13,12 +13,14 @@ namespace {
 
 constexpr std::size_t kAofBlockBytes = 64 * kKiB;
 constexpr std::size_t kAofLineBytesMax = 1024;
-// Only Redis 6 appends to a file that begins with an RDB part, and it writes this version.
+// Only Redis 6 appends commands to a file that begins with an RDB preamble. So only its RDB
+// version, 9, needs to be parsed.
 constexpr std::string_view kPreambleHead = "REDIS0009";
 constexpr std::uint8_t kPreambleEnd = 255;
 constexpr std::size_t kPreambleChecksumBytes = 8;
 
-// Reads a range of a file in order. After the first failure, it stays in that state.
+// Reads a range of a file sequentially. After the first failure, good() stays false and further
+// reads do nothing.
 class AofCursor {
  public:
   AofCursor(const ReadAt& read, std::uint64_t from, std::uint64_t to)
@@ -58,7 +60,8 @@ class AofCursor {
 };
 
 // --- the RDB part
-// Its checksum may end in zeros, or be all zeros, so only its structure shows where it ends.
+// The RDB preamble must be parsed to find its end. Its checksum may end in zeros, or be all zeros,
+// and those must not be mistaken for the zeros that a power cut leaves.
 
 std::uint64_t rdb_length(AofCursor& in, std::uint8_t first) {
   in.require(first <= 0x81);
@@ -176,7 +179,8 @@ std::string skip_aof_entry(AofCursor& in) {
   return {};
 }
 
-// The end of the last whole command or transaction. Nothing if the commands are damaged.
+// Returns the offset just after the last complete command or transaction. Returns nullopt if the
+// commands are malformed rather than merely cut short.
 std::optional<std::uint64_t> end_of_writes(AofCursor in) {
   std::uint64_t end = in.at();
   for (bool in_multi = false; in.good();) {
@@ -187,8 +191,9 @@ std::optional<std::uint64_t> end_of_writes(AofCursor in) {
   return in.ran_out() ? std::optional(end) : std::nullopt;
 }
 
-// Checks only the last block, so that most starts need not read the whole file. This misses an
-// unfinished MULTI that consists of whole commands, but Redis handles that case itself.
+// Whether the file seems to have no torn end. Only the last block is checked, so that most starts
+// need not read the whole file. This misses an unfinished MULTI that consists of complete commands,
+// but Redis handles that case itself.
 bool looks_whole(std::uint64_t bytes, const ReadAt& read, bool has_preamble) {
   const std::size_t wanted = std::min<std::uint64_t>(bytes, kAofBlockBytes);
   const std::string last = read(bytes - wanted, wanted);
@@ -217,7 +222,8 @@ std::uint64_t start_of_zeros(std::uint64_t from, std::uint64_t end, const ReadAt
 
 }  // namespace
 
-// An RDB part of another version counts as damaged commands, so its file stays as it is.
+// A preamble with an RDB version other than 9 is not recognized, and then fails to parse as
+// commands. That is fine: such a file is left unchanged.
 std::uint64_t aof_bytes_to_keep(std::uint64_t bytes, const ReadAt& read, bool drops_writes) {
   const bool has_preamble =
       bytes >= kPreambleHead.size() && read(0, kPreambleHead.size()) == kPreambleHead;

@@ -1,11 +1,11 @@
 // Finds the torn end that a power cut leaves in an append-only file (AOF): a part of the last
-// write, zeros, or both. Redis refuses zeros, or loads them as a value. It drops half a command by
-// itself, but leaves the MULTI before it in the file, and that swallows later writes at the next
-// load.
+// write, zeros, or both. Redis cannot be left to handle that. It refuses a file with such zeros, or
+// loads them as part of a value. It does drop an incomplete command, but leaves a preceding MULTI
+// in the file. At the next load, later writes then count as part of that unfinished transaction.
 //
-// Invariants: a torn end never includes a byte of an RDB part, or a whole command outside an
-// unfinished MULTI. A file with any other damage has none. Pure. Source: aof.c of Redis 6.0 to 8,
-// and rdb.c of Redis 6.
+// Invariants: no byte of an RDB preamble is ever cut off. A complete command is cut off only if it
+// is inside an unfinished MULTI. A file with any other kind of damage is left as it is. Pure.
+// Source: aof.c of Redis 6.0 to 8, and rdb.c of Redis 6.
 #pragma once
 
 #include <cstddef>
@@ -20,13 +20,14 @@ namespace azimuth {
 // Returns `bytes` bytes from `offset` on, or fewer if they cannot be read.
 using ReadAt = std::function<std::string(std::uint64_t offset, std::size_t bytes)>;
 
-// Returns the length to truncate a file of `bytes` bytes to. Unless `drops_writes`
-// (aof-load-truncated) is set, only trailing zeros are cut. Reads the whole file, unless its last
-// block ends with a whole command.
+// Returns the length to which an AOF of `bytes` bytes should be truncated. `drops_writes` is
+// Redis's setting aof-load-truncated. If it is false, only trailing zeros are cut, and an
+// incomplete command stays. If the file ends with a complete command, usually only its last block
+// is read. Otherwise the whole file is read.
 std::uint64_t aof_bytes_to_keep(std::uint64_t bytes, const ReadAt& read, bool drops_writes);
 
-// The names of the files that Redis 7 or later has appended to, the oldest first. Empty if the
-// manifest is damaged.
+// Parses the AOF manifest of Redis 7 or later, and returns the names of the incremental files, the
+// oldest first. Returns an empty list if the manifest is damaged.
 std::vector<std::string> appended_files_in(std::string_view manifest);
 
 }  // namespace azimuth
