@@ -11,7 +11,7 @@ namespace {
 constexpr double kHeadroom = 1.25;
 constexpr std::uint64_t kMaxmemoryParts = 10;
 constexpr Duration kSampleEvery = milliseconds(900);
-// Samples that are further apart than this give no rate.
+// No write rate is computed from two offsets that were read further apart than this.
 constexpr Duration kSampleWithin = seconds(10);
 constexpr double kRiseMs = 5'000, kFallMs = 300'000;
 // The backlog shrinks once a quarter of its size has been enough for kPlentyFor.

@@ -1,13 +1,12 @@
-// Sizes the local Redis's replication backlog. It should hold all writes of an outage that replicas
-// are meant to survive without a full copy.
+// Sizes the local Redis's replication backlog. The backlog should hold all writes made during
+// BacklogRules::outage, so that a replica that is disconnected for that long needs no full resync.
 //
 // Invariants:
 //   - The size is a power of two between `least` and `most`, so it seldom changes.
-//   - Where Redis has a maxmemory, it is at most a tenth of that, since the backlog counts against
-//     it. This takes precedence over `least`, and a backlog that has become too large for it
-//     shrinks at once.
-//   - It grows as soon as the measured rate requires it. It shrinks only after a long time in
-//     which far less was needed, and never below what somebody else has set.
+//   - If Redis has a maxmemory, the size is at most a tenth of it, since the backlog counts against
+//     maxmemory. This limit overrides `least`, and a backlog that exceeds it shrinks at once.
+//   - The backlog grows as soon as the measured write rate requires it. It shrinks only after it
+//     has been far too large for a long time, and never below a size that the operator has set.
 //
 // Pure; owned by a RedisPilot.
 //
@@ -55,13 +54,15 @@ class BacklogSizer {
  public:
   void set_rules(const BacklogRules& rules) { rules_ = rules; }
   const BacklogRules& rules() const { return rules_; }
-  // While `wanted`, the backlog has its maximum size at any write rate, to outlast a network split.
+  // Pass true to keep the backlog at its maximum size regardless of the write rate, so that it
+  // lasts through a network split. Pass false to return to normal sizing.
   void stretch(bool wanted) { stretched_ = wanted; }
   // Call when Redis has restarted, since the new process has the size from its configuration.
   void forget();
-  // Reports the current repl-backlog-size. `resizable` says that a resize keeps the contents. An
-  // earlier azimuth process may have set the first size reported. So if azimuth could have chosen
-  // that size, it is not taken as the operator's minimum.
+  // Reports the current repl-backlog-size. `resizable` is true if this Redis keeps the backlog's
+  // contents on a resize. A size that azimuth has not set is taken as the operator's minimum. But
+  // the first size reported may have been set by an earlier azimuth process. So it becomes the
+  // minimum only if azimuth could not have chosen that value.
   void on_size(std::uint64_t bytes, bool resizable);
   void on_rate(Instant now, double bytes_per_s, std::uint64_t maxmemory);
 

@@ -31,7 +31,8 @@ CheckpointReader::Commands CheckpointReader::ask(const InfoFields& info, int fir
   if (commands.size() > 1) commands.push_back({"SELECT", "0"});
   if (info.number("number_of_functions") != 0)
     commands.push_back({"FUNCTION", "LIST", "LIBRARYNAME", kCheckpointLibrary});
-  // The commands are sent in one write, so no client can read stale data between them.
+  // The replica has refused the last read with MASTERDOWN, so allow stale reads just for these
+  // commands. They are sent in one write, so no other client can read stale data in between.
   if (std::exchange(serves_no_stale_data_, false)) {
     commands.insert(commands.begin(), {"CONFIG", "SET", "replica-serve-stale-data", "yes"});
     commands.push_back({"CONFIG", "SET", "replica-serve-stale-data", "no"});

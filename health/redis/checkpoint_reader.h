@@ -20,7 +20,8 @@ class CheckpointReader {
  public:
   using Commands = std::vector<std::vector<std::string>>;
 
-  // Whether found() is about the data that `info` describes.
+  // Whether found() is up to date: `info` shows that Redis's data has not changed since the last
+  // read.
   bool has_read(const InfoFields& info) const;
   // Returns the commands that read the checkpoints of the data that `info` describes. They look for
   // the checkpoint key in the databases from `first_database` upwards.

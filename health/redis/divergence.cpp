@@ -10,9 +10,9 @@
 namespace azimuth {
 namespace {
 
-// Counts the failed calls of module commands, which have a dot in their name. Also counts CLUSTER
-// SETSLOT, which Valkey replicates, and which fails at a replica that does not know the new node
-// yet.
+// Counts the failed calls that do not show divergence. These are the calls of module commands,
+// which have a dot in their name, and of CLUSTER SETSLOT. Valkey replicates that command, and it
+// fails at a replica that does not know the new node yet.
 std::uint64_t failed_module_calls(const InfoFields& info) {
   std::uint64_t sum = 0;
   for (const auto& [key, value] : info.all()) {
@@ -50,7 +50,9 @@ bool Divergence::has_copied(const InfoFields& info) const {
         info.number("slave_read_repl_offset") - info.number("slave_repl_offset");
     return linked && untrimmed && info.number("total_net_repl_input_bytes") > held + unapplied;
   }
-  // A partial sync keeps the former id as the second one, and keeps the backlog.
+  // A partial resync keeps the former replication id as replid2, and keeps the backlog. So there
+  // are two signs of a full copy: a new id without a replid2, or a backlog whose start has moved
+  // although it is not full.
   const bool renamed = !replid_.empty() && replid_ != info.text("master_replid");
   return (renamed && info.text("second_repl_offset") == "-1") ||
          (untrimmed && backlog_first_ != 0 && backlog_size_ == info.number("repl_backlog_size") &&
@@ -72,8 +74,8 @@ void Divergence::observe(const InfoFields& info, bool leads) {
   }
   const std::uint64_t counted = errors_;
   const bool restarted = std::exchange(run_id_, run_id) != run_id;
-  // Ignore errors from before a process is first seen. They may come from its AOF, or predate a
-  // copy.
+  // Ignore the errors that a Redis process counted before it was first observed. They may come from
+  // loading its AOF, or a later full copy may have repaired them.
   if (restarted) errors_ = errors;
   has_modules_ = replica && (info.has("module") || info.number("cluster_enabled") != 0);
   if (!has_modules_ || info.has("cmdstat_info")) {

@@ -26,7 +26,8 @@ class Divergence {
   // `saved` is an earlier result of to_save(). Any other text means that the server is new.
   explicit Divergence(std::string_view saved = {});
 
-  // The INFO command whose reply observe() needs next. Any other reply is harmless.
+  // Returns the INFO command to send for the next observe(). Passing observe() the reply to another
+  // INFO command is harmless.
   std::vector<std::string_view> question() const;
   // Evaluates an INFO reply. Pass `leads` for the primary, whose data is right by definition.
   void observe(const InfoFields& info, bool leads);
@@ -34,7 +35,7 @@ class Divergence {
   // Returns the state to persist. It changes when found() changes, when the server restarts, and
   // when the server counts errors as a primary.
   const std::string& to_save() const { return saved_; }
-  // Whether a replica's `info` shows a full copy since the last observe().
+  // Whether a replica's `info` shows that it has taken a full copy since the last observe().
   bool has_copied(const InfoFields& info) const;
 
  private:
@@ -42,7 +43,7 @@ class Divergence {
   std::uint64_t errors_ = 0, module_errors_ = 0;
   bool found_ = false;
   bool has_modules_ = false;  // The server is a replica, and has modules or runs in cluster mode.
-  std::optional<std::string> copying_run_id_;  // the process that was seen to load a copy
+  std::optional<std::string> copying_run_id_;  // the run id of the Redis seen loading a full copy
   std::string replid_;
   std::uint64_t backlog_first_ = 0, backlog_size_ = 0;
 };

@@ -26,7 +26,8 @@ inline constexpr Position kNoLimit{UINT64_MAX, UINT64_MAX};
 // What a Redis was before azimuth came: a primary, a replica, or unused. The first election relies
 // on this, since there is no record of earlier epochs yet.
 struct Provenance {
-  // Among empty servers, the highest Use wins the election, as an application may be writing there.
+  // How likely it is that an application writes to this Redis. If all servers are empty, the one
+  // with the highest value wins the first election.
   enum class Use : std::uint8_t { kNone, kWritable, kWritten };
 
   std::string replid;  // empty if unknown
@@ -38,8 +39,9 @@ struct Provenance {
   friend bool operator==(const Provenance&, const Provenance&) = default;
 };
 
-// Whether `copy` is a replica that holds nothing which `other` lacks. The two were measured at
-// different moments, so a primary's offset is not compared.
+// Whether `copy` is a replica whose data is all contained in `other`. If `other` is the primary,
+// the offsets are not compared: they were read at different moments, so the replica's may appear to
+// be ahead.
 inline bool is_copy_of(const Provenance& copy, const Provenance& other) {
   if (copy.replid.empty() || copy.replid != other.replid || copy.primary.empty()) return false;
   return other.primary.empty() || other.offset >= copy.offset;
@@ -64,9 +66,10 @@ struct RedisOrder {
   // For kFollow, the epoch's replication id. A full resync is accepted only with this id (I5).
   // While the id is unknown, the field is empty and nothing is replicated.
   std::string replid;
-  // Set with kFence or kLead while no other Redis can be the primary. A writable Redis is then
-  // spared the fence, and keeps taking writes (I13). kFence changes nothing, and kLead sets
-  // min-replicas-to-write only after Redis counts the tap as a replica.
+  // If true, a Redis that already takes writes is not fenced, and keeps taking them (I13).
+  // Leadership sets this with kFence or kLead, while no other Redis can be the primary. kFence then
+  // leaves Redis as it is. kLead sets min-replicas-to-write only once Redis counts the tap as a
+  // replica, so that no write is refused in between.
   bool spare = false;
 
   // Returns the kFence order that replaces this order while it must not be carried out.
@@ -85,18 +88,19 @@ struct AskedAt {
 
 // The state of the local Redis at the last poll. redis_state.h says where the fields come from.
 struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): grouped by subject
-  bool alive = false;    // answers, perhaps with an error
-  bool loading = false;  // reads its data set from disk, or takes a first copy
+  bool alive = false;    // Redis answers, perhaps with an error
+  bool loading = false;  // Redis is loading its data from disk, or from a full copy
   bool master = false;
   bool link_up = false;  // a replica that hears from its primary
   bool empty = true;     // Redis has no key and no function, except for `checkpoints`
   bool fenced = true;    // min-replicas-to-write keeps writes out
-  bool spared = false;   // RedisOrder::spare is set, and Redis was found without a fence
-  std::string run_id;    // changes when Redis restarts
-  std::string primary;   // "host:port" that a replica dials
+  // Redis is left writable on purpose: RedisOrder::spare is set, and Redis had no fence before.
+  bool spared = false;
+  std::string run_id;   // changes when Redis restarts
+  std::string primary;  // on a replica, the "host:port" that it replicates from
   Provenance::Use use = Provenance::Use::kNone;  // set only while Redis is `spared`
   std::string replid, replid2;
-  std::int64_t second_offset = -1;  // the first offset that replid2 does not reach
+  std::int64_t second_offset = -1;  // one past the last offset that belongs to `replid2`
   std::uint64_t offset = 0;         // the replication offset that Redis has applied
   // `copying` is true only while Redis is actually loading data or receiving a full copy, whereas
   // `loading` stays true after an interrupted copy. `copies_broken` counts the interrupted copies.
@@ -120,29 +124,33 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   bool priority_zero = false;  // replica-priority 0: its operator does not want it to lead
   ServerRelease release;       // determines which full copies this server can load
   CopyNeeds needs;
-  // Redis has a maxmemory and evicts by LRU or LFU, so reads at other members must count here too.
+  // Redis has a maxmemory and evicts by LRU or LFU. It must therefore learn of reads that other
+  // members serve, or it would evict keys that are in use.
   bool counts_reads = false;
   bool has_appended = false;  // the AOF is larger than the blank file that Redis starts with
-  // Redis persists to an AOF or to Redis 6 snapshots, neither of which restores the offset.
+  // Redis persists to an AOF or to Redis 6 snapshots. Neither restores the replication offset after
+  // a restart, so the position must be stored in the data, as a checkpoint (session/checkpoint.h).
   bool needs_checkpoints = false;
   // The checkpoints in Redis's data. They are read only while the data is not changing, and not
   // after Redis has begun to lead.
   std::vector<Checkpoint> checkpoints;
-  // On a primary, the last checkpoint if it covers every acknowledged `quorum` write, and otherwise
-  // {}. It is kNoLimit if no checkpoints are written. The pilot does not set this field.
+  // On a primary, the position of the last checkpoint written. It is {} if that checkpoint does not
+  // cover every acknowledged `quorum` write, and kNoLimit if the primary writes no checkpoints.
+  // RedisPilot does not set this field.
   Position last_checkpoint;
   // Redis has an append-only file (AOF), but no write reaches the file until a rewrite has ended.
   // This happens after a full copy, and after the AOF is switched on.
   bool aof_pending = false;
   bool fsyncs_always = false;  // appendfsync always
-  // The order that has been carried out, according to facts measured after it was given. kLead
-  // requires that Redis is promoted, the tap is attached and the fence is lifted. kFollow requires
-  // a sync through the tunnel of `done_epoch`. kFence and kStand require the fence, a cut tunnel
-  // and no `link_up`, because a voter's promise states `offset`, which must therefore stop growing.
-  // For a `spared` Redis, kFence only means that the facts are newer than the order.
+  // The order that Redis has carried out, according to a poll made after the order was given:
+  // - kLead: Redis is promoted, the tap is attached, and the fence is lifted.
+  // - kFollow: Redis has synced through the tunnel of `done_epoch`.
+  // - kFence and kStand: the fence is set, and Redis replicates from nobody. `offset` must have
+  //   stopped growing, because a voter reports it in an election.
+  // For a `spared` Redis, kFence only means that the poll is newer than the order.
   OrderKind done = OrderKind::kFence;
   std::uint64_t done_epoch = 0;
-  // `offset` includes every write that Redis had applied at this time.
+  // When Redis was polled. `offset` includes every write that Redis had applied by then.
   AskedAt asked;
 
   Provenance provenance() const { return {replid, offset, primary, link_up, use}; }

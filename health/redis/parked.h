@@ -1,8 +1,10 @@
-// A member's Redis that azimuth starts from the snapshot of an orderly stop is *parked*: it is a
-// replica of a port on which nothing can listen, until it is told whom to follow. Only a replica
-// takes the snapshot's replication id as its own, and keeps its expired keys and so its offset.
-// It starts with `appendonly no`, because it would otherwise load its AOF. If its configuration
-// has an AOF, azimuth switches that on right after the load.
+// After a clean shutdown, azimuth starts a member's Redis from its snapshot and *parks* it. A
+// parked Redis is a replica of port 0, where nothing can listen, until azimuth gives it its real
+// role. This preserves its replication position. Only a replica takes the snapshot's replication id
+// as its own. A replica also does not delete expired keys, which would advance its offset.
+//
+// A parked Redis starts with `appendonly no`, because it would otherwise load its AOF instead of
+// the snapshot. If its configuration has an AOF, azimuth switches that on right after the load.
 #pragma once
 
 #include <array>

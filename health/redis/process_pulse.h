@@ -43,7 +43,7 @@ class ProcessPulse {
 
  private:
   ProcessSight last_;
-  unsigned looks_ = 0;  // identical samples in a row of a halted process
+  unsigned looks_ = 0;  // how many samples in a row showed the process halted, without progress
 };
 
 }  // namespace azimuth

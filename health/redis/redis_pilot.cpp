@@ -21,8 +21,8 @@ constexpr Duration kSettingsAgain = seconds(1);
 constexpr Duration kRecountAfter = milliseconds(500);
 constexpr Duration kWasBusyFor = seconds(600);
 
-// Polling intervals: right after a change, while Redis has not reached the ordered state, and at
-// rest.
+// The intervals for polling Redis. The first applies right after a change, the second while Redis
+// has not reached the ordered state yet, and the third once it has.
 constexpr Duration kEagerInterval = milliseconds(10);
 constexpr Duration kAwaitInterval = milliseconds(100);
 constexpr Duration kCalmInterval = milliseconds(500);
@@ -48,7 +48,8 @@ RedisPilot::RedisPilot(std::string announce_host, std::uint16_t announce_port, I
   // one second, Redis then refuses writes within two or three seconds.
   settings_.need(kLagName, "1");
   settings_.need("replica-read-only", "yes");
-  // Otherwise a replica would evict keys that its primary has, and lack them when read or elected.
+  // Without this setting, a replica would evict keys that its primary still has. Those keys would
+  // be missing in reads at the replica, and after its promotion.
   settings_.need("replica-ignore-maxmemory", "yes");
   if (!announce_host.empty()) {
     settings_.need("replica-announce-ip", std::move(announce_host));
@@ -84,8 +85,9 @@ void RedisPilot::on_connected(Instant now) {
   std::erase_if(refusals_, [](const auto& entry) {
     return entry.first != kTapName && entry.first != kReleaseName;
   });
-  // Block writes until Redis is known to be in the ordered state. On the first connection this
-  // waits for INFO, because azimuth must not change an unsupported server.
+  // Block writes until Redis is known to be in the ordered state. On the very first connection,
+  // writes are blocked only after INFO has shown the version, because azimuth must not change an
+  // unsupported server.
   if (!facts_.run_id.empty() && is_supported() && !spares()) set_fence(now, kFencedCount);
   ask_round(now, true);
 }
@@ -206,15 +208,17 @@ void RedisPilot::recount(Instant now) {
   for (const char* const lag_s : {"2", "1"}) send_setting(now, Question::kChange, kLagName, lag_s);
 }
 
-// Kills a script that keeps a former primary BUSY, and so blocks its replication. Nobody waits for
-// the script: its client was disconnected, or told that it may have run. Redis refuses to kill a
-// script that has written.
+// Kills a script that keeps a former primary BUSY, and so blocks its replication. No client is
+// waiting for the result: the script's client was disconnected, or was told that the outcome is
+// unknown. Redis refuses to kill a script that has written, and that error is ignored.
 void RedisPilot::end_script(Instant now) {
   send(now, {"SCRIPT", "KILL"}, {Question::kTry, {}, "SCRIPT KILL"});
   send(now, {"FUNCTION", "KILL"}, {Question::kTry, {}, "FUNCTION KILL"});
 }
 
-// REPLCONF GETACK has no reply, unless it is refused: see on_reply.
+// Makes a replica that has just synced send an ACK, so that its primary starts streaming at once.
+// The command is not added to `asked_`, because REPLCONF GETACK has no reply. If Redis refuses it,
+// on_reply() skips the error.
 void RedisPilot::nudge(Instant now) {
   if (effective() != OrderKind::kFollow || !known_.link_up) return;
   if (link_up_since_ == kNever || now - link_up_since_ > kNudgeFor) return;
@@ -280,7 +284,8 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
 void RedisPilot::answer_info(const RedisReply& reply) {
   info_read_ = reply.kind == RedisReply::Kind::kText;
   if (!info_read_) return;
-  const std::string seen_before = known_.run_id;  // the facts may be a round behind
+  // Remember the run id from the previous INFO, since `facts_` is updated only when a round ends.
+  const std::string seen_before = known_.run_id;
   apply_info(known_, reply.text);
   extras_ = InfoFields(reply.text);
   const std::string unsupported = why_unsupported(known_.release());
@@ -295,9 +300,10 @@ void RedisPilot::answer_info(const RedisReply& reply) {
   if (!facts_.run_id.empty()) {
     emit("redis_restarted", facts_.run_id + " -> " + known_.run_id);
     backlog_.forget();
-    // A forked child of the former process can keep the tap's socket open. The tap's offset would
-    // then count for a Redis that has restarted from an older snapshot of the same history.
-    // This makes wants_tap() false until the round ends, so the owner closes that socket.
+    // The tap (azimuth's replica connection) may still look open, because a forked child of the old
+    // process can hold its socket. The tap's offset would then be credited to the new process,
+    // which may have loaded an older snapshot. Clearing the flag makes wants_tap() false until the
+    // round ends, so the owner closes that socket.
     tap_attached_ = false;
   }
   settings_.forget();
@@ -305,8 +311,9 @@ void RedisPilot::answer_info(const RedisReply& reply) {
   fence_moved_ = fence_sent_.has_value();
 }
 
-// Compression would hide a copy's format from the SyncGate. The value that turns it off depends on
-// the server, so the setting is added after INFO. Another round reads it before any order is sent.
+// Turns off repl-compression, because azimuth (SyncGate) must be able to read the format of each
+// full copy. The value for "off" differs between Redis and Valkey, so the setting can be added only
+// after INFO. An extra round then reads its current value before any order is carried out.
 void RedisPilot::need_plain_stream(Instant now) {
   const std::string_view off = repl_compression_off(known_.release());
   if (off.empty() || leaving_) return;
@@ -343,8 +350,9 @@ void RedisPilot::finish_round(Instant now) {
     const bool busy = refusal != refusals_.end() && refusal->second.trouble.empty();
     if (!busy) set_fact(facts_.alive, false);
     if (now - round_due_ >= silence_max_) on_stuck(now, "it refuses INFO");
-    // A kFence order names a leader if this is a former primary whose unreplicated writes have yet
-    // to be read.
+    // Kill a busy script only if another node is the primary. A kFence order that names a leader
+    // also means that: this Redis is a former primary whose unreplicated writes have yet to be
+    // read.
     const bool another_leads = known_.role == RedisRole::kReplica ||
                                effective() == OrderKind::kFollow ||
                                (order_.kind == OrderKind::kFence && !order_.leader.empty());
@@ -354,7 +362,8 @@ void RedisPilot::finish_round(Instant now) {
   }
   backoff_.reset();
   if (awaits_checkpoints(now)) return;
-  // Let the tap's refusal expire. Only another attempt can show whether Redis still refuses PSYNC.
+  // Forget after a while that Redis has refused the tap (azimuth's replica connection). Only a new
+  // attempt to attach can show whether Redis still refuses PSYNC.
   if (refusals_.contains(kTapName) && !pending_refusal(now, kTapName)) refusals_.erase(kTapName);
   tell_trouble(now);
   answered_ = round_orders_;
@@ -375,9 +384,10 @@ void RedisPilot::update_facts(Instant now) {
   const bool link_up = replica && known_.link_up && !syncing;
   if (!link_up) link_up_since_ = kNever;
   if (link_up && link_up_since_ == kNever) link_up_since_ = now;
-  // Redis discards its data before it loads a full copy. An interrupted load leaves the old replid
-  // and offset with an empty data set. A completely received copy is loaded even without a link,
-  // and then Redis shows its primary's replid and offset.
+  // Detect an interrupted full copy. Redis discards its data before it loads a copy, so an
+  // interrupted load leaves an empty data set under the old replid and offset. So remember those
+  // two when the load begins. The copy is complete once the link is up, or once they have changed.
+  // The second test is needed because Redis loads a fully received copy even if the link is lost.
   if (loading && replica && has_served_ && !std::exchange(copy_broken_, true)) {
     copied_replid_ = known_.replid;
     copied_offset_ = known_.offset;
@@ -398,7 +408,8 @@ void RedisPilot::update_facts(Instant now) {
   next.loading = next.copying || copy_broken_;
   const bool was_copying = facts_.copying && !facts_.master && facts_.run_id == known_.run_id &&
                            facts_.primary != kParkedPrimary;
-  // Before Redis has first served, it loads its own file, which does not count as a copy.
+  // Count the full copies that broke off. A process's first load (`served` is false) reads its own
+  // file, and is not a copy.
   const bool broke = was_copying && served && !next.copying && replica && !link_up;
   next.copies_broken = facts_.copies_broken + (broke ? 1 : 0);
   next.master = known_.role == RedisRole::kMaster;
@@ -432,7 +443,8 @@ void RedisPilot::update_facts(Instant now) {
   if (!next.master) lead_done_ = false;
   if (leads()) lead_done_ = true;
   judge_done(next);
-  watch_aof(next);  // This must come first, since it needs `divergence_` as of the previous round.
+  // Call watch_aof() before watch_divergence(), since it needs `divergence_` as of the last round.
+  watch_aof(next);
   watch_divergence(now, next);
   tell_persistence();
   if (std::exchange(told_down_, false) || !facts_.alive) {

@@ -32,14 +32,15 @@
 
 namespace azimuth {
 
-// Where this node's own Redis finds its tunnel; the owner has opened the port.
+// The local port to which this node's Redis connects in order to replicate from the primary of
+// `epoch`. The pilot's owner has already opened the port.
 struct TunnelPort {
   std::uint64_t epoch = 0;
   std::uint16_t port = 0;  // on 127.0.0.1
 };
 
 struct PilotOutbox {
-  bool connect = false;  // connect to Redis; after a loss, this is set with backoff
+  bool connect = false;  // connect to Redis now; after a disconnect, the pilot backs off first
   bool close = false;
   std::vector<std::vector<std::string>> commands;
   // Whether the tap should be open. Every outbox states this, not only after a change. The tap
@@ -89,12 +90,15 @@ class RedisPilot {
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
-  // A parked Redis (parked.h) will have its AOF switched on.
+  // Call if Redis was started with its AOF off (parked.h), and the AOF will be switched on after
+  // the load. The pilot then waits for that before it lets Redis replicate.
   void expect_aof() { expects_aof_ = true; }
-  // The owner saves Divergence::to_save(), and restores it before the first connection.
+  // These two methods preserve across restarts whether Redis has failed to apply a write. The owner
+  // saves divergence(), and passes the saved text to set_divergence() before the first connection.
   void set_divergence(std::string_view saved) { divergence_ = Divergence(saved); }
   const std::string& divergence() const { return divergence_.to_save(); }
-  // Restores found() as an earlier azimuth process saved it. Call before the first connection.
+  // Passes in the original values of Redis's settings, which an earlier azimuth process has saved
+  // from found(). Call before the first connection.
   void set_found(std::map<std::string, std::string> saved) { first_values_ = std::move(saved); }
 
   void set_order(Instant now, const RedisOrder& order);
@@ -107,17 +111,20 @@ class RedisPilot {
   // Call when the tap has attached or ended. `replid` is the replication id of the tap's stream,
   // which never changes during a connection.
   void on_tap(Instant now, bool attached, std::string_view replid = {});
-  // Reports that Redis persistently refuses the tap. An empty `reason` clears the report.
+  // Reports that Redis keeps refusing the tap (azimuth's replica connection). An empty `trouble`
+  // clears the report.
   void on_tap_trouble(Instant now, const RedisTrouble& trouble);
-  // Reports the primary's latest known position. It shows whether this replica is catching up, in
-  // which case its offset does not reflect the write rate. A diverged Redis takes a full copy only
-  // if it meets `needs`.
+  // Reports the primary's latest known position. The position shows whether this replica is still
+  // catching up, in which case its offset does not reflect the write rate. `needs` says what a
+  // Redis must have to load the primary's data. The pilot forces a full copy on a diverged Redis
+  // only if that Redis meets `needs`.
   void on_primary(std::string_view replid, std::uint64_t offset, const CopyNeeds& needs = {});
-  // The tap has seen Redis apply the stream up to `offset`. This is earlier and more exact than
-  // INFO.
+  // Call when the tap (azimuth's replica connection) shows that Redis has applied writes up to
+  // `offset`. The tap shows this sooner and more exactly than INFO does.
   void on_applied(Instant now, std::uint64_t offset);
   void on_tick(Instant now, std::uint64_t random);
-  // Runs CONFIG REWRITE so that the file has the fence, also while Redis takes writes.
+  // Runs CONFIG REWRITE. The file always gets the min-replicas-to-write that blocks writes (the
+  // fence), even if Redis is taking writes now. A Redis that restarts from it thus starts fenced.
   void rewrite_config(Instant now);
   // Sends the final commands, which restore the changed settings where that is safe. Keep calling
   // on_reply() until left().
@@ -260,8 +267,8 @@ class RedisPilot {
   std::uint64_t primary_offset_ = 0;
   CopyNeeds primary_needs_;
   Divergence divergence_;
-  // Pauses before the forced copies of a diverged Redis. The first pause gives gossip time to
-  // update `primary_needs_`.
+  // The back-off between the full copies that the pilot forces on a diverged Redis. There is a
+  // pause even before the first copy, which gives gossip time to update `primary_needs_`.
   Backoff copy_pauses_{seconds(4), kCopyPauseMax};
   Instant copy_at_{};  // when a diverged Redis may take its next full copy
   PilotOutbox out_;
@@ -270,7 +277,8 @@ class RedisPilot {
   std::map<std::string, Instant> told_troubles_;  // when each text was last logged
   Duration silence_max_ = milliseconds(1000);
   bool stands_still_ = false;
-  Instant round_due_{};  // when the next round was due after the last complete one
+  // The time for which the last successful round of polling scheduled the next round.
+  Instant round_due_{};
   Instant was_busy_until_{};
 
   Phase phase_ = Phase::kWaitToConnect;
@@ -279,7 +287,7 @@ class RedisPilot {
   Instant progress_{};  // when the last reply came, or a command was sent on the idle connection
   Backoff backoff_;
   std::deque<Asked> asked_;
-  bool nudged_ = false;  // a command without a reply was sent on this connection
+  bool nudged_ = false;  // REPLCONF GETACK, which has no reply, was sent on this connection
   Instant settings_asked_{};
 
   // Redis's state, according to the replies on the current connection.
@@ -297,13 +305,15 @@ class RedisPilot {
   Instant round_asked_{};           // when the last successful INFO was sent
   bool told_down_ = false;
   std::map<std::string, Refusal> refusals_;  // keyed by the refused command or setting
-  std::optional<std::int64_t> fence_sent_;   // the last value sent on this connection
+  // The last min-replicas-to-write sent on this connection.
+  std::optional<std::int64_t> fence_sent_;
 
   // The operator's own min-replicas-to-write. It is updated until azimuth first changes the
   // setting.
   std::optional<std::int64_t> found_fence_;
   bool fence_moved_ = false;
-  // Redis was empty when RedisOrder::spare ended, and has not followed or led since.
+  // True if Redis was fenced because it seemed empty when RedisOrder::spare ended, and has neither
+  // followed nor led since. That fence may be lifted again if Redis turns out to have data.
   bool fenced_as_empty_ = false;
   bool recalled_ = false;
 
@@ -315,12 +325,13 @@ class RedisPilot {
   std::uint64_t lead_epoch_ = 0;
   std::string lead_run_id_;
   Instant eager_until_{};
-  // kLead was carried out. Reset when the connection, the order or the role changes.
+  // True once the order kLead has been carried out. It is reset when the connection, the order or
+  // Redis's role changes.
   bool lead_done_ = false;
   Instant link_up_since_ = kNever;
-  bool has_served_ = false;    // this process has answered with its data set loaded
-  Instant unserved_at_{};      // the time of the latest round that began without `has_served_`
-  bool copy_broken_ = false;   // a copy was being loaded, and is not known to have ended well
+  bool has_served_ = false;    // this Redis process has answered with its data loaded
+  Instant unserved_at_{};      // the time of the last poll that began while `has_served_` was false
+  bool copy_broken_ = false;   // Redis began to load a full copy, and is not known to have finished
   std::string copied_replid_;  // Redis's replication id and offset when it began to load that copy.
   std::int64_t copied_offset_ = -1;
 

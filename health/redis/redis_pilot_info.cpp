@@ -11,7 +11,8 @@
 namespace azimuth {
 namespace {
 
-// How long to wait after the load for the AOF to be switched on. That may never happen.
+// How long the pilot waits for the AOF of a parked Redis (parked.h) to be switched on, once Redis
+// has loaded its snapshot. The wait needs a limit, because the AOF may never be switched on.
 constexpr Duration kAofSwitchedOnWithin = seconds(3);
 
 // A replica that is catching up receives writes faster than clients made them. So its write rate
@@ -55,8 +56,9 @@ bool RedisPilot::needs_checkpoints() const {
          (known_.release().major == 6 && saves_.value_or(false));
 }
 
-// Starts reading the checkpoints if that is due, and returns true while the read is pending. The
-// facts then wait for another round, so that loaded data is never reported without its checkpoints.
+// Starts reading the checkpoints in Redis's data if that is due. Returns true while the read is
+// pending. The caller must then postpone updating `facts_` until the next round, so that loaded
+// data is never reported without its checkpoints.
 bool RedisPilot::awaits_checkpoints(Instant now) {
   if (checkpoints_.waits()) return true;
   if (std::exchange(checkpoints_asked_, false) || checkpoints_.has_read(extras_)) return false;
@@ -67,7 +69,8 @@ bool RedisPilot::awaits_checkpoints(Instant now) {
     return false;
   }
   if (effective() == OrderKind::kLead || effective() == OrderKind::kStand || leaving_) return false;
-  // A GET of a missing key raises keyspace_misses, so look only where an election may need the key.
+  // A GET of a missing key raises keyspace_misses in the operator's statistics. So look for the
+  // checkpoint key only in the databases where an election may need it.
   const int first_database = !needs_checkpoints() ? kCheckpointDatabaseMax : linked ? 1 : 0;
   for (auto& words : checkpoints_.ask(extras_, first_database))
     send(now, std::move(words), {Question::kCheckpoint});
@@ -83,9 +86,11 @@ bool RedisPilot::may_have_copied_unseen() const {
   return appends_ && fsyncs_always_ && !facts_.master && tap_attached_ && round_asked_ < tap_since_;
 }
 
-// Redis appends during any AOF rewrite except the first, but INFO does not say which one is
-// running. So a rewrite counts as the first unless this data was seen with an AOF and no rewrite.
-// Redis reschedules a first rewrite that fails.
+// Determines whether writes reach the AOF. They do not during the first rewrite, which creates the
+// file after a full copy or after the AOF is switched on. They do during later rewrites, but INFO
+// does not tell the two kinds apart. So a rewrite counts as the first, unless an earlier poll saw
+// the same data with an AOF and no rewrite. A scheduled rewrite counts too, because Redis
+// reschedules a first rewrite that has failed.
 void RedisPilot::watch_aof(LocalRedis& next) {
   const bool enabled = extras_.number("aof_enabled") != 0;
   const bool rewrites = extras_.number("aof_rewrite_in_progress") != 0 ||
@@ -94,7 +99,8 @@ void RedisPilot::watch_aof(LocalRedis& next) {
   appends_ = enabled && !known_.loading && (!rewrites || (appends_ && !copied));
   next.aof_pending = (enabled && !appends_) || awaits_aof() || may_have_copied_unseen();
   next.fsyncs_always = fsyncs_always_;
-  // A new file is the snapshot of an empty data set, with no command behind it.
+  // A new AOF is not 0 bytes long: it holds the snapshot of an empty data set. Only a larger file
+  // shows that something was written.
   constexpr std::uint64_t kEmptySnapshotBytesMax = 256;
   next.has_appended = extras_.number("aof_current_size") >
                       std::min(extras_.number("aof_base_size"), kEmptySnapshotBytesMax);
@@ -236,9 +242,10 @@ void RedisPilot::notice_foreign_replicaof() {
   emit("redis_repointed", *out_.repointed, LogLevel::kWarn);
 }
 
-// Up to Redis 7.0, a connection that Redis has closed stays open in a child that it has forked. So
-// the tap counts as attached only while Redis's answers agree. The tap is a replica without a port,
-// and Redis drops all replicas when its replication id changes.
+// Detects that Redis has dropped the tap (azimuth's replica connection). The socket may not show
+// that: up to Redis 7.0, a forked child keeps a closed connection open. So the tap counts as
+// attached only while two things hold. Redis has a replica that announces no port, as the tap does.
+// And the replication id is unchanged, since Redis drops all replicas when that id changes.
 void RedisPilot::notice_dropped_tap() {
   if (!tap_attached_ || round_asked_ <= tap_since_) return;
   const auto others = std::ranges::count_if(

@@ -32,8 +32,9 @@ std::int64_t RedisPilot::wanted_fence() const {
   const bool leading = effective() == OrderKind::kLead;
   if (leading && known_.role != RedisRole::kMaster) return kFencedCount;
   if (leading && (counts_tap() || lead_done_)) return kLeadingCount;
-  // Once the fence blocks writes, it stays until Redis leads. The exception is a Redis that was
-  // fenced as empty, but turns out to have data.
+  // Once writes are blocked (fenced), they stay blocked until Redis leads. The exception is a Redis
+  // that was fenced because it seemed empty, but turns out to have data. That Redis gets its
+  // original min-replicas-to-write back.
   const bool open =
       spares() && (min_replicas_.value_or(0) < kFencedCount || (fenced_as_empty_ && !facts_.empty));
   return open ? found_fence_.value_or(0) : kFencedCount;
@@ -50,16 +51,19 @@ bool RedisPilot::may_attach_tap() const {
 bool RedisPilot::wants_tap() const {
   if (!is_supported()) return false;
   if (released_) return tap_attached_;
-  // Keep the tap until the original min-replicas-to-write is restored, or Redis would refuse
-  // writes.
+  // When azimuth stops and Redis is to stay writable, keep the tap (azimuth's replica connection)
+  // until the original min-replicas-to-write is restored. Until then, Redis needs that replica in
+  // order to accept writes.
   if (leaving_) return spares() && tap_attached_ && !left_;
   if (spares() && effective() == OrderKind::kFence)
     return tap_attached_ && min_replicas_ != wanted_fence();
   if (spares() && !tap_attached_ && !may_attach_tap()) return false;
-  // Leave the tap as it is, since its connection may be fine while the pilot's is not.
+  // While Redis's state is unknown, neither open nor close the tap. It is a separate connection,
+  // which may work even when the pilot's does not.
   if (phase_ != Phase::kOpen || !facts_.alive || facts_.loading) return tap_attached_;
-  // A replica without a link keeps an attached tap, but refuses a new one. A primary that does not
-  // lead gets no tap, because its PINGs to the tap would move its offset.
+  // A replica that has lost its primary keeps an attached tap, but refuses a new PSYNC. A Redis in
+  // the master role gets a tap only while this node leads. Otherwise its PINGs to the tap would
+  // advance an offset that must stay fixed.
   if (!facts_.master) return facts_.link_up || tap_attached_;
   return effective() == OrderKind::kLead || effective() == OrderKind::kStand;
 }
@@ -70,9 +74,10 @@ bool RedisPilot::fenced() const {
   return min_replicas_.value_or(0) >= kFencedCount && max_lag_.value_or(0) > 0;
 }
 
-// Whether Redis counts the tap as a replica. The backlog must exist, because the offset is frozen
-// without it, and the first replica changes the replid. ROLE lists a replica once Redis counts it,
-// and shows the tap with port 0.
+// Whether Redis counts the tap (azimuth's replica connection) as a replica. Redis must have created
+// its backlog for that. Until then its offset does not advance, and its replication id will still
+// change. If Redis must stay writable (spares()), ROLE must also list the tap, which has port 0.
+// Only a listed replica counts for min-replicas-to-write.
 bool RedisPilot::counts_tap() const {
   const bool online = std::ranges::count(known_.replicas, 0, &RedisReplica::port) != 0;
   return tap_attached_ && known_.backlog_active && (online || !spares());
@@ -173,11 +178,12 @@ bool RedisPilot::hold_fence(Instant now) {
   const std::int64_t wanted = wanted_fence();
   const std::int64_t is = min_replicas_.value_or(0);
   const bool held = wanted == kFencedCount ? is >= kFencedCount : is == wanted;
-  // A refusal keeps this Redis from being elected until an attempt succeeds, so it is retried even
-  // if the fence is right already.
+  // If Redis has refused to set min-replicas-to-write, it cannot be elected until that command has
+  // succeeded once. So retry the command even if the value is already right.
   const auto refusal = refusals_.find(kFenceName);
   const bool in_trouble = refusal != refusals_.end() && !refusal->second.trouble.empty();
-  // A Redis that must stay writable gets its current value once, to test that CONFIG SET works.
+  // If Redis must stay writable, set min-replicas-to-write once to the value that it already has.
+  // That changes nothing, but shows whether CONFIG SET is allowed.
   const bool untried = spares() && !fence_sent_;
   if ((held && !in_trouble && !untried) || pending_refusal(now, kFenceName)) return false;
   set_fence(now, wanted);
@@ -186,8 +192,9 @@ bool RedisPilot::hold_fence(Instant now) {
 
 bool RedisPilot::hold_settings(Instant now) {
   if (spares() && effective() == OrderKind::kFence) return false;
-  // Keep min-replicas-max-lag until the tap counts. The operator's own min-replicas-to-write may
-  // depend on replicas that lag more.
+  // If Redis must stay writable, do not lower min-replicas-max-lag until Redis counts the tap
+  // (azimuth's replica connection). The operator's own min-replicas-to-write may depend on replicas
+  // that lag more, and Redis would then refuse writes.
   const bool keeps_lag = spares() && !counts_tap() && known_.role == RedisRole::kMaster;
   bool acted = false;
   for (PilotSettings::Change& change : settings_.due()) {
@@ -204,12 +211,15 @@ bool RedisPilot::hold_settings(Instant now) {
   return acted;
 }
 
-// REPLICAOF follows the settings in the same batch, so the replica announces the right address.
+// Points Redis at the replication tunnel, and returns true if it has sent REPLICAOF. decide() sends
+// changed settings first, so replica-announce-ip and -port are right when the replica connects.
 bool RedisPilot::follow(Instant now) {
   if (effective() != OrderKind::kFollow || !fenced()) return false;
   if (tunnel_.epoch != order_.epoch || tunnel_.port == 0 || dials_tunnel()) return false;
   if (known_.loading || awaits_aof() || pending_refusal(now, "REPLICAOF")) return false;
-  // A Redis that has restarted as a primary has a new replication id, so it would get a full copy.
+  // A diverged Redis that has restarted as a primary has a new replication id, so REPLICAOF would
+  // cause a full copy. Do not send it if Redis may be unable to load that copy, as Redis would lose
+  // its data.
   const bool would_copy = facts_.diverged && facts_.master && !facts_.empty;
   if (would_copy && !why_no_copy(primary_needs_, facts_.needs).empty()) return false;
   const std::string port = std::to_string(tunnel_.port);
@@ -242,13 +252,16 @@ bool RedisPilot::promote(Instant now) {
   return true;
 }
 
-// The three commands are sent in one write, so Redis runs no client's write between them.
+// If Redis takes writes, this blocks them, rewrites the file, and unblocks them again, so that the
+// file gets the blocking min-replicas-to-write. The three commands are sent in one write, so no
+// client's command runs in between and is refused.
 void RedisPilot::rewrite_config(Instant now) {
   if (phase_ != Phase::kOpen || leaving_) {
     out_.rewritten = "ERR azimuth is not connected";
     return;
   }
-  // A rewrite now could put `appendonly no` into the file.
+  // Redis may have been started with its AOF temporarily off (parked.h). A rewrite now could make
+  // `appendonly no` permanent.
   if (known_.run_id.empty() || awaits_aof()) {
     out_.rewritten = "LOADING Redis is starting";
     return;
@@ -288,15 +301,18 @@ void RedisPilot::leave(Instant now) {
     left_ = true;
     return;
   }
-  // The fence stays: without its azimuth this Redis must not become a second primary.
+  // Writes normally stay blocked (fenced) after azimuth stops, so that this Redis cannot become a
+  // second primary.
   const bool is_fenced = fenced() && fence_sent_ != kLeadingCount;
-  // A Redis that azimuth has fenced and made a replica, for example during a takeover, stays
-  // fenced. It is no longer the server that azimuth found.
+  // A Redis that is to stay writable (spares()) gets its original min-replicas-to-write back. The
+  // exception is one that azimuth has since fenced and made a replica, for example during a
+  // takeover. That Redis no longer has its original role, so it stays fenced.
   const bool spared = spares() && !(fence_moved_ && is_fenced && known_.role != RedisRole::kMaster);
   if (spared && fence_moved_ && found_fence_) set_fence(now, *found_fence_);
   if (!spared && !is_fenced && is_supported()) set_fence(now, kFencedCount);
   for (PilotSettings::Change& change : settings_.former()) {
-    // min-replicas-max-lag 0 would switch the fence off.
+    // Do not restore min-replicas-max-lag to 0 on a Redis that must refuse writes, because 0
+    // disables min-replicas-to-write.
     if (!spared && change.name == kLagName && change.value == "0") continue;
     send_setting(now, Question::kCommand, change.name, std::move(change.value));
   }

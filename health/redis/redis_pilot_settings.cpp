@@ -11,7 +11,7 @@ namespace azimuth {
 
 namespace {
 
-// An error's text goes into logs and /status; the rest of a long one helps nobody.
+// Redis's error texts appear in the log and in /status, so they are cut to this length.
 constexpr std::size_t kErrorBytesMax = 200;
 
 // Each entry has a phrase to look for in an error from Redis, and the remedy for that error.

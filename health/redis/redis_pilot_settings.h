@@ -31,7 +31,7 @@ class PilotSettings {
   };
   struct Change {
     std::string name, value;
-    std::string text;  // for the log: "name from to"
+    std::string text;  // for the log: the setting's name, its old value and its new value
   };
 
   void need(std::string name, std::string value, Rule rule = Rule::kEqual, bool secret = false);
@@ -39,14 +39,14 @@ class PilotSettings {
   std::vector<std::string> names() const;
   // Records CONFIG GET's reply. `value` is nullopt if this Redis has no such setting.
   void on_value(std::string_view name, std::optional<std::string_view> value);
-  // CONFIG SET of a due change has succeeded.
+  // Call when the CONFIG SET for one of the changes from due() has succeeded.
   void on_changed(std::string_view name);
   // Returns a change for each setting that was read and has the wrong value.
   std::vector<Change> due() const;
   // Whether the setting was read and has exactly the needed value.
   bool holds(std::string_view name) const;
-  // Takes the original values from `found`, since an earlier azimuth process has changed them in
-  // Redis.
+  // Takes the settings' original values from `found`. Call this if an earlier azimuth process has
+  // left its own values in Redis, so that the originals can no longer be read there.
   void recall(const std::map<std::string, std::string>& found);
   // Returns the changes that restore the original values.
   std::vector<Change> former() const;

@@ -19,7 +19,7 @@ constexpr std::array<std::string_view, 12> kEventNames = {
 constexpr Duration kProbeInterval = seconds(1);
 constexpr Duration kProbeStuckAfter = seconds(2);
 constexpr Duration kProbeGiveUpAfter = seconds(15);  // the probe reconnects after this silence
-// An error's text goes into logs and /status; the rest of a long one helps nobody.
+// Redis's error texts appear in the log and in /status, so they are cut to this length.
 constexpr size_t kProbeReasonBytesMax = 200;
 
 }  // namespace

@@ -59,8 +59,10 @@ inline const std::vector<std::vector<std::string>> kProbeCommands = {
 };
 
 struct ProbeOutbox {
-  bool close = false;    // first: drop the connection (no on_disconnected is expected)
-  bool connect = false;  // then: open one, log in
+  // Drop the connection, before acting on the other fields. The owner need not call
+  // on_disconnected() for this.
+  bool close = false;
+  bool connect = false;  // open a new connection, and log in
   bool ask = false;      // send kProbeCommands
   bool ping = false;     // send PING, as the last question of this round
   std::vector<RedisEvent> events;
@@ -80,7 +82,8 @@ class RedisProbe {
   // The connection was refused or lost; `reason` names it.
   void on_disconnected(Instant now, std::string_view reason, uint64_t random);
   // Like on_disconnected(), but the loss of a working connection is reported only if the reconnect
-  // fails. Managed services close connections routinely, and a new login needs a new connection.
+  // fails. Such a loss is often harmless: managed services close connections routinely, and a
+  // change of the login also needs a new connection.
   void on_closed(Instant now, std::string_view reason, uint64_t random);
   // Takes the next reply. An unexpected or malformed reply closes the connection.
   void on_reply(Instant now, const RedisReply& reply, uint64_t random);
@@ -116,7 +119,8 @@ class RedisProbe {
   bool accepts_any_role_ = false;
   Phase phase_ = Phase::kWaitToConnect;
   RedisStatus status_ = RedisStatus::kDown;
-  // A status event has been emitted. Until then, even the initial kDown causes one.
+  // Whether any status event has been emitted yet. The first status is always reported, even if it
+  // is kDown, the initial value of `status_`.
   bool told_ = false;
   Instant wakeup_{};
   Instant asked_{};

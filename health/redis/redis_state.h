@@ -84,7 +84,9 @@ struct RedisState {
   std::vector<RedisReplica> replicas;
   // The last refusal of a probe's command; kNone after a round without one.
   RedisRefusal refusal = RedisRefusal::kNone;
-  RedisRefusal ping = RedisRefusal::kNone;  // PING's refusal; we ping only after a disk failure
+  // The error with which Redis has answered PING. The probe sends PING only after a disk failure,
+  // to learn whether that failure blocks writes.
+  RedisRefusal ping = RedisRefusal::kNone;
 
   uint64_t offset_or_zero() const { return offset > 0 ? static_cast<uint64_t>(offset) : 0; }
   ServerRelease release() const { return server_release(version, server_name, valkey_version); }
@@ -100,7 +102,7 @@ RedisTrouble trouble_with_writes(const RedisState& state);
 // Updates `state` from the INFO reply `text`, which may have any sections.
 void apply_info(RedisState& state, std::string_view text);
 
-// One reply to a question of the probe or the pilot.
+// A reply from Redis to one command of RedisProbe or RedisPilot.
 struct RedisReply {
   enum class Kind : std::uint8_t { kText, kInteger, kList, kError, kNull };
   Kind kind = Kind::kNull;

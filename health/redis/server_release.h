@@ -41,7 +41,7 @@ unsigned copy_format(const ServerRelease& release);
 // Like copy_format(), but for a server that is too new to be known, returns the last known RDB
 // version as a lower bound.
 unsigned least_copy_format(const ServerRelease& release);
-// Whether a Redis of the format `to` can load a copy that is written in the format `of`.
+// Whether a server whose newest RDB version is `to` can load a snapshot of RDB version `of`.
 bool loads_copy(unsigned to, unsigned of);
 // Whether a replica with RDB version `to` can take a full copy from a server with version `from`.
 // Unlike loads_copy(), this allows for Valkey 9 sending an older format to an older replica.
