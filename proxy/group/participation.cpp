@@ -42,11 +42,13 @@ Participation::~Participation() {
 
 void Participation::save(Instant now, Instant other_save) {
   collect(now);
-  // A test write may hang without harm, as long as no real save waits for it.
+  // Count the running write towards the timeout for a hanging disk only if a real save is running
+  // or waiting. A hanging test write (see can_save()) does no harm by itself.
   busy_since_ = earlier_of(is_saving() || queued_ ? disk_.since() : kNever, other_save);
   watch_hanging(now);
-  // While saves fail or hang, this node sends no votes anyway. So release the barrier, which lets
-  // the node's clients learn of a new primary.
+  // While saves fail or hang, this node sends no votes anyway. So the barrier need not hold back
+  // Leadership's decisions until they are saved. Releasing them lets the node's clients learn of a
+  // new primary.
   failing_ |= hangs_ && barrier_.holds();
   if (failing_) barrier_.end_save();
   if (std::optional<GroupState> state = barrier_.take_save()) queued_ = std::move(state);
@@ -111,9 +113,9 @@ Duration Participation::slow_save(Instant now) const {
   return std::max(running, last_slow_save());
 }
 
-// Two nodes with one id could vote twice, so the node that gossip silences may neither vote nor
-// lead. The ban outlasts the conflict by kIdTakenFor, to cover the moments when gossip checks
-// whether the other node is still there.
+// Two nodes with one id could vote twice. Gossip reports the conflict to the one that must give
+// way, which may then neither vote nor lead. The ban outlasts the conflict by kIdTakenFor, to cover
+// the moments when gossip checks whether the other node is still there.
 void Participation::watch_id(Instant now, const std::string& id, bool conflict) {
   if (conflict) id_taken_until_ = now + kIdTakenFor;
   const bool taken = now < id_taken_until_;

@@ -2,9 +2,9 @@
 // has_say(). It is false while saves fail or hang, while another node has this one's id, after
 // stop(), and after `azimuth leave`.
 //
-// Invariant: while has_say() is true, the SaveBarrier has released only states that are on disk. So
-// the node remembers every vote that it has sent, even after a restart (I1, session/invariants.md).
-// Owned by the control thread.
+// Invariant: while has_say() is true, the SaveBarrier, which holds back Leadership's messages,
+// releases a message only after the state behind it is on disk. So the node remembers every vote
+// that it has sent, even after a restart (I1, session/invariants.md). Owned by the control thread.
 #pragma once
 
 #include <optional>
@@ -23,7 +23,8 @@ class Participation {
  public:
   // `file` and `barrier` must outlive this object.
   Participation(StateFile& file, SaveBarrier& barrier) : file_(file), barrier_(barrier) {}
-  // Waits until the newest state is saved, which may record an orderly stop.
+  // Blocks until the newest state is saved. That state may record a clean shutdown, which the next
+  // start needs to know of.
   ~Participation();
 
   bool has_say() const { return !failing_ && !hangs_ && !id_taken_ && !stopping_ && !after_leave_; }
@@ -32,17 +33,18 @@ class Participation {
 
   // Saves the state that the barrier waits for, and tells the barrier when that is done. Call in
   // every turn. After a failure, later calls retry at intervals, with the newest state only.
-  // `other_save` is when the oldest running save of another vital file began, or kNever. If that
-  // save hangs, has_say() becomes false too.
+  // `other_save` is the start time of the oldest running save of another essential file (such as
+  // cluster.config), or kNever. If that save hangs, has_say() becomes false too.
   void save(Instant now, Instant other_save);
   // Whether a state is on its way to the disk.
   bool is_saving() const { return barrier_.holds() || writing_; }
   // Tests the disk by rewriting the state file. Returns true if the latest write is recent and
   // worked.
   bool can_save(Instant now);
-  // When save() should be called again.
+  // Returns the time at which save() should be called again.
   Instant next_wakeup(Instant now) const;
-  // How long a save takes, if the disk is slow or hangs; otherwise 0.
+  // Returns how long the running save or the last save has taken, whichever is longer. Returns 0 if
+  // the disk is not slow.
   Duration slow_save(Instant now) const;
 
   // Call in every turn. `conflict` is whether gossip currently sees another node with this `id`.

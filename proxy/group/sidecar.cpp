@@ -22,10 +22,14 @@ void Sidecar::choose_group(GroupView& view, NodeRecord& record) {
                 {{"text", "the new cluster that most of the former voters have created"}});
     record.founding = anew;
     voters_.clear();
-    // Sessions must not mistake an epoch of the new group for one of the old. The new leader sees
-    // this epoch in gossip, and moves to a higher one. An era is a range of epochs, and a new era
-    // begins when lost voters are given up. Those voters must ignore later eras, so a leader
-    // accepts only the last epoch of a later era.
+    // Client sessions must not mistake an epoch of the new cluster for one of the old cluster. So
+    // this sidecar gossips an epoch at or above all that it has used, and the new primary reacts by
+    // moving to a higher one.
+    //
+    // Epochs are divided into ranges called eras, and `azimuth member lost` starts a new era. The
+    // voters that were declared lost must not enter that era, so a primary ignores gossiped epochs
+    // of later eras. The only exception is an era's last epoch, which is why era_end() is used
+    // here.
     view.epoch = era_of(view.epoch) == 0 ? view.epoch + 1 : era_end(view.epoch);
     first_epoch_ = record.epoch = view.epoch;
   }
@@ -35,8 +39,8 @@ void Sidecar::follow(const GroupView& view) {
   const NodeRecord* leader = view.leader_ready ? gossip_.find(view.leader) : nullptr;
   if (leader == nullptr) return;
   follow_history(history_, *leader, first_epoch_);
-  // Skip nodes of earlier eras. They were given up as lost, but their records still have
-  // wants_vote.
+  // Skip the nodes that `azimuth member lost` has excluded, whose records still have wants_vote.
+  // That command starts a new range of epochs (an "era"), so their epochs lie in an earlier era.
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   std::erase_if(nodes,
                 [&](const NodeRecord* each) { return era_of(each->epoch) < era_of(view.epoch); });
@@ -44,7 +48,7 @@ void Sidecar::follow(const GroupView& view) {
 }
 
 // There may be thousands of sidecars, and the voters are busy with an election. So each sidecar
-// asks only if the election takes long, and at a random moment.
+// asks a voter why there is no primary only if the election takes long, and at a random moment.
 const NodeRecord* Sidecar::explain_vacancy(Instant now, GroupView& view, bool may_ask,
                                            std::mt19937_64& random) {
   if (view.leader_ready || view.isolated) {

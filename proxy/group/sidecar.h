@@ -1,5 +1,6 @@
-// What a sidecar remembers about the group that it follows. A sidecar has neither a Redis nor a
-// vote, and gets no messages from the leader, so it learns from gossip alone.
+// Holds what a sidecar (client node) knows about the cluster, or "group", that it follows. A
+// sidecar has neither a Redis nor a vote, and gets no messages from the leader, so it learns from
+// gossip alone.
 //
 // Invariants: it follows the first group in which it saw a primary, until most of that group's
 // voters have founded a new one. Epoch numbers of the old group are never used for the new one.
@@ -23,16 +24,19 @@ class Sidecar {
   // `gossip` must outlive this object.
   explicit Sidecar(const Gossip& gossip) : gossip_(gossip) {}
 
-  // Sets the group to follow in `record`, this node's next gossip record. On a change of group,
-  // also advances the epoch in `record` and `view`.
+  // Chooses the group to follow, and stores its id in `record`, which is this node's next gossip
+  // record. If the sidecar switches to another group, this also advances the epoch in `record` and
+  // `view`.
   void choose_group(GroupView& view, NodeRecord& record);
   // Updates the epochs' history and the list of voters from gossip, if `view` has a primary.
   void follow(const GroupView& view);
-  // Where each epoch began, as far as leaders have announced it.
+  // Returns the replication offset at which each epoch began, for the epochs that primaries have
+  // announced by gossip.
   const std::vector<Fork>& history() const { return history_; }
 
-  // While there is no primary, appends a voter's explanation to `view.why`. Returns the voter to
-  // send a Probe to for a fresh explanation, if that is due and `may_ask` is set; otherwise null.
+  // While there is no primary, appends the reason that a voter last gave to `view.why`. If it is
+  // time to refresh that reason and `may_ask` is set, returns the voter to which the caller should
+  // send a Probe. Otherwise returns null.
   const NodeRecord* explain_vacancy(Instant now, GroupView& view, bool may_ask,
                                     std::mt19937_64& random);
   void on_probe_reply(const std::string& voter, const ProbeReply& reply);

@@ -9,7 +9,8 @@
 namespace azimuth {
 namespace {
 
-// Further rounds wait for the next iteration of the loop.
+// A turn runs at most this many rounds, so that it cannot starve the event loop. Further rounds
+// wait for the loop's next iteration.
 constexpr int kRoundsPerTurnMax = 8;
 constexpr std::uint64_t kSoonMs = 5;
 
@@ -33,7 +34,8 @@ void TurnRunner::run() {
 
   const Instant now = clock_now();
   const Instant next = hooks_.next_wakeup(now);
-  uv_update_time(loop_);  // the turn may have taken a while
+  // Refresh libuv's cached time before setting the timer, since the turn may have taken a while.
+  uv_update_time(loop_);
   timer_.start(round_requested_ ? 0 : std::max<std::uint64_t>(ms_until(next, now), 1));
 }
 

@@ -1,5 +1,6 @@
 // Schedules the group's turns on the event loop. A turn is a series of rounds, each of which
-// carries out what the state machines have decided; a round may give them more to decide.
+// carries out what the state machines have decided. That can give the state machines new input, in
+// which case another round follows.
 //
 // Invariants: turns never nest, and run only between start() and close(). A turn has a bounded
 // number of rounds, so it cannot starve the loop. Owned by the control thread.
@@ -16,7 +17,7 @@ class TurnRunner {
  public:
   struct Hooks {
     std::function<void(Instant now)> round;
-    // Called after each turn. Returns when `on_timer` should be called.
+    // Called after each turn. Returns the time at which `on_timer` should be called.
     std::function<Instant(Instant now)> next_wakeup;
     std::function<void()> on_timer;
   };
@@ -30,7 +31,7 @@ class TurnRunner {
   void run_soon();
   // Adds a round to the turn in progress.
   void request_round() { round_requested_ = true; }
-  // Idempotent.
+  // Stops the timer and prevents further turns. It is safe to call this more than once.
   void close();
 
   uv_loop_t* loop() const { return loop_; }

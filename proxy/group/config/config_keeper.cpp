@@ -117,7 +117,8 @@ void ConfigKeeper::request(config::Request request, Duration within, TakeVerdict
     using Kind = config::Verdict::Kind;
     return take({request.step == config::Request::Step::kCommit ? Kind::kDone : Kind::kAlone});
   }
-  // A commit may have to wait until a silent member's permission to read has run out.
+  // Extend the timeout for a commit. If a member does not confirm the change, the commit must wait
+  // until that member's time-limited permission to serve reads has expired.
   if (!request.leader.empty() || request.change.align)
     within = within + milliseconds(3 * machine_->longest_lease().ms);
   const std::uint64_t id = random_();
@@ -186,14 +187,16 @@ void ConfigKeeper::publish(Instant now) {
                           : left_ms == 0  ? 0
                                           : uv_now(turns_.loop()) + left_ms;
   if (machine_->password() != password_) hooks_.on_password(password_ = machine_->password());
-  // To prove which Redis process it has reached, a connection with a password must be able to log
-  // out by RESET (redis/handshake.h).
+  // Workers check that a new connection has reached the Redis process that has the cluster's users.
+  // If the check needs a password, the connection must log out afterwards with RESET
+  // (redis/handshake.h). A Redis without RESET cannot be checked in this way, so any process is
+  // accepted.
   const bool provable = password_.empty() || has_reset(redis_.reported_facts().release);
   lease_.users_process = !connected_ || !machine_->has_recorded_users() ? Lease::kNoProcess
                          : provable                                     ? process_of(sight_.run_id)
                                                                         : Lease::kAnyProcess;
-  // A Redis that restarted with an older password has been refusing RedisControl's login. Tell
-  // RedisControl as soon as the login works again.
+  // If Redis restarts with an outdated password, it refuses the login on RedisControl's connection
+  // too. Tell RedisControl as soon as the login works again.
   const bool worked = std::exchange(login_works_, machine_->login_works());
   if (login_works_ && !worked) redis_.control().on_login_works();
   const bool replica = settings_.has_redis && sight_.view.leader != settings_.node;

@@ -2,8 +2,8 @@
 // sends commands to the local Redis, writes the file `cluster.config`, and talks to other nodes.
 //
 // Invariants: a change is saved to disk before any datagram reports it. Likewise, this replica's
-// permission to serve reads is published before any datagram reports it (I12). Owned by the control
-// thread. Call close() before destroying it.
+// permission to serve reads is published to the workers before any datagram reports it (I12). Owned
+// by the control thread. Call close() before destroying it.
 #pragma once
 
 #include <uv.h>
@@ -58,24 +58,25 @@ class ConfigKeeper {
   void start();
   void close();
 
-  // Call in each Group::run_round(). `adopted` is GroupState::adopted. `peers_changed` says whether
-  // gossip's records have changed since the last call.
+  // Call in each Group::run_round(). `adopted` is true if the local Redis belongs to the cluster
+  // (GroupState::adopted). `peers_changed` says whether gossip's records have changed since the
+  // last call.
   void on_group(const GroupView& view, bool adopted, bool peers_changed);
   void on_datagram(Instant now, const Envelope& envelope);
   std::string answer(std::string_view question);
   // Submits `request`, and calls `take` once with the result, unless the node stops first. The
-  // timeout is `within`. Committing a client's change, or aligning the members' settings, may take
-  // three times the longest lease on top of that.
+  // timeout is `within`. Committing a client's change, or aligning the members' settings, gets
+  // extra time of three times the longest lease duration.
   void request(config::Request request, Duration within, TakeVerdict take);
   // Sets azimuth's own login from the settings, and returns the password to log in with.
   std::string set_login(const RedisSettings& redis);
-  // The content of cluster.users_dir.
+  // Sets the user definitions that were read from the files in cluster.users_dir.
   void set_user_files(const config::Folder& folder);
   // Names the users that a takeover of an external Redis must still add to the configuration.
   void set_owed_users(std::vector<config::Name> users) {
     machine_->set_owed_users(std::move(users));
   }
-  // What the local Redis was started with.
+  // Records the start-up configuration of the local Redis, such as its modules.
   void set_startup(config::Startup startup) { machine_->set_startup(std::move(startup)); }
   const config::Startup& startup() const { return machine_->startup(); }
   // Pass true once the cluster is dissolved. Changes then apply only to the primary's Redis.
@@ -92,7 +93,8 @@ class ConfigKeeper {
   std::vector<config::Note> notes() const;
   const config::Record& record() const { return machine_->record(); }
   bool is_record_saved() const { return machine_->is_record_saved(); }
-  // When the running save of cluster.config began; kNever if there is none.
+  // Returns the time at which the running save of cluster.config began, or kNever if none is
+  // running.
   Instant saving_since() const { return alone_ ? kNever : save_.since(); }
 
  private:

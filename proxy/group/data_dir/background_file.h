@@ -15,14 +15,16 @@ namespace azimuth {
 
 class BackgroundFile {
  public:
-  // `directory` must outlive this object. `failure_event` names the warning about a failed write.
+  // `directory` must outlive this object. `failure_event` is the name of the log event that reports
+  // a failed write.
   BackgroundFile(const StateFile& directory, const SavedFile& file, const char* failure_event)
       : directory_(directory), file_(file), failure_event_(failure_event) {}
   // Waits until the latest text is written.
   ~BackgroundFile();
 
   void replace(std::string text);
-  // Notices the end of a write, and starts the next one. Call in every round.
+  // Collects the result of a finished write, and starts the next write if a newer text is waiting.
+  // The owner must call this regularly (see next_wakeup()).
   void poll();
   // Whether the latest text is still on its way to the disk.
   bool pending() const { return save_.pending(); }

@@ -1,5 +1,5 @@
-// Writes to the disk on a thread of its own, so that a slow disk cannot stop the control thread,
-// which must go on renewing the lease.
+// Writes to the disk on a thread of its own, so that a slow disk cannot stop the control thread.
+// The control thread must keep renewing the primary's lease.
 //
 // Invariants: one save runs at a time. The destructor waits for that save. Owned by the control
 // thread.
@@ -17,15 +17,18 @@ namespace azimuth {
 class BackgroundSave {
  public:
   // Starts `save`, and waits for it for a few milliseconds. With a healthy disk the result is thus
-  // ready at once. `save` must not use what the control thread changes. Requires !pending().
+  // ready at once. `save` runs on another thread, so it must not access data that the control
+  // thread changes. Requires !pending().
   void start(std::function<Outcome()> save);
   // Whether a save has been started, and its result has not been taken.
   bool pending() const { return result_.valid(); }
-  // Returns when the pending save was started, or kNever if there is none.
+  // Returns the time at which the pending save was started, or kNever if there is none.
   Instant since() const { return pending() ? started_ : kNever; }
-  // Returns the result of a save that has ended, once. Never waits.
+  // Returns the result of the pending save if that save has finished, and otherwise nullopt. Each
+  // result is returned only once. Never waits for the saving thread.
   std::optional<Outcome> take_result();
-  // When to call take_result() again.
+  // Returns the time at which take_result() should be called again, or kNever if no save is
+  // pending.
   Instant next_wakeup(Instant now) const { return pending() ? now + kPollEvery : kNever; }
 
  private:

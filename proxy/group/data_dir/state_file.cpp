@@ -127,15 +127,17 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
   }
   state->members = decode_members(read(saved::kMembers));
   keep_spares(directory_.fd);
-  // The file aof.mark shows that an older release has run here. That release wrote no checkpoints,
-  // so clear any `checkpoints_from` left in group.members. Also remove that release's own files,
-  // which would be stale after another downgrade.
+  // The file aof.mark shows that an older release has run here. `checkpoints_from` in group.members
+  // guarantees that `quorum` writes are covered by checkpoints (replication positions stored in
+  // Redis's data). The older release wrote no checkpoints, so withdraw that guarantee. Also remove
+  // that release's own files, which would be stale after another downgrade.
   if (!read(saved::kAofMark).empty()) {
     if (std::exchange(state->members.checkpoints_from, kNoLimit) != kNoLimit) {
       if (Outcome done = replace(saved::kMembers, encode(state->members)); !done.ok())
         return done.error();
     }
-    // This content means that Redis's AOF may lack the data of a full resync.
+    // The older release wrote "0 \n" when Redis's AOF might lack the data of a full resync. So
+    // clear `rested`, which claims that Redis's files hold every acknowledged write.
     if (read(saved::kAofReached) == "0 \n") state->rested = 0;
     for (const SavedFile& file : {saved::kAofReached, saved::kAofSize, saved::kAofMark})
       (void)remove(file);
@@ -154,8 +156,10 @@ Outcome StateFile::save(const GroupState& state) {
              ::fsync(directory_.fd) == 0;
     };
     const Result<std::string> old = load_bytes(saved::kMembers);
-    // The old record of the members may stay if it is still true, and if a power cut cannot bring
-    // back an older one. After a failed save, only a sync of the directory rules that out.
+    // group.members could not be written. Delete the old file, unless two conditions hold: its
+    // content is still correct, and a power cut cannot bring back an even older version. If the
+    // previous save failed (`all`), its rename may not be durable, so the second condition requires
+    // an fsync of the directory.
     const bool may_stay = old.ok() && is_still_true(decode_members(*old), state.members) &&
                           (!all || ::fsync(directory_.fd) == 0);
     if (!may_stay && !unlink()) return written;
@@ -212,7 +216,8 @@ Outcome StateFile::replace(const SavedFile& file, std::string_view text) const {
   const std::string what = "cannot write " + path_of(file);
   const std::string beside = std::string(name) + ".new";
   if (const int error = write_file(directory_.fd, beside.c_str(), text); error != 0) {
-    ::unlinkat(directory_.fd, beside.c_str(), 0);  // a full disk needs the room
+    // Delete the partly written file, since it takes up space on a disk that may be full.
+    ::unlinkat(directory_.fd, beside.c_str(), 0);
     if ((error == ENOSPC || error == EDQUOT) && replace_by_spare(directory_.fd, name, text))
       return Done{};
     return disk_fault(what, error);

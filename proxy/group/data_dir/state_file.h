@@ -4,8 +4,8 @@
 // Invariants: save() succeeds only after fsync of both the file and the directory. The state file
 // always holds one whole state, the old or the new. If the file is damaged or belongs to another
 // node, this node does not start, because it might vote twice. A lock keeps other processes out of
-// the data_dir. All writing blocks, so see background_save.h. Only one thread at a time may write a
-// given file.
+// the data_dir. All writes block. Use background_save.h to run them on another thread. Only one
+// thread at a time may write a given file.
 #pragma once
 
 #include <array>
@@ -26,8 +26,8 @@ namespace azimuth {
 struct SavedFile {
   const char* name;
   std::size_t bytes_max = kGroupStateFileBytesMax;
-  // Advice for the operator. If it is set, a damaged file stops the node from starting.
-  // If it is null, a damaged file counts as missing.
+  // The advice that the operator gets if the file is damaged. If this field is set, a damaged file
+  // stops the node from starting. If the field is null, a damaged file counts as missing.
   const char* if_damaged = nullptr;
 };
 
@@ -83,9 +83,10 @@ class StateFile {
 
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members if they have changed. Spare files make this possible on a
-  // full disk. If writing group.members still fails, save() continues without it, and removes the
-  // old group.members if its content is now wrong (see is_still_true()).
+  // Writes group.state and group.members if they have changed. Preallocated spare files make this
+  // possible on a full disk. If writing group.members still fails, save() goes on to write
+  // group.state. It first removes the old group.members, unless that file is safe to keep (see
+  // is_still_true()).
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by rewriting the state file.
   Outcome rewrite_state() const;
@@ -94,7 +95,8 @@ class StateFile {
   // read() returns an empty string for an unreadable file. replace() is atomic and durable.
   std::string read(const SavedFile& file) const { return load_bytes(file).value_or(""); }
   Outcome replace(const SavedFile& file, std::string_view text) const;
-  // As read(), but only a missing file is empty; any other fault is an error.
+  // Like read(), but returns an error if the file exists and cannot be read. A missing file gives
+  // an empty string.
   Result<std::string> load_bytes(const SavedFile& file) const;
   // Appends to an existing file. After an error, a part of `text` may have been written.
   Outcome append(const SavedFile& file, std::string_view text, bool durable) const;

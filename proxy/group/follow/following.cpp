@@ -29,7 +29,8 @@ std::string trouble_of(const Follower& follower, const FollowedServer& server) {
 }
 
 // Returns a warning if several servers may be the primary, and only an operator can choose. A
-// second primary within the Sentinels' own group needs no warning, because they demote it.
+// second primary within the Sentinels' own group needs no warning, because the Sentinels will
+// demote that server.
 std::optional<Finding> doubt_about_primary(const Follower& follower) {
   const SentinelPanel& panel = follower.sentinels();
   const std::optional<SentinelReport>& verdict = panel.verdict();
@@ -144,7 +145,8 @@ void Following::poll_all() {
 }
 
 // A load balancer sends only new connections to a new primary, so redial the address regularly.
-// This uses a second connection, so that a failed connect or login does not break `lone`.
+// This uses a second connection, so that a failed connect or login does not break `lone`, the
+// regular polling connection to the only known server.
 void Following::scout(PolledServer& lone) {
   if (std::exchange(address_moved_, false)) lone.look_elsewhere();
   if (now() < scout_at_) return;

@@ -1,5 +1,6 @@
-// Follows a group whose failover belongs to Sentinel or a managed service: polls its servers and
-// Sentinels, gives their answers to health/following/follower.h, and publishes what that decides.
+// Follows a group whose failover belongs to Sentinel or a managed service. This class polls the
+// group's servers and Sentinels, gives their answers to health/following/follower.h, and publishes
+// the topology that the Follower derives from them.
 #pragma once
 
 #include <list>
@@ -25,7 +26,8 @@ class Following final : public Followed {
   void start(const TlsContexts& tls) override;
   void close() override;
 
-  // Call when `quorum` writes are waiting. Polls the replicas continuously for kTellCopiesMs.
+  // Call when `quorum` writes are waiting. For the next kTellCopiesMs, the replicas' offsets are
+  // then polled every millisecond, so that those writes can be acknowledged sooner.
   void await_copies();
 
   void describe(NodeReport& node) const override;

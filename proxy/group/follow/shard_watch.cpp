@@ -120,7 +120,8 @@ void ShardWatch::describe(NodeReport& node) const {
 // --- polling -----------------------------------------------------------------------------------
 
 void ShardWatch::on_timer() {
-  // Larger clusters are polled less often, because each poll costs their servers more.
+  // `gap` is the shortest time between two rounds of polls. It grows with the cluster, because a
+  // larger slot map costs the servers more to report.
   const Duration gap = std::max(kShardRoundGapLeast,
                                 milliseconds(static_cast<std::int64_t>(survey_.server_count())));
   const Duration waited = now() - round_at_;

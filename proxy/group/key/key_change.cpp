@@ -22,8 +22,9 @@ SealedDatagrams former_keys_seal(const ClusterKeys& key) {
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
-// Every saved password is encrypted with saved::kConfig.name as an input, even in other files.
-// Changing this input would make the existing passwords unreadable.
+// Returns the cipher for saved passwords. The name "cluster.config" is an input to the encryption
+// on purpose, even for passwords that are saved in other files. Changing this input would make the
+// existing passwords unreadable.
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};

@@ -1,10 +1,11 @@
 // Rotates the cluster key while the node runs. KeyChange updates the key ring
-// (proxy/peer/key_ring.h), asks other nodes for their keys, and tells its watchers which keys are
-// in force.
+// (proxy/peer/key_ring.h), asks other nodes which keys they have, and tells its watchers which keys
+// are in force.
 //
-// Invariants: former keys survive a restart in data_dir, encrypted under a key of the key file; no
-// key is on that disk in plain text. Watchers learn that a key is retired before it is removed from
-// the disk. Owned by the control thread.
+// Invariants: a former key is one that has left the key file but is still accepted. Former keys are
+// saved in data_dir, so they survive a restart. They are encrypted there with a key from the key
+// file. Watchers learn that a key is retired before that key is removed from the disk. Owned by the
+// control thread.
 #pragma once
 
 #include <cstddef>
@@ -23,8 +24,8 @@
 
 namespace azimuth {
 
-// Returns the former keys saved in data_dir. The list is empty if no key of `in_file` decrypts
-// them.
+// Returns the former keys saved in data_dir. `in_file` holds the keys of the key file. The result
+// is empty if none of those decrypts the saved keys.
 KeyList load_former_keys(const StateFile& file, const KeyList& in_file);
 
 class KeyChange {
@@ -35,7 +36,8 @@ class KeyChange {
   KeyChange(Messenger& messenger, const StateFile& file, const Electorate& electorate);
 
   const std::shared_ptr<const KeysInForce>& in_force() const { return in_force_; }
-  // `watcher` is called whenever in_force() has changed, also if only in `by_address`.
+  // `watcher` is called whenever in_force() has changed, even if the only change is which key to
+  // use with some peer (`by_address`).
   void watch(Watcher watcher) { watchers_.push_back(std::move(watcher)); }
   // Returns a cipher for the passwords that the caller saves in a file. When the cluster key
   // changes, `reseal` is called and must save that file again. The key can also change while the

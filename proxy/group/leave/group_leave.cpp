@@ -1,6 +1,7 @@
-// What Group does during and after `azimuth leave` (leave_driver.h). Once the cluster is dissolved,
-// there are no more elections. A node keeps routing to the last primary under the last epoch, so
-// that clients stay connected. Gossip continues, so that the primary's node can still be found.
+// The methods of Group that run during and after `azimuth leave`, the command that dissolves the
+// cluster (leave_driver.h). Once the cluster is dissolved, there are no more elections. A node
+// keeps routing to the last primary under the last epoch, so that clients stay connected. Gossip
+// continues, so that the primary's node can still be found.
 #include <fmt/core.h>
 
 #include <utility>
@@ -14,7 +15,9 @@
 namespace azimuth {
 namespace {
 
-// Higher than any real offset. Publishing it as safe stops `quorum` writes waiting for replicas.
+// This is higher than any real replication offset. After the leave, the primary publishes it as the
+// safe offset (the offset that enough replicas hold), so that `quorum` writes no longer wait for
+// replicas.
 constexpr std::uint64_t kEveryOffset = UINT64_MAX / 2;
 
 }  // namespace
@@ -57,8 +60,9 @@ leave::Answer Group::answer_leave(const leave::Question& question) {
   return given;
 }
 
-// Whether this node has agreed to a leave in the current epoch, and awaits the outcome. The primary
-// stops renewing its lease when it decides, and this node may learn the decision only later.
+// Whether this node has agreed to `azimuth leave` in the current epoch, and has not yet learned the
+// outcome. The primary may seem to have failed in this state, because it stops renewing its lease
+// as soon as it decides to dissolve the cluster.
 bool Group::is_pledged() const {
   const leave::State& state = leave_.machine().state();
   return state.stage == leave::Stage::kPledged && state.plan.epoch == leadership_.state().promised;
@@ -149,8 +153,8 @@ GroupView Group::view_after_leaving() const {
   return view;
 }
 
-// Fills in this node's gossip record after the leave. Client nodes still find the primary by its
-// record. Replicas no longer serve reads.
+// Fills in this node's gossip record after the leave. Client nodes still find the primary through
+// gossip. Only the primary is marked as readable, since replicas no longer serve reads.
 void Group::share_leaving(NodeRecord& record) const {
   const std::vector<Fork>& forks = leadership_.state().forks;
   record.has_left = leave_.machine().is_final();

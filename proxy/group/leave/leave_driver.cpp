@@ -42,8 +42,9 @@ class LeaveJob {
         stop_(stop),
         redis_(server_at("the Redis of " + with_.node, with_.redis.address, with_.tls)) {
     RedisValues& found = with_.found;
-    // An older release kept no redis.found. If it was killed, the "original" settings are really
-    // azimuth's own. Detect that case, and use Redis's defaults.
+    // An older release did not save Redis's original settings. If that release was killed, it left
+    // its own values in Redis, and this release then saved them as the originals. Recognize that
+    // case by the announced address, and restore Redis's defaults instead.
     const bool taken_over = found["replica-announce-ip"] == with_.announced.host &&
                             found["replica-announce-port"] == std::to_string(with_.announced.port);
     if (taken_over) {
@@ -120,7 +121,8 @@ class LeaveJob {
   // would make Redis refuse writes while the replicas reconnect.
   void unfence_primary() {
     const merge::Info info = check_is_primary();
-    // Redis reports min_slaves_good_slaves only while min-replicas-to-write is in force.
+    // Redis reports min_slaves_good_slaves only while min-replicas-to-write is in force. So this
+    // detects a primary that has restarted since the leave was planned, and still has that setting.
     if (info.text("run_id") != plan_.run_id && !info.text("min_slaves_good_slaves").empty()) {
       throw merge::Failure("the Redis of " + with_.node +
                            " has restarted, and may lack data that its replicas have. If it does "
@@ -131,9 +133,10 @@ class LeaveJob {
     rewrite();
   }
 
-  // Deletes azimuth's checkpoint library and key. Errors are ignored: if Redis or its user cannot
-  // use one of these forms, azimuth has not stored that form. SWAPDB or a restore may have put the
-  // key into any database.
+  // Deletes azimuth's checkpoint (the replication position that it stores inside Redis's data),
+  // which may be a function library or a key. Errors are ignored on purpose. If Redis or the ACL
+  // user does not allow functions or that key, azimuth cannot have stored the checkpoint there. All
+  // databases with keys are tried, because SWAPDB or a restore may have moved the key.
   void delete_checkpoints() {
     error_of({"FUNCTION", "DELETE", kCheckpointLibrary});
     for (const auto& [database, keys] : redis_.info().keyspace()) {
@@ -225,7 +228,8 @@ class LeaveJob {
       merge::Redis(server).ask({"REPLCONF", "capa", "eof"});
       return;
     } catch (const merge::Failure&) {
-      // This throws if the failure had another cause than the login.
+      // Repeat the command with azimuth's login. If that fails too, the original login was not the
+      // cause, and the exception ends the job.
       merge::Redis(primary()).ask({"REPLCONF", "capa", "eof"});
     }
     with_.found["masteruser"] = with_.redis.username;
@@ -393,7 +397,8 @@ LeaveDriver::LeaveDriver(const Settings& settings, const Membership& membership,
 
 Outcome LeaveDriver::save(const leave::State& state) const {
   const StateFile& file = *membership_.file;
-  // Write `left` only once: SupervisedRedis takes its modification time as the time of the leave.
+  // Write the file `left` only once: SupervisedRedis takes the file's modification time as the time
+  // of the leave.
   const bool leaves_now = state.stage >= leave::Stage::kLeft && file.read(saved::kLeft).empty();
   Outcome saved = leaves_now ? file.replace(saved::kLeft, kLeftText) : Done{};
   if (saved.ok()) saved = file.replace(saved::kLeaveState, encode(state));

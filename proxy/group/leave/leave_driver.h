@@ -38,8 +38,9 @@ class FoundSettings {
   FoundSettings(const FoundSettings&) = delete;
   FoundSettings& operator=(const FoundSettings&) = delete;
 
-  // Saves the settings in `seen` that the file lacks, and waits for the disk. Call before changing
-  // Redis.
+  // Saves each setting in `seen` that redis.found does not have yet, and blocks until the file is
+  // on disk. Call this before azimuth changes those settings in Redis, so that the original values
+  // are saved.
   void add(const RedisValues& seen);
   const RedisValues& values() const { return values_; }
 

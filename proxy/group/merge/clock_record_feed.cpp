@@ -9,8 +9,8 @@ namespace {
 
 constexpr Duration kClockRecordInterval = milliseconds(20);
 constexpr Duration kClockRecordReconnect = milliseconds(250);
-// Timestamps continue this long after a split, since a member may be back before its side's primary
-// has stopped.
+// Timestamps continue for this long after a network split seems to have ended. A missing member may
+// reappear while the primary on its side of the split is still taking writes.
 constexpr Duration kClockRecordsLinger = seconds(2);
 
 std::uint64_t timestamp_now() { return static_cast<std::uint64_t>(merge::unix_ms()); }
@@ -69,7 +69,9 @@ void ClockRecordFeed::send(Instant now) {
   send_at_ = now + kClockRecordInterval;
 }
 
-// Warns only of NOPERM. Other errors, such as NOREPLICAS or OOM, stop the clients' writes as well.
+// Checks Redis's replies to the timestamp writes, and warns only of NOPERM. Other errors, such as
+// NOREPLICAS or OOM, are harmless here. They also stop the clients' writes, so no write lacks a
+// timestamp.
 void ClockRecordFeed::on_replies(std::string_view bytes) {
   if (warned_ || bytes.find("-NOPERM") == std::string_view::npos) return;
   warned_ = true;

@@ -1,9 +1,10 @@
-// Adds timestamps (health/merge/timeline.h) to the local Redis's replication stream, while this
-// node leads and another side of a split may also take writes.
+// Adds timestamps (health/merge/timeline.h) to the local Redis's replication stream. They tell a
+// later merge at what time each write was made. They are needed only while this node is a primary,
+// and a primary on another side of a network split may also take writes.
 //
-// Invariants: timestamps are written only under a live lease (I2), and only after other writes.
-// While none are needed, this class has no connection and does no work. Owned by the control
-// thread.
+// Invariants: timestamps are written only under a live lease (I2), and only after clients have
+// written. While none are needed, this class has no connection and does no work. Owned by the
+// control thread.
 #pragma once
 
 #include <uv.h>
@@ -24,7 +25,8 @@ class ClockRecordFeed {
  public:
   explicit ClockRecordFeed(uv_loop_t* loop);
 
-  // `apart` means that a member is missing, and may be the primary of another side.
+  // Starts or stops the timestamps as needed. `apart` is true if a member is missing, and so may be
+  // the primary on another side of a network split.
   void on_round(Instant now, bool apart, const GroupView& view, const RedisControl& redis);
   // Call with each chunk of the local Redis's replication stream. `bytes` end at `offset`.
   void on_written(std::uint64_t offset, std::string_view bytes);

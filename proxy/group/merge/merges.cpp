@@ -16,25 +16,29 @@
 namespace azimuth {
 namespace {
 
-// How long a member delays following the primary: first to save its tail (its unreplicated writes),
-// and then for the merge, which can continue afterwards. The shorter limits are for a member that
-// `quorum` writes wait for.
+// A member with unreplicated writes (a "tail") delays following the primary. kSaveWithin limits the
+// wait for saving the tail. kMergeWithin limits the further wait for the merge, which can also
+// continue after the member follows. The shorter ...IfNeeded limits apply if `quorum` writes cannot
+// complete without this member.
 constexpr Duration kSaveWithin = seconds(60);
 constexpr Duration kSaveWithinIfNeeded = seconds(5);
 constexpr Duration kMergeWithin = seconds(10);
 constexpr Duration kMergeWithinIfNeeded = seconds(1);
 
-// How long to wait for the origin of a fork table (merges.h). If an older release began the table,
-// no node will answer.
+// How long to wait for another node to say which data the cluster's current history started from
+// (the "origin", see merges.h). A timeout is needed because no node will answer if an older release
+// began that history.
 constexpr Duration kOriginWithin = seconds(3);
 constexpr Duration kSnapshotRetryMax = seconds(60);
 
-// The backlog grows only after a suspected split has lasted this long. Members also disagree
-// briefly at each start and switchover, which needs no larger backlog.
+// Redis's replication backlog is enlarged only after a suspected network split has lasted this
+// long. Members also disagree briefly about the primary at each start and switchover, which needs
+// no larger backlog.
 constexpr Duration kStretchAfter = seconds(1);
 
 constexpr Duration kMergePoll = milliseconds(20);
-// The n-th attempt in a row waits n steps, so the last one comes after about five minutes.
+// After n consecutive failures, a job is retried in n times kMergeRetryStep. So kMergeAttemptsMax
+// attempts take about five minutes in total.
 constexpr Duration kMergeRetryStep = milliseconds(250);
 constexpr int kMergeAttemptsMax = 50;
 
@@ -59,7 +63,8 @@ bool is_quorum_only(const Settings& settings) {
   return has(Durability::kQuorum) && !has(Durability::kAsync);
 }
 
-// Whether `quorum` writes wait for this member.
+// Whether `quorum` writes cannot complete without this member, because too few other voters are in
+// sync.
 bool is_needed(const Merges::Sight& sight) {
   const auto replicas = std::ranges::count_if(sight.topology.members, [&](const Member& member) {
     return member.alive && member.readiness == Readiness::kReady &&
@@ -120,15 +125,17 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
   }
   if (saved) notes_.text = directory_.read(saved::kPast);
   past_ = merge::past_from(notes_.text).value_or(past_);
-  // Take the end offset out of merge.past, since it would be wrong once Redis leads again.
+  // `past_.ended` is the offset at which this node's writes as a primary ended, as saved at the
+  // last shutdown. Keep it only in memory from now on. A value left in merge.past would be wrong
+  // once Redis leads again.
   notes_.seen = std::exchange(past_.ended, {});
   if (saved && past_.history.empty()) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
 }
 
 RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
-  // A switchover orders the old primary to follow an epoch that has not begun yet. It leaves no
-  // unreplicated writes, so that order is not held back.
+  // A switchover orders the old primary to follow an epoch that has not begun yet. A switchover
+  // leaves no unreplicated writes, so that order is not held back.
   const bool has_begun = !sight.forks.empty() && sight.forks.back().epoch == wanted.epoch;
   const LocalRedis& redis = sight.redis.pilot().facts();
   reign_.file.poll();
@@ -136,15 +143,18 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   if (has_begun) keep_custody(wanted, sight);
   note_past(wanted, has_begun, sight);
   if (sides_go_on_ && !closed_) prepare_for_merge(sight);
-  // Retry the merge as soon as Redis follows. After a full resync, the spool (the merge's copy of
-  // the primary's stream) should soon reach the new backlog, in case this member is elected.
+  // Retry the merge as soon as the local Redis follows the primary. The merge keeps a copy of the
+  // primary's replication stream (the spool). A full resync restarts this Redis's backlog, so there
+  // may be a gap between the spool and that backlog. The gap should be closed soon, in case this
+  // member is elected.
   const bool followed = std::exchange(rejoin_.follows, redis.done == OrderKind::kFollow);
   if (rejoin_.follows && !followed) retry_at_ = sight.now;
   const bool holding =
       wanted.kind == OrderKind::kFollow && has_begun && !may_follow(wanted.epoch, sight);
   if (!holding) rejoin_.stuck.clear();
-  // With partition = "pause", group.state suffices until an order is held back. Skipping
-  // merge.reign until then saves elections a wait for the disk.
+  // With partition = "pause", merge.reign is first written when an order to follow is held back.
+  // Until then, group.state holds all that a restart needs, and skipping the file spares elections
+  // a wait for the disk.
   if (sides_go_on_ || holding || !reign_.stored.forks.empty()) store_reign();
   if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ != Job::kApply && !holding))) {
     stop_.request_stop();
@@ -203,7 +213,8 @@ void Merges::close() {
   if (!std::exchange(notes_.has_ended, false)) return;
   notes_.writer = {};
   past_.ended = notes_.seen;
-  // A failure is tolerable: without the saved end offset, the merge compares the data.
+  // A failed write is ignored on purpose. Without the saved end offset, the merge compares the
+  // data.
   (void)directory_.replace(saved::kPast, to_text(past_));
 }
 
@@ -270,8 +281,9 @@ void Merges::prepare_for_merge(const Sight& sight) {
 
 bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
   const LocalRedis& redis = sight.redis.pilot().facts();
-  // If Redis is down, its next process must be checked for unreplicated writes before it follows. A
-  // full resync in progress is not interrupted.
+  // If Redis is down, hold the order back, because Redis may restart with unreplicated writes, and
+  // must be checked first. A Redis that is silent during a full resync is exempt, so that the
+  // resync is not interrupted.
   if (!redis.alive && !redis.fenced && !redis.copying) return false;
   if (rejoin_.epoch != epoch || rejoin_.run_id != redis.run_id) {
     if (job_ != Job::kApply) stop_.request_stop();
@@ -286,8 +298,9 @@ bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
   return rejoin_.allowed;
 }
 
-// If the cluster's fork table shares no replication id with this node's history, asks the other
-// nodes which data that table started from. Returns true while the answer is awaited.
+// If the cluster's fork table (its list of epochs and their replication ids) shares no replication
+// id with this node's history, asks the other nodes which data that table started from. Returns
+// true while the answer is awaited.
 bool Merges::awaits_origin(const Sight& sight) {
   const auto is_shared = [&](const Fork& own) { return epoch_of(sight.forks, own.replid) != 0; };
   if (past_.origin.follows(past_.history) || std::ranges::any_of(past_.history, is_shared))
@@ -301,7 +314,8 @@ bool Merges::awaits_origin(const Sight& sight) {
 bool Merges::has_nothing_to_save(const Sight& sight) {
   const LocalRedis& redis = sight.redis.pilot().facts();
   if (!redis.alive) return false;
-  // In these cases, Redis's former data has already been replaced.
+  // There is nothing left to save during a restore, or after an interrupted full resync (`loading`
+  // without `copying`). In both cases, Redis's former data has already been replaced.
   if (sight.state.restoring || (redis.loading && !redis.copying)) return true;
   // A primary's final offset is known only once the fence has stopped its writes.
   const bool fenced = redis.done == OrderKind::kFence && redis.done_epoch == rejoin_.epoch;
@@ -309,8 +323,9 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   const bool is_placed = epoch_of(sight.forks, redis.replid) != 0;
   if (!is_placed && (redis.loading || (!redis.empty && awaits_origin(sight)))) return false;
   const merge::Reign& reign = custody_.reign();
-  // Requesting a snapshot may make Redis lose its replication position. So after falling back to a
-  // snapshot, keep the split that was found earlier.
+  // `split` says where the unreplicated writes lie in the replication stream. Do not recompute it
+  // once this node has fallen back to saving a snapshot, because requesting a snapshot may make
+  // Redis lose its replication position.
   std::optional<merge::Split>& split = rejoin_.split;
   if (rejoin_.given_up == kNever)
     split = find_unshared(sight.forks, redis, sight.state, reign, past_);
@@ -357,8 +372,9 @@ bool Merges::has_waited_for_merge(const Sight& sight) const {
 
 // --- the thread ----------------------------------------------------------------------------------
 
-// A disconnected replica serves neither its backlog nor a snapshot, so it is promoted first. The
-// fence blocks writes, so the promotion changes neither its data nor its position.
+// Starts the next job that saves the local Redis's unreplicated writes. A disconnected replica
+// serves neither its backlog nor a snapshot, so it is promoted first. The fence blocks writes, so
+// the promotion changes neither its data nor its position.
 void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   stop_ = {};
   job_end_ = split.end;
@@ -384,8 +400,8 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   } else {
     start(Job::kSave, sight, [this, loser] {
       merge::save_tail(loser, data_dir_, progress_);
-      // Return freed memory to the system. The merge needs as much again, and its thread may use
-      // another malloc arena.
+      // Return freed memory to the system. The merge job that follows needs as much memory, but
+      // could not reuse this memory if its thread gets another malloc arena.
       ::malloc_trim(0);
     });
   }
@@ -394,7 +410,8 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
 void Merges::start_applying(const Sight& sight) {
   const std::uint64_t epoch = sight.forks.back().epoch;
   if (sight.topology.vacant() || sight.topology.epoch != epoch) return;
-  // Do not merge into a minority side, whose own history may be replaced later.
+  // Do not merge into the primary of a network split's minority side, because that primary's own
+  // data may be replaced later.
   if (is_split_epoch(epoch)) return;
   const Member& leader = sight.topology.members[static_cast<std::size_t>(sight.topology.primary)];
   const SocketAddress to = peer_address(leader.peer);

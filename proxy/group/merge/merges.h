@@ -1,17 +1,20 @@
 // Keeps a member's Redis from being overwritten while it holds writes that the cluster lacks. These
-// writes are called the tail. Merges saves and merges them (proxy/merge) on a temporary thread.
+// writes are called the tail. This class saves the tail to a file, and merges it into the primary
+// (proxy/merge), on a temporary thread.
 //
-// When ordered to follow, such a Redis is first fenced, so that it refuses writes. It follows once
-// its tail is saved, and the merge has finished or the wait has timed out. If the tail cannot be
-// saved, Redis follows after a snapshot, or after an operator discards the data.
+// When a Redis with a tail is ordered to follow a primary, it is first fenced, so that it refuses
+// writes. It follows once its tail is saved, and the merge has finished or the wait has timed out.
+// If the tail cannot be saved, Redis follows after a snapshot, or after an operator discards the
+// data.
 //
 // The fork table lists the offset at which each epoch began. Its origin names the data that the
 // table started from. The file merge.reign describes the history that this node has led.
 //
-// Invariants: an order is only ever replaced by a fence, so the member keeps its vote. Redis does
-// not begin to lead or follow, and no job starts, while merge.reign is being saved. A saved tail is
-// merged into the current primary, even after this node has rejoined or restarted. Owned by the
-// control thread, which waits for other threads only in close() and in the destructor.
+// Invariants: this class only delays an order for Redis, by substituting a fence, so the member
+// keeps its vote. Redis does not begin to lead or follow, and no job starts, while merge.reign is
+// being saved. A saved tail is merged into the current primary, even after this node has rejoined
+// or restarted. Owned by the control thread, which waits for other threads only in close() and in
+// the destructor.
 #pragma once
 
 #include <cstdint>
@@ -62,13 +65,16 @@ class Merges {
   Merges(uv_loop_t* loop, const Settings& settings, const Membership& membership,
          PipeToPrimary pipe);
 
-  // Call in every round. Returns the order that Redis is to get in place of `wanted`.
+  // Call in every round of the Group. `wanted` is Leadership's order for the local Redis (lead,
+  // follow or fence). Returns the order to carry out now, which is either `wanted`, or a fence
+  // while `wanted` has to wait.
   RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
   // Call with each chunk of the local Redis's replication stream. `bytes` end at `offset`.
   void on_written(std::uint64_t offset, std::string_view bytes) {
     clock_records_.on_written(offset, bytes);
   }
-  // Whether the time of each on_written() is recorded.
+  // Whether writes are being timestamped for a merge. A write's timestamp is the time of its
+  // on_written() call, so the caller should not delay those calls.
   bool times_writes() const { return clock_records_.wanted(); }
   void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
   Instant next_wakeup(Instant now) const;
@@ -83,7 +89,7 @@ class Merges {
   // Adds warnings about unmerged data that an operator must deal with.
   void add_findings(Findings& all) const;
   void close();
-  // When the running save of merge.reign began; kNever if there is none.
+  // Returns the time at which the running save of merge.reign began, or kNever if none is running.
   Instant saving_since() const { return reign_.file.since(); }
 
  private:
@@ -104,7 +110,9 @@ class Merges {
     // The origin to record if the epoch that this node is about to lead starts a new fork table.
     merge::Origin claimed;
     Instant asked{}, tell_at{};
-    // Whether to broadcast the origin. A node that knows a later origin replies with it.
+    // True if this node should broadcast the origin of the fork table, as far as it knows it. The
+    // broadcast also serves as a question, because a node that knows a later origin replies with
+    // that one.
     bool tells = false;
     merge::StreamEnd seen;   // the last offset seen in the history that this node led
     bool has_ended = false;  // Redis adds no more writes to the history in `seen`
@@ -151,7 +159,7 @@ class Merges {
   merge::Past past_;
   Notes notes_;
   Rejoin rejoin_;
-  bool pending_ = false;  // there are tail files
+  bool pending_ = false;  // data_dir holds saved tails that are not merged yet
   bool closed_ = false;
 
   Job job_ = Job::kSave;

@@ -68,7 +68,8 @@ void GossipLog::on_event(Instant now, const GossipOutbox::Event& event) {
   }
 }
 
-// A live node that is suspected repeatedly cannot be reached at the address that it advertises.
+// Counts how often gossip has suspected a node of being dead, and warns if that keeps happening. A
+// live node that is suspected repeatedly is probably unreachable at the address that it advertises.
 void GossipLog::note_suspicion(Instant now, const NodeRecord& record) {
   Suspect& suspect = suspects_[record.id];
   if (now >= suspect.since + kSuspicionsWithin) suspect = {now, 0, suspect.dead};

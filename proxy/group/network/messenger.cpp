@@ -26,7 +26,8 @@ void Messenger::take_keys() {
   }
 }
 
-// If the node's key is unknown, sends one copy under each key. Receivers tolerate duplicates.
+// Encrypts and sends `envelope`. During a key change, this node may not know which cluster key the
+// receiver has. It then sends one copy encrypted with each key. Receivers tolerate duplicates.
 void Messenger::seal_and_send(std::string_view address, std::string_view envelope) {
   const std::string_view known = ring_.key_for(address);
   for (const ClusterKeys& key : ring_.keys()) {
@@ -89,7 +90,8 @@ void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
     return;
   }
   ring_.on_heard(now, from, opened.key);
-  // Behind NAT a node sends from another address than it advertises.
+  // Behind NAT a node sends from another address than it advertises. So record its key under the
+  // advertised address too, since this node sends there.
   const NodeRecord* const sender = gossip_.find(envelope->sender);
   if (sender != nullptr && sender->address != from)
     ring_.on_heard(now, sender->address, opened.key);

@@ -1,5 +1,5 @@
-// The group's UDP endpoint. It seals and opens datagrams, finds the address of a node, and counts
-// what is dropped.
+// The group's UDP endpoint. It encrypts ("seals") and decrypts datagrams, finds the address of a
+// node, and counts what is dropped.
 //
 // Invariants: only datagrams sealed with an accepted key reach the receiver. At most
 // kCorrespondentsMax sender addresses are remembered. Owned by the control thread.
@@ -44,28 +44,30 @@ class Messenger {
   void send(const std::string& node, const GroupMessage& message);
   // Does nothing while the socket is closed, or if `address` is empty.
   void send(DatagramKind kind, std::string_view address, std::string_view message);
-  // Sends `message` to every node of this cluster, unless it is empty.
+  // Sends `message` to every node of this cluster, unless `message` is empty.
   void send_merge_news(std::string_view message);
   // Counts a message that the caller dropped instead of sending it.
   void count_unsent() { ++messages_unsent_; }
   // Decodes a leadership message and notes its sender's address. Returns nothing if it is invalid.
   std::optional<GroupMessage> accept(std::string_view from, const Envelope& envelope);
 
-  // The status page's datagrams (proxy/live) have a receiver of their own, and never reach the
-  // group.
+  // Sets a separate receiver for journal datagrams, which carry data for the status page
+  // (proxy/live). They never reach the receiver that was passed to start().
   void receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
   const Gossip& gossip() const { return gossip_; }
 
   // The cluster keys. Call take_keys() after the ring has gained or lost one.
   KeyRing& ring() { return ring_; }
   void take_keys();
-  // Whether a datagram under a key that this node lacks has arrived in the last few seconds.
+  // Whether a datagram encrypted with a cluster key that this node lacks has arrived in the last
+  // few seconds.
   bool hears_other_key() const;
 
   // Returns the address that `node` advertises. If gossip does not know the node, or takes it for
   // dead, sender_address() is preferred. Empty if neither is known.
   std::string address_of(const std::string& node) const;
-  // Returns the address that `node` last sent from while gossip did not list it as alive.
+  // Returns the source address of the last leadership message that came from `node` while gossip
+  // did not list `node` as alive. Returns nullopt if there was no such message.
   std::optional<std::string> sender_address(const std::string& node) const;
 
   // Fills in the cluster's name and the datagram counters.

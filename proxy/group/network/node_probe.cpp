@@ -21,8 +21,9 @@ namespace {
 constexpr std::uint64_t kProbeAgainMs = 200;
 constexpr std::size_t kProbeRepliesBytesMax = 4 * kMiB;
 
-// The UDP half of a probe: pulls the node's records page by page, then pings it for its clock. It
-// has a socket of its own, since a node may answer from another address than it is asked at.
+// The UDP half of a probe: fetches the node's gossip records page by page, and then pings the node
+// to read its clock. Each probe has its own socket. A node may reply from a different address, so a
+// shared socket could not match replies to nodes by their source.
 class DatagramProbe {
  public:
   DatagramProbe(uv_loop_t* loop, const std::string& address, const PeerAccess& access)
@@ -96,7 +97,9 @@ class DatagramProbe {
   const std::string address_;
   std::vector<NodeRecord> records_;
   ClockSight clock_;
-  // Each retry of a request gets a new number. Any answer from `first_of_step_` on is accepted.
+  // Each retry of a request gets a new number. `first_of_step_` is the number of the current
+  // request's first try. An answer with that number or a higher one is accepted, so a late answer
+  // to an earlier try still counts.
   std::uint64_t number_ = 0, first_of_step_ = 0;
   Instant asked_{}, step_began_{};
   bool listed_ = false, done_ = false;

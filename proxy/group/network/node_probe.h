@@ -26,7 +26,7 @@
 
 namespace azimuth {
 
-// What nodes must have in common to speak to each other.
+// The cluster name, keys and TLS settings that a probe needs to talk to the cluster's nodes.
 struct PeerAccess {
   // The cluster's name. If it is wrong, the TCP probe still works, and reports the right name.
   std::string cluster;
@@ -38,7 +38,8 @@ struct PeerAccess {
 inline constexpr Duration kProbePatience = seconds(3);
 
 // Tries all `nodes` at once, and returns their answers in the same order. Blocks for name lookups,
-// and then for at most `patience`, or a dozen round trips to a node that is far away.
+// and then for at most `patience`. For a distant node, that limit is extended to about a dozen
+// round trips.
 std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const PeerAccess& access,
                                     Duration patience = kProbePatience);
 

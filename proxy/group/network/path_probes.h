@@ -1,5 +1,6 @@
-// Runs the prober of health/impairment on the node's UDP socket. It has a timer of its own, so that
-// a probe costs no turn of the Group. Owned by the control thread.
+// Sends UDP probes to other nodes, to detect a node whose network is slow or lossy ("impaired").
+// The logic is in health/impairment. This class has its own timer, so that sending a probe does not
+// run all of the Group's state machines. Owned by the control thread.
 #pragma once
 
 #include <uv.h>

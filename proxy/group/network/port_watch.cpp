@@ -15,8 +15,9 @@ constexpr Duration kReachPause = seconds(2);
 constexpr int kReachFailures = 3;
 constexpr std::size_t kPortTargetsMax = 32;  // Voting members may exceed this limit.
 
-// Whether `error` means that the other node is unreachable. A reset does not, because a connection
-// was made first. The other exceptions mean that this machine lacks descriptors, memory or ports.
+// Whether the errno `error` means that the other node is unreachable. ECONNRESET and EPIPE do not,
+// because they show that a connection was made. The other excluded errors mean that this machine
+// lacks descriptors, memory or ports.
 bool blames_other_node(int error) {
   return error != 0 && error != ECONNRESET && error != EPIPE && error != EMFILE &&
          error != ENFILE && error != ENOMEM && error != ENOBUFS && error != EADDRNOTAVAIL;
@@ -39,7 +40,8 @@ void PortWatch::on_node(const NodeRecord& record) {
   changed_ = true;
 }
 
-// Even an immediate failure is counted only at the attempt's deadline.
+// Starts a TCP connect to `target`. A failure is only stored here, even if it is immediate.
+// on_round() counts it at the attempt's deadline, which keeps retries spaced out.
 void PortWatch::begin_attempt(uv_loop_t* loop, Target& target) {
   const SocketAddress address = peer_address(target.address);
   const auto end = [&target](int outcome) {

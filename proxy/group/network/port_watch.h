@@ -34,7 +34,8 @@ class PortWatch {
   int error_of(const std::string& node) const;
   // Returns the ids of the unreached nodes, with voting members first.
   std::vector<std::string> unreached() const;
-  // Whether each voting member has been reached once, or is unreached.
+  // Whether there is a first result for every voting member: either a connect has succeeded, or the
+  // member has counted as unreached.
   bool all_tried() const;
 
  private:

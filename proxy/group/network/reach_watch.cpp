@@ -8,7 +8,8 @@
 namespace azimuth {
 namespace {
 
-// Probing starts this many ticks after start-up. Seeds are probed after as many without a primary.
+// Probing starts this many ticks after start-up. Seeds are probed only once there has been no
+// primary for this many ticks. A tick is one second.
 constexpr unsigned kReachAfterTicks = 3;
 constexpr unsigned kSuspectedTicks = 15;
 constexpr Duration kReachAgainEvery = milliseconds(1500);
@@ -146,7 +147,8 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
     NodeAnswer answer = target.answer;
     const bool udp = living(answer.id) != nullptr;
     heard = heard || udp;
-    // If TCP and UDP both work or both fail, one probe is enough. Otherwise require two.
+    // If TCP and UDP both work or both fail, one probe is enough to report the result. If only one
+    // of them works, the cause may be transient, so require the same result twice in a row.
     const bool plain = udp == (answer.tcp == NodeAnswer::Tcp::kAnswers);
     if (target.alike < (plain ? 1U : 2U) || udp != answer.udp) continue;
     if (udp) answer.clock = gossip_.clock_of(answer.id);
@@ -160,8 +162,8 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
   }
   const bool alone = !heard && vacant_ticks_ > kReachAfterTicks;
   sight.doubted = alone || ticks_ < suspected_until_tick_ || !sight.unreached_by.empty();
-  // Behind NAT, a healthy node may never reach its own advertised address. Avoid a permanent
-  // warning about that.
+  // Behind NAT, a healthy node may never reach its own advertised address. So ignore that probe's
+  // result, unless there are other signs that this node is unreachable (`doubted`).
   if (!sight.doubted && !advertise_is_local_) sight.advertised.reset();
   for (const std::string& voter : view.electorate.voters) {
     const auto answers = [&](const NodeAnswer& each) { return each.id == voter; };

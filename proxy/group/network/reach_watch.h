@@ -1,6 +1,7 @@
-// Finds out why nodes do not hear from each other, for `azimuth status`. It tries a handshake with
-// the other members and witnesses, with the seeds while there is no primary, and at this node's own
-// advertised address. PortWatch decides whether a live node accepts TCP connections.
+// Finds out why nodes do not hear from each other, for `azimuth status`. ReachWatch tries a TCP
+// link handshake with the other members and witnesses, and with this node's own advertised address.
+// While there is no primary, it also tries the seeds. PortWatch decides whether a live node accepts
+// TCP connections.
 //
 // Invariants: a healthy node gets only one handshake after each of its starts. A failure that may
 // be transient counts only if it occurs twice in a row. At most kTargetsMax addresses are tried.
@@ -26,7 +27,8 @@
 
 namespace azimuth {
 
-// Whether a node that listens at `bind` is certain to be found at the numeric `advertise`.
+// Whether connections to the numeric address `advertise` are certain to reach a socket on this
+// machine that is bound to `bind`.
 bool listens_at(const Endpoint& bind, const Endpoint& advertise);
 
 class ReachWatch {
@@ -76,7 +78,9 @@ class ReachWatch {
   std::string namesake_;  // the address of another node with this node's id, while it answers
   // `vacant_ticks_` counts consecutive ticks without a primary.
   unsigned ticks_ = 0, vacant_ticks_ = 0;
-  std::uint32_t incarnation_ = 0;  // rises whenever this node has been suspected
+  // This node's gossip incarnation at the last tick. A change shows that another node has suspected
+  // this one of being dead.
+  std::uint32_t incarnation_ = 0;
   unsigned suspected_until_tick_ = 0;
   bool closed_ = false;
 };

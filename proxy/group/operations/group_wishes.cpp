@@ -82,8 +82,8 @@ void Group::ask(Wish wish, const Operations::Answer& answer, std::optional<Durat
 }
 
 void Group::step_down(Operations::Answer answer, std::optional<Duration> retry_for) {
-  // Clients' requests get half of the time. The successor needs the rest to catch up and be
-  // elected.
+  // Give the clients' running requests half of `retry_for` to finish. The next primary needs the
+  // other half to catch up and be elected.
   if (retry_for) leadership_.set_work_deadline(clock_now() + Duration{retry_for->ms / 2});
   pursue({Wish::Kind::kSwitchOver, 0, {}, false}, std::move(answer), retry_for);
 }
@@ -117,8 +117,9 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
   turns_.run();
 }
 
-// Passes `wish` to leadership_, or returns why it cannot. A sidecar does not run leadership_, so it
-// forwards `wish` to the primary. If there is no primary, it forwards `wish` to any live voter.
+// Passes the operator's request `wish` to leadership_. Returns why that is impossible, or an empty
+// string. A sidecar (client node) does not run leadership_, so it forwards `wish` to the primary.
+// If there is no primary, it forwards `wish` to any live voter.
 std::string Group::send_wish(const Wish& wish) {
   if (!has_say()) return participation_.why_no_say().text();
   if (!is_sidecar()) {
@@ -215,6 +216,7 @@ RestoreProgress Group::restore_progress() const {
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
   // At kFenced the caller loads the backup into Redis. GroupState::restoring must be on disk first.
+  // So keep reporting kFencing while a save is still pending.
   if (progress.stage != RestoreProgress::Stage::kFenced) return progress;
   if (!has_say()) return {RestoreProgress::Stage::kFailed, participation_.why_no_say().text()};
   return barrier_.holds() ? RestoreProgress{RestoreProgress::Stage::kFencing} : progress;

@@ -16,7 +16,8 @@
 
 namespace azimuth {
 
-// A loop for a caller that may block. Declare it before the owners of its handles.
+// A private libuv loop for a thread that may block. Declare it before any object that owns a handle
+// on this loop, so that the loop is destroyed last.
 class BlockingLoop {
  public:
   BlockingLoop();
@@ -59,8 +60,8 @@ class BlockingSocket final : public merge::Channel {
 
   void send(std::string_view bytes) override;
   std::string receive() override;
-  // Waits until the kernel has taken all that was sent, or until the peer has sent something. So a
-  // sender that calls this holds little in memory.
+  // Waits until the kernel has taken all that was sent, or until the peer has sent something. Call
+  // this between send() calls to keep the output buffer small.
   void flush();
   // Whether receive() would return at once.
   bool has_received() const { return !received_.empty(); }

@@ -54,7 +54,9 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
     tunnel_epoch_ = 0;
     want_tunnel(epoch == kSourceEpoch ? 0 : epoch);
   };
-  // The dead man's switch: a primary's Redis refuses writes when the tap stops acknowledging.
+  // This is a dead man's switch. Once a primary's lease has expired, the tap (azimuth's own
+  // replication connection) stops sending ACKs. min-replicas-to-write then makes Redis refuse
+  // writes.
   hooks.may_ack = [this] {
     return ordered_.kind != OrderKind::kLead || lease_.holds(ordered_.epoch);
   };

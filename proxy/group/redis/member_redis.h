@@ -3,9 +3,10 @@
 // replicates. RedisControl sends the commands that its state machine, the pilot, chooses. The tap
 // is azimuth's own replication connection to that Redis.
 //
-// Invariants: an order or a tunnel source is passed on only when it changes. A source is named only
-// for the epoch whose tunnel port is open, and again whenever a port is opened. A primary's tap
-// acknowledges only while the lease holds. Owned by the control thread.
+// Invariants: RedisControl gets an order only when the order changes. The tunnel's source is the
+// node that Redis replicates from. SetTunnelSource is called when the source changes or a port is
+// opened, and only for the epoch whose port is open. A primary's tap acknowledges only while the
+// lease holds. Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -58,8 +59,9 @@ class MemberRedis {
   MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster, Lease& lease);
 
   // Connects to Redis, unless this node has none. The primary will list this replica as
-  // `announced`. The hooks `on_event` and `may_ack` are supplied here. The pilot's divergence() is
-  // saved in the directory of `state`, which must outlive this object.
+  // `announced`. The hooks `on_event` and `may_ack` are set by this method. The pilot's record of
+  // whether Redis has failed to apply a replicated write (divergence()) is saved in the directory
+  // of `state`, which must outlive this object.
   void start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
              const TlsContexts& tls, RedisControl::Hooks hooks);
   // See RedisPilot::expect_aof(). Call it before start().
@@ -79,8 +81,8 @@ class MemberRedis {
     bool release = false;         // Redis is a different server or version
     bool followed_epoch = false;  // Redis has begun to follow another epoch's primary
   };
-  // Updates reported_facts() and the file redis.applied. Once Redis is promoted, also binds the
-  // lease to its process.
+  // Updates reported_facts() and the file redis.applied. Once Redis is promoted, also ties the
+  // lease to that Redis process's run id, so that the lease does not cover a restarted Redis.
   Changes refresh_facts(const LocalRedis& facts);
   const LocalRedis& reported_facts() const { return reported_; }
 
@@ -98,9 +100,9 @@ class MemberRedis {
   std::uint16_t tunnel_port(std::uint64_t epoch) const {
     return epoch == tunnel_epoch_ ? tunnel_port_ : std::uint16_t{0};
   }
-  // Points the tunnel at the leader, or at the member that `view` names as the source, as soon as
-  // the replication id and that node's address are known. Only the leader may send a full copy
-  // from before `offset_to_keep`.
+  // Points the tunnel at the leader, or at the member that `view` names as the source. Does nothing
+  // until the replication id and that node's address are known. A full resync whose offset is below
+  // `offset_to_keep` is accepted only from the leader.
   void route_tunnel(const GroupView& view, std::uint64_t offset_to_keep, const Messenger& messenger,
                     const SetTunnelSource& set_source);
   // The node that the tunnel was last pointed at; empty if none.

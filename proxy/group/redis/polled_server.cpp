@@ -104,7 +104,8 @@ void PolledServer::on_lost(std::string_view why, int error) {
   if (error == RedisClient::kUnreadable) return fail(Contact::kDown, kNotLikeRedis, true);
   if (!has_answered_)
     return fail(Contact::kDown, std::string(why), error == 0 || error == -ECONNRESET);
-  // A server that closes every connection is dialed once a poll, not in a loop.
+  // If the lost connection was made only a moment ago, leave reconnecting to the next poll().
+  // Otherwise a server that closes every connection would be redialed in a tight loop.
   now() - dialed_at_ >= kRedialEvery ? connect() : enter(Phase::kApart);
 }
 

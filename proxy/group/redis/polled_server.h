@@ -32,7 +32,8 @@ class PolledServer {
     std::function<TlsTarget(const Endpoint&)> tls;
     // The server counts as silent if a connect or a round takes longer than this.
     Duration timeout;
-    std::size_t reply_bytes_max = 1 * kMiB;  // read only when the server is constructed
+    // The size limit of a reply. Changing it has no effect on an existing PolledServer.
+    std::size_t reply_bytes_max = 1 * kMiB;
     // An error reply to a round's first request goes to on_trouble, unless this returns true.
     bool (*is_answer)(std::string_view error) = nullptr;
   };
@@ -53,7 +54,8 @@ class PolledServer {
 
   // Starts a round unless one is in progress. Also handles lookups, reconnects and timeouts.
   void poll();
-  // As poll(), but it begins only thorough rounds.
+  // Like poll(), but starts a round only if the detailed ("thorough") set of requests is due, which
+  // is once a second.
   void poll_thoroughly() { !idle() || now() >= thorough_at_ ? poll() : resolve(); }
   // Checks the host name, and reconnects if its address has changed. poll() does this too.
   void resolve();

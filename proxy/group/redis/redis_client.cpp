@@ -12,7 +12,8 @@
 namespace azimuth {
 namespace {
 
-// The reply to ROLE has three elements for each replica.
+// The limit on the elements of a flattened reply. It is sized for ROLE, whose reply has three
+// elements for each replica.
 constexpr std::size_t kFlatElementsMax = std::size_t{3} * 1024;
 constexpr std::size_t kLoginErrorBytesMax = 200;
 constexpr std::uint64_t kLookupPollMs = 20;

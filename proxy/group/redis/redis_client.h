@@ -63,9 +63,9 @@ class RedisClient {
 
   // Closes any open connection, and connects to `address`.
   void dial(const SocketAddress& address, const TlsTarget& tls);
-  // Dials the next address of `server`. The name is looked up again once all addresses were tried,
-  // or one has worked. The owner must keep calling wake_in(), whose timer collects the lookup's
-  // result.
+  // Connects to the next untried address of `server`. The host name is looked up again if all its
+  // addresses have been tried, or if the previous connect succeeded. The owner must keep calling
+  // wake_in(), because that timer also collects the lookup's result.
   void connect(const Endpoint& server, const TlsTarget& tls);
   // Makes `address` the next one that connect() tries.
   void try_first(const SocketAddress& address) { untried_.push_back(address); }

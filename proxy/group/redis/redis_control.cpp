@@ -15,12 +15,15 @@
 namespace azimuth {
 namespace {
 
-// The reply to CONFIG GET has two elements, and the reply to ROLE has three for each replica.
+// The limit on the length of an array in a reply. It is sized for ROLE, whose reply has three
+// elements for each replica. The reply to CONFIG GET has only two.
 constexpr std::size_t kElementsMax = 3 * 1024;
-// Redis's process is checked after this much silence. An idle Redis is polled every 500 ms.
+// Redis's process is checked in /proc once Redis has sent nothing for this long. The value is just
+// above the 500 ms at which an idle Redis is polled, so a healthy Redis causes no checks.
 constexpr Duration kLookAfter = milliseconds(550);
 constexpr Duration kLookEvery = milliseconds(80);
-// How long a frozen primary may stay silent. This leaves time for a short wait on the disk.
+// A primary whose process does not run at all counts as down after this much silence. A short wait
+// for the disk looks the same, so the limit leaves time for one.
 constexpr Duration kStandstillMost = milliseconds(700);
 
 // /proc/PID/stat reads "4711 (redis-server) S 1 ...". The name may contain spaces and brackets.
@@ -100,7 +103,9 @@ Tap::Hooks RedisControl::tap_hooks() {
     carry_out(true);
   };
   hooks.may_ack = [this] {
-    // ACKs keep a primary writable, so stop them if this node cannot control that primary (I2).
+    // The tap's ACKs satisfy min-replicas-to-write, and so keep a primary writable. Stop them if
+    // Redis is a primary but does not answer on the command connection, because this node could not
+    // demote it (I2).
     const bool commanded = pilot_.facts().alive || !pilot_.facts().master;
     return commanded && hooks_.may_ack();
   };
@@ -205,7 +210,8 @@ void RedisControl::look_at_process() {
   look_at_ = now + kLookEvery;
   if (stands_still_ || process_id_ == 0) return;
   const std::optional<ProcessSight> sight = read_process(process_id_);
-  // A forked child outlives a Redis that is killed, and keeps its connections open.
+  // If Redis is killed, its forked child lives on and keeps the connections open. The socket then
+  // shows no error, so check whether the process has ended.
   if (sight ? sight->state == 'Z' : is_gone(process_id_)) return lost("its process has ended");
   // Only a frozen primary is urgent. A frozen replica merely lags.
   const bool leads = pilot_.facts().done == OrderKind::kLead;
@@ -234,8 +240,10 @@ void RedisControl::carry_out(bool only_offset) {
     client_.send(outbox.commands);
     if (outbox.close_tap) tap_.set_wanted(false);
     const LocalRedis& facts = pilot_.facts();
-    // A tap that was just disconnected needs the position even if no fact has changed. Redis may no
-    // longer have the position of the tap's previous PSYNC, and would then fork for a full copy.
+    // While the tap is disconnected, give it Redis's current replication position on every pass,
+    // even if the pilot reports no change. Otherwise the tap would reuse the position of its
+    // previous PSYNC. Redis's backlog may no longer hold that position, and Redis would then fork
+    // for a full resync.
     if (!tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
     tap_.set_wanted(outbox.want_tap);
     if (outbox.want_tunnel_epoch != wanted_tunnel_)

@@ -1,5 +1,6 @@
-// Carries out the decisions of RedisPilot, the state machine that manages the local Redis.
-// RedisControl uses one connection for commands, and one for the replication stream (tap.h).
+// Carries out the decisions of RedisPilot (the "pilot"), the state machine that manages the local
+// Redis. RedisControl uses one connection for commands, and one for the replication stream (the
+// "tap", see tap.h).
 //
 // Owned by the control thread, and never blocks. Commands and replies keep their order, and a
 // reply's size is limited. When a connection is lost, its unanswered commands are dropped, and the
@@ -31,8 +32,9 @@ class RedisControl {
     // Called when pilot().facts() have changed, or the tap has disconnected. `only_offset` means
     // that only the replication offset has advanced.
     std::function<void(bool only_offset)> on_facts;
-    // Called before Redis's replies are handled, so that the owner can withdraw an expired order.
-    // After this process has been suspended, socket events arrive before the overdue timers fire.
+    // Called before Redis's replies are handled, so that the owner can withdraw an expired order,
+    // such as an order to lead whose lease has ended. A timer is not enough for that. After this
+    // process has been suspended, socket events arrive before the overdue timers fire.
     std::function<void()> on_woken;
     // Called with each event that should be logged.
     std::function<void(const Event&)> on_event;
@@ -56,7 +58,8 @@ class RedisControl {
   RedisControl(uv_loop_t* loop, const RedisSettings& settings, std::string announce_host,
                std::uint16_t announce_port, Hooks hooks);
 
-  // Sets how long a busy Redis may take to reply. A frozen process is given up sooner.
+  // Sets how long a busy Redis may take to reply before it counts as down. A primary whose process
+  // is frozen counts as down sooner.
   void set_silence(Duration most) {
     silence_ = most;
     pilot_.set_silence(most);
@@ -84,13 +87,15 @@ class RedisControl {
   // Restores the Redis settings that azimuth has changed. pilot().left() becomes true when that is
   // done, within about a second.
   void leave();
-  // Stops controlling Redis, and leaves it as it is. The tap stays until close(). Idempotent.
+  // Stops controlling Redis, and leaves it as it is. The tap (azimuth's replication connection)
+  // stays open until close(). Idempotent.
   void release();
-  // Idempotent.
+  // Closes both connections to Redis. It is safe to call this more than once.
   void close();
 
   const RedisPilot& pilot() const { return pilot_; }
-  // Use this only for calls that add nothing to the pilot's outbox, which is not processed here.
+  // Gives direct access to the pilot. Use it only for calls that produce no commands or events,
+  // because nothing processes the pilot's outbox after such a call.
   RedisPilot& pilot() { return pilot_; }
   const RedisSettings& settings() const { return settings_; }
   // Connects `client` to the Redis that this object controls.
@@ -134,7 +139,8 @@ class RedisControl {
   std::string tap_replid_;
   bool tap_lost_ = false;  // the tap has disconnected, and on_facts has not reported that yet
   std::uint64_t wanted_tunnel_ = 0;
-  // The number of replies for the pilot that precede the reply for `take_offset_`.
+  // The number of replies that still belong to the pilot, before the reply to the ROLE that
+  // ask_offset() has sent.
   std::size_t before_offset_ = 0;
   TakeOffset take_offset_;
   std::function<void(const std::string& error)> on_rewritten_;

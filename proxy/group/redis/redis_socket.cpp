@@ -72,8 +72,8 @@ void RedisSocket::on_poll(int status, int events) {
   }
   const ssize_t sent = (events & Wire::kWritable) != 0 ? flush() : 0;
   if ((events & Wire::kWritable) != 0 && !has_unsent() && hooks_.on_sent) hooks_.on_sent();
-  // Read Redis's remaining output before reporting an error. A hook may close the connection, or
-  // open a new one.
+  // Read Redis's remaining output before reporting an error. `connected_` is checked again
+  // afterwards, because a hook may have closed the connection or started a new one.
   if (status < 0 || (events & Wire::kReadable) != 0) read();
   if (connected_ && sent < 0) return lost(sent);
   if (connected_ && status < 0) lost(socket_->take_error(status));

@@ -53,9 +53,10 @@ class RedisSocket {
   bool connected() const { return connected_; }
   // Whether bytes passed to send() are still buffered in this process.
   bool has_unsent() const { return connected_ && (!out_.empty() || socket_->backlog() != 0); }
-  // TCP has connected, and the TLS handshake has not ended.
+  // Whether TCP has connected but the TLS handshake is still in progress.
   bool handshaking() const;
-  // For socket options only; -1 while closed.
+  // Returns the descriptor, or -1 while the socket is closed. Use it only for socket options, not
+  // for I/O.
   int fd() const { return socket_.fd(); }
   // What ended the last connection that was lost: -errno, or 0 if Redis closed it.
   int error() const { return error_; }

@@ -12,16 +12,19 @@
 namespace azimuth {
 namespace {
 
-// This is about a third of min-replicas-max-lag (one second), and far below repl-timeout.
+// The interval between the tap's ACKs. It must be well below min-replicas-max-lag (one second), or
+// Redis would refuse writes. It is also far below repl-timeout.
 constexpr Duration kAckInterval = milliseconds(300);
 constexpr Duration kStartInterval = milliseconds(20);
-// Batching starts when two reads are at most this far apart. Slower writes would not repay the
-// timer.
+// Batching starts when two reads are at most this far apart. With rarer writes, the batch timer
+// would cost more than batching saves.
 constexpr Duration kBatchGapMax = milliseconds(4);
-// A batch waits at most this long. Announcer's default tick (replication/proofs.h) is shorter, so
-// its wake-ups normally read the batches first.
+// The longest time for which input stays unread in the socket. Normally it is read sooner, because
+// the timer that announces the primary's offset (Announcer in replication/proofs.h) has a shorter
+// default interval, and also reads the tap.
 constexpr std::uint64_t kBatchMs = 10;
-// A batch is far smaller than a socket's buffer, so that the stream never backs up into Redis.
+// This many unread bytes wake the loop even while batching. The value is far smaller than a
+// socket's buffer, so that the stream never backs up into Redis.
 constexpr int kBatchBytes = 16 * kKiB;
 
 // The n-th word of a line, counted from 0.
@@ -96,7 +99,9 @@ void Tap::on_batch_due() {
   if (batches_allowed_) catch_up();
   if (applied_ != before) return;
   stop_batching();
-  if (attached()) client_.read();  // before Linux 4.18, epoll misses input that is there already
+  // Read explicitly. Before Linux 4.18, epoll does not report input that was already waiting when
+  // SO_RCVLOWAT was lowered.
+  if (attached()) client_.read();
 }
 
 void Tap::stop_batching() {
@@ -198,9 +203,9 @@ void Tap::on_sync_reply(const std::string& line) {
     phase_ = Phase::kCopyHead;
     return;
   }
-  // The position stays for the next attempt. It cannot have caused an error, because Redis answers
-  // an unknown position with a full copy. A replica without its link, or a Redis that is loading,
-  // will accept the tap later.
+  // Redis has refused PSYNC. Keep the replication position for the next attempt. The position
+  // cannot be the cause, because Redis answers an unknown position with a full resync. NOMASTERLINK
+  // and LOADING are temporary, so they are not reported to the operator.
   const bool passes = line.starts_with("-NOMASTERLINK") || line.starts_with("-LOADING");
   const RedisTrouble why =
       passes ? RedisTrouble() : explain_refusal("PSYNC", std::string_view(line).substr(1));

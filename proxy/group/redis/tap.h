@@ -56,12 +56,12 @@ class Tap {
   // Sets the position for the next connection's PSYNC, so that a partial resync is enough.
   void set_lineage(std::string_view replid, std::uint64_t offset);
   void set_wanted(bool wanted);
-  // Turns reading in batches on or off. This calls no hook, because a timer reads any pending
-  // batch.
+  // Turns reading in batches on or off. No hook runs inside this call. If batching is turned off
+  // while input is pending, a timer reads that input afterwards.
   void allow_batches(bool allowed);
   // Reads the batch that has gathered, if any, and calls the hooks.
   void catch_up();
-  // Idempotent.
+  // Closes the tap permanently. It is safe to call this more than once.
   void close();
 
   bool attached() const { return phase_ == Phase::kStream; }
@@ -119,7 +119,9 @@ class Tap {
   // After a diskless sync, Redis starts the stream on an ACK, but only once it has noticed that the
   // transfer is over. So ACKs are repeated quickly until the first byte arrives.
   bool awaiting_start_ = false;
-  bool settled_ = false;  // the stream has lasted for a while
+  // True once the stream has lasted until a periodic ACK. If it then breaks, the tap reconnects
+  // without a backoff.
+  bool settled_ = false;
 
   bool batches_allowed_ = false;
   bool batching_ = false;

@@ -25,7 +25,8 @@ CheckpointWriter::CheckpointWriter(uv_loop_t* loop, const MemberRedis& redis, co
               {.on_open = [this] { write_if_due(); },
                .on_lost = [this](std::string_view reason, int) { on_lost(reason); },
                .on_reply = [this](const ParsedReply& reply) { on_reply(reply); },
-               // If a refused login matters, the next command fails too.
+               // Ignore a refused login. If Redis requires a login, the next command fails too, and
+               // reports the error.
                .on_login_refused = [](const std::string&) {},
                .on_wake = [this] { tell(); }},
               kControlReplyBytesMax, kRoleElementsMax) {}

@@ -2,9 +2,10 @@
 // (health/replication/checkpoints.md). The reply to a `quorum` write waits until a checkpoint
 // covers that write. This class has its own connection, because CLIENT PAUSE blocks any writer.
 //
-// Invariants: checkpoints are written only under a live lease (I2). While the node's state, on disk
-// or in memory, promises checkpoints, no `quorum` write is acknowledged without one (I5). Owned by
-// the control thread.
+// Invariants: checkpoints are written only under a live lease (I2). The node's state can guarantee
+// that all `quorum` writes are covered (MembersState::checkpoints_from). While the state on disk or
+// in memory does so, no `quorum` write is acknowledged without a checkpoint (I5). Owned by the
+// control thread.
 #pragma once
 
 #include <uv.h>
@@ -34,7 +35,8 @@ class CheckpointWriter {
   // `redis` and `lease` must outlive this object.
   CheckpointWriter(uv_loop_t* loop, const MemberRedis& redis, const Lease& lease, Hooks hooks);
 
-  // `saved` is the node's state on disk, and `latest` that in memory.
+  // Starts or stops writing checkpoints, depending on whether this node is a ready primary. `saved`
+  // is the node's state on disk, and `latest` is its state in memory.
   void on_round(const GroupView& view, const GroupState& saved, const GroupState& latest,
                 const Gossip& gossip);
   // Call with each chunk of the primary's replication stream. `bytes` end at `offset`.
@@ -45,7 +47,8 @@ class CheckpointWriter {
   void close();
 
   // `copied` is the position that enough members hold. Returns the position up to which `quorum`
-  // writes may be acknowledged, or Position{} if none may be yet. It never falls within an epoch.
+  // writes may be acknowledged, or Position{} if none may be yet. The result never decreases within
+  // an epoch.
   Position covered(Position copied);
   // See LocalRedis::last_checkpoint.
   Position last() const;

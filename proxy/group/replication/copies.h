@@ -6,8 +6,9 @@
 //   worker <--safe----- leader <--HasApplied--- each time that their taps have pushed more
 //
 // Voters report only on request, so clusters without `quorum` writes pay nothing. Datagrams may be
-// lost, so the request is repeated while a write waits, and voters answer it at once. Owned by the
-// control thread.
+// lost, so the request is repeated while a write waits, and voters answer it at once. A "tap" is
+// azimuth's replication connection to its local Redis, which shows that Redis's offset. Owned by
+// the control thread.
 #pragma once
 
 #include <functional>
@@ -36,13 +37,13 @@ class Copies {
 
   // --- as the primary's node
   //
-  // `view` says which members count for the quorum. `offset` is the local Redis's last known
-  // offset.
+  // Sets the epoch and the quorum rules. `view` says which members count for the quorum. `offset`
+  // is the local Redis's last known offset.
   void lead(const GroupView& view, const std::string& self, std::uint64_t offset);
   void on_written(std::uint64_t offset);
   // Takes each member's latest Grant (its answer to a lease renewal), which comes a few times a
-  // second. A member that is not `whole` may have lost the writes that it reported earlier, so
-  // those reports stop counting.
+  // second. If ReplicaProgress::whole is false, the member may have lost the writes that it
+  // reported earlier, so those reports stop counting.
   void on_grants(const std::vector<ReplicaProgress>& replicas);
   // Asks the voters to report their offsets, because `quorum` writes are waiting. Returns the
   // voters that have never answered. Older releases ignore TellApplied, and report only in their
@@ -55,7 +56,8 @@ class Copies {
   //
   // Call when the local Redis has applied the writes of `leader` up to `applied`.
   void on_applied(Instant now, const std::string& leader, Position applied);
-  // A local Redis that is down or loading may lose data, so its last offset is no longer reported.
+  // Call with the local Redis's state. A Redis that is down or loading may lose data, so this node
+  // then stops reporting that Redis's last offset.
   void on_redis(const LocalRedis& redis);
   // Whether the primary's node wants to hear of each new offset.
   bool asked(Instant now) const { return now < asked_until_; }

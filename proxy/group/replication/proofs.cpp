@@ -9,13 +9,14 @@ namespace azimuth {
 namespace {
 
 constexpr unsigned kUnansweredProofsTold = 50;
-// A primary of an older release is asked less often, since it counts each question as an error.
+// A primary that never answers AskOffset probably runs an older release, which counts each of these
+// messages as an error. So that primary is asked only this often.
 constexpr Duration kAskOlderEvery = seconds(2);
-// This HasOffset::asked_ms identifies an announcement. Older releases ignore the message, because
-// the time lies in the future.
+// This value in HasOffset::asked_ms marks the message as an announcement, rather than the answer to
+// a question. Older releases read it as a time in the future, and so ignore the message.
 constexpr std::uint64_t kUnasked = UINT64_MAX;
-// Redis sends its replicas a PING every few seconds, which needs no announcement. The size
-// identifies a PING, because every write is longer.
+// Redis sends its replicas a PING every few seconds, which needs no announcement. If the offset
+// advances by exactly this size, the cause must be a PING, because every write is longer.
 constexpr std::uint64_t kPingBytes = std::string_view("*1\r\n$4\r\nPING\r\n").size();
 
 }  // namespace

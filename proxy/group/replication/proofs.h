@@ -25,7 +25,8 @@
 namespace azimuth {
 
 // Keeps a member's proof of freshness (session/freshness.h) current while nobody reads, so that the
-// first read need not go to the primary. A proof is the primary's offset at a known time.
+// first read need not go to the primary. A proof is the primary's offset at a known time. A replica
+// that has reached that offset has every write from before that time.
 //
 //   member --AskOffset--> leader --ROLE--> its Redis
 //   member <--HasOffset-- leader           and on to the member's workers
@@ -39,7 +40,8 @@ class Proofs {
   // Receives the primary's `position`, and the time by this node's clock at which it was requested.
   using Take = std::function<void(Instant asked, Position position)>;
 
-  // All but `take` must outlive this object. `view` is the one that the node publishes.
+  // All references must outlive this object. `view` is the view of the cluster that this node has
+  // published.
   Proofs(const GroupView& view, const Lease& lease, const Applied& applied, MemberRedis& redis,
          Messenger& messenger, Take take)
       : view_(view),
@@ -78,8 +80,9 @@ class Proofs {
   // The time of the newest proof that the replica has reached, even if `freshness_` has dropped it.
   std::optional<Instant> reached_;
 
-  // Used on the primary's node. Both hold each asking node's latest `asked_ms`. `waiting_` is for
-  // the next ROLE, and `asked_` for the ROLE in flight.
+  // These are used on the primary's node. Both map the id of an asking node to the timestamp
+  // (`asked_ms`) in its latest question. The ROLE command in flight will answer the questions in
+  // `asked_`, and the next ROLE those in `waiting_`.
   std::map<std::string, std::uint64_t> waiting_, asked_;
 };
 
@@ -93,8 +96,10 @@ class Proofs {
 // sent only under a lease of its epoch. An idle primary sends nothing. Pure.
 class Announcer {
  public:
-  // A write is announced within two ticks. A tick outlasts the time for which the stream may be
-  // held back (peer.compression_delay_ms).
+  // Returns the interval of the announcement timer (a "tick"). A write is announced within two
+  // ticks. `delay_ms` is how long compression may hold back the replication stream
+  // (peer.compression_delay_ms). A tick is longer than that, so that a write normally reaches the
+  // replicas before its announcement.
   static constexpr std::uint64_t tick_ms(std::uint64_t delay_ms) {
     return std::max<std::uint64_t>(delay_ms + 2, 7);
   }
@@ -105,12 +110,13 @@ class Announcer {
     std::function<void(Position)> on_announced;
   };
 
-  // `view` is the one that the node publishes, and must outlive this object.
+  // `view` is the view of the cluster that this node has published. It must outlive this object.
   Announcer(const GroupView& view, Hooks hooks) : view_(view), hooks_(std::move(hooks)) {}
 
   // Call on the primary's node when the replication stream of `replid` has reached `offset`.
   void on_written(std::string_view replid, std::uint64_t offset);
-  // `leased`: this node holds the lease of the view's epoch.
+  // Sends the announcement that is due. `leased` says whether this node holds the primary's lease
+  // for the current epoch. If not, nothing is sent.
   void on_tick(const Topology& topology, bool leased);
   // Whether on_tick() is scheduled. Until it runs, only the last offset given to on_written()
   // matters.
@@ -124,7 +130,7 @@ class Announcer {
   const GroupView& view_;
   const Hooks hooks_;
   Position written_;
-  // the position to announce at the next tick; unset if none is scheduled
+  // The position to announce at the next tick. It is unset if no tick is scheduled.
   std::optional<Position> due_;
 };
 

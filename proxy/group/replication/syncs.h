@@ -22,7 +22,8 @@ namespace azimuth {
 
 class Syncs {
  public:
-  // Delivers an order of the CopyQueue to the worker's relay that serves the replica.
+  // Delivers a decision of the CopyQueue to the relay that it concerns. A relay is the object on a
+  // worker thread that carries one replica's replication connection.
   using Send = std::function<void(const CopyQueue::Outbox::Send& order)>;
   explicit Syncs(Send send) : send_(std::move(send)) {}
 

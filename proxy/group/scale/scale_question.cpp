@@ -38,7 +38,8 @@ Result<std::string> word_in_file(const std::string& path) {
   return text;
 }
 
-// Kubernetes leaves `replicas` out if it is 0.
+// Returns spec.replicas from the JSON of a Scale object, or nullopt if `body` is invalid. A missing
+// field means 0, because Kubernetes omits that value.
 std::optional<std::uint32_t> replicas_in(const std::string& body) {
   const auto scale = nlohmann::json::parse(body, nullptr, false);
   const auto kind = scale.find("kind"), spec = scale.find("spec");

@@ -23,12 +23,14 @@ namespace azimuth {
 
 class ScaleQuestion {
  public:
-  // `on_ended` is called from the loop when a connection has ended: poll() then has the answer.
+  // `on_ended` is called from the event loop when the connection to the API server has ended. The
+  // owner should then call poll() to get the answer.
   ScaleQuestion(uv_loop_t* loop, const ClusterSettings& cluster, std::function<void()> on_ended);
 
   // Starts a new request, and cancels any that is still open.
   void ask(Instant now);
-  // Returns each question's answer once. Call it several times a second.
+  // Returns the result of the last ask() once it is ready, and nullopt before and after that. Call
+  // this several times a second, because it also drives the name lookup and the timeout.
   std::optional<ScaleAnswer> poll(Instant now);
   void close();
 
@@ -41,8 +43,11 @@ class ScaleQuestion {
   const std::string set_, directory_;
   std::optional<Endpoint> server_;  // unset outside Kubernetes
   NameLookup lookup_;
-  std::vector<SocketAddress> addresses_;   // the last one is tried, and dropped if it fails
-  std::shared_ptr<const TlsContext> tls_;  // ca.crt is read again after a failure
+  // The API server's addresses. connect() uses the last entry, which is removed if the attempt
+  // fails.
+  std::vector<SocketAddress> addresses_;
+  // The cached TLS context. A failure resets it, so that the next request reads ca.crt again.
+  std::shared_ptr<const TlsContext> tls_;
   RedisSocket socket_;
 
   std::optional<Instant> asked_;  // set while a question is open

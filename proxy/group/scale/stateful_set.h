@@ -28,8 +28,10 @@ class StatefulSet {
   void poll(Instant now);
   // Runs the Scaling machine. Call from Group::run_round(), before Leadership::take_outbox().
   void on_round(Instant now, Leadership& leadership);
-  // The first call returns true, and `go_on` is called later, when the node may stop. Any further
-  // call cancels `go_on` and returns false.
+  // Call when the node is told to stop. A pod that is being scaled away should first be removed
+  // from the cluster. The first call returns true, and `go_on` is called later, when the node may
+  // stop. Any further call cancels `go_on` and returns false, which means that the caller need not
+  // wait.
   bool delay_stop(Instant now, std::function<void()> go_on);
   // Call when the node has left its cluster. Works like close(), and lets a delayed stop proceed.
   void resign();

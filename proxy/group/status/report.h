@@ -1,7 +1,7 @@
 // What a node reports about itself and its group: the facts behind /status, /metrics, /readyz and
 // the status page. Plain values, gathered by the control thread.
 //
-// Large because ClusterReport has a member for each field of /status.
+// This file is large because ClusterReport has a member for each field of /status.
 #pragma once
 
 #include <array>
@@ -33,7 +33,7 @@
 namespace azimuth {
 
 enum class NodeRole : uint8_t {
-  kNone,  // hidden from a user who may not run INFO
+  kNone,  // the role is hidden, because the user may not run INFO
   kPrimary,
   kReplica,
   kWitness,
@@ -55,7 +55,8 @@ struct MemberPressure {
   std::string standing;  // to_string(ReplicaStanding)
   uint64_t lag_bytes = 0;
   int64_t lag_ms = 0;
-  double position = 0;  // on the ramp from no delay (0) to the full delay (1)
+  double position =
+      0;  // how far the lag is between causing no write delay (0) and the full delay (1)
   double weight = 1;
   int64_t age_ms = 0;  // the age of the oldest write that the replica lacks
 };
@@ -68,16 +69,20 @@ struct MemberStatus {
   Position position;
   uint64_t lag_bytes = 0;                       // behind the primary
   std::optional<MemberPressure> pressure = {};  // set for replicas, on the primary's node only
-  // Why /readyz/synced fails even if Redis is in sync. Set only for the reporting node.
+  // The reason why /readyz/synced fails although Redis may be in sync, for example that the node
+  // has no vote yet. It is set only in the reporting node's own entry.
   std::string not_counted = {};
   // Measured from the reporting node. Unset for that node itself, and for dead or unmeasured
   // members.
   std::optional<int64_t> round_trip_ms = {};
-  Impairment impairment = {};  // `avoided` is set only in the worst zone (avoided_members)
-  bool aof_pending = false;    // a replica that will be `ready` once it has rewritten its AOF
+  // Whether the member's network is slow or lossy. `avoided` is set only for members in the worst
+  // affected zone (see avoided_members).
+  Impairment impairment = {};
+  bool aof_pending = false;  // a replica that will be `ready` once it has rewritten its AOF
 };
 
-// The cause as /status and /metrics name it; "none" if the member is not impaired.
+// Returns the name that /status and /metrics use for the impairment's cause. Returns "none" if the
+// member is not impaired.
 std::string_view cause_name(const Impairment& impairment);
 
 // A witness: a node that votes but has no Redis.
@@ -133,10 +138,12 @@ void drop_departed(std::vector<PeerReport>& peers, const std::vector<PeerNode>& 
 // The syncs that this node's Redis has served and received. The report also covers the replication
 // backlog, which lets a replica catch up without a full copy.
 struct SyncsReport {
-  // As a source: the full copies for other replicas, and their totals.
+  // The full resyncs that this Redis serves to other replicas, and the totals of the syncs that it
+  // has served.
   std::vector<CopyReport> copies;
   CopyQueue::Counts given;
-  // As a replica: the sync in progress, or else the last one.
+  // The next fields describe this Redis's own sync as a replica: the one in progress, or else the
+  // last one.
   CatchUpState state = CatchUpState::kNone;
   SyncHow how = SyncHow::kFull;
   std::string source, reason;
@@ -159,7 +166,8 @@ struct ClusterReport {
   std::string change;      // outcome of the last membership change requested here
   // A wish is an operator's request. Each pair holds a wish's id and its progress.
   std::vector<std::pair<std::string, std::string>> wishes;
-  // The report, in lines, of the last request at this node to align the members' settings.
+  // The multi-line result of the last `azimuth align` at this node. That command gives all members
+  // the primary's users and settings.
   std::string aligned;
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
@@ -176,16 +184,19 @@ struct ClusterReport {
   std::vector<std::string> bypass;  // warnings about clients that bypass azimuth, at any member
   std::optional<SourceReport> source;
   std::vector<NamedCount> datagrams;
-  std::vector<NamedCount> links;                   // three gauges, then totals since the start
+  // Statistics of the TCP links between nodes. The first three entries are gauges, and the others
+  // are totals since the node started.
+  std::vector<NamedCount> links;
   std::vector<PeerReport> peers;                   // link traffic by peer
   std::optional<SyncsReport> syncs;                // set if this node has a Redis
   std::optional<merge::MergeReport> merges;        // set if this node has a Redis
   std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
-  int64_t certificate_renew_by_unix_s = 0;         // when its renewal is overdue
+  // The time after which the certificate's renewal counts as overdue.
+  int64_t certificate_renew_by_unix_s = 0;
   // The ids of the cluster keys in the key file, and of the former keys that are still accepted.
   std::vector<std::string> keys, former_keys;
-  // What moving the primary to its preferred place (cluster.prefer) is waiting for, if anything.
-  // Set only on the primary.
+  // The reason why the primary role has not yet moved to the place that cluster.prefer names. It is
+  // empty if no move is waiting, and on nodes other than the primary.
   std::string placing;
 };
 
@@ -244,8 +255,10 @@ struct RedisFacts {
   bool loading = false;
   bool writes_fail = false;  // Redis is out of disk or memory
   std::string version, run_id, replid;
-  std::string server_name, valkey_version;  // Valkey only; its `version` is a Redis version
-  std::optional<RedisRole> role;            // unset until the node watches its Redis
+  // These are set only for Valkey. In that case, `version` holds the Redis version that Valkey
+  // reports for compatibility.
+  std::string server_name, valkey_version;
+  std::optional<RedisRole> role;  // unset until the node watches its Redis
   int64_t offset = -1;
   std::optional<RedisUsage> usage = {};
 };
@@ -264,7 +277,7 @@ struct CertificateExpiry {
   std::string use;  // "listen.N" or "redis"
   std::string file;
   int64_t ends_unix_s = 0;
-  int64_t renew_by_unix_s = 0;  // when its renewal is overdue
+  int64_t renew_by_unix_s = 0;  // the time after which renewal counts as overdue
 };
 
 struct NodeReport {

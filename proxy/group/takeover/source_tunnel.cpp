@@ -64,7 +64,8 @@ void SourceTunnel::on_accept(int fd) {
   replica_.adopt(fd, listener_tls_);
 }
 
-// REDIS: a replica sends PSYNC in one piece, once its earlier commands are answered.
+// Forwards the local Redis's bytes to the source. Searching each chunk for "PSYNC" is enough,
+// because Redis sends that command in one piece, after its earlier commands have been answered.
 void SourceTunnel::from_replica(std::string_view bytes) {
   std::string passed;
   if (!requests_.feed(bytes, true, passed)) return cut();

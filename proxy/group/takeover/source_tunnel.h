@@ -1,6 +1,7 @@
 // A port on loopback through which the local Redis replicates from the source, the external Redis
-// that is being migrated. Redis never learns the source's address, so it cannot go back there by
-// itself (I5), and needs no TLS settings for it.
+// that is being migrated. Redis never learns the source's address, so it cannot resync from the
+// source after the migration and overwrite newer data (I5). Redis also needs no TLS settings for
+// the source.
 //
 // Invariants: there is one connection at a time, and a newer one replaces it. The source is read
 // only as fast as Redis takes the bytes (I8). Owned by the control thread.

@@ -221,8 +221,8 @@ void SourceUsers::on_replies(const PolledServer::Round& round) {
   }
   if (refusal_.empty()) copied_ = sent_;
   if (run_id != state_.run_id) {
-    // A new Redis process may or may not have the users. The next copy sets or deletes each of
-    // them.
+    // A new Redis process may or may not have the users. Keep their names but forget their rules,
+    // so that the next copy() sets or deletes each user again.
     for (auto& user : copied_) user.second.clear();
   }
   if (std::exchange(recording_, false) && (copied_ == owed_ || !refusal_.empty())) record();
@@ -272,14 +272,15 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   }
   try_at_ = now + pause_;
   pause_ = std::min(pause_ + pause_, kRecordPauseMax);
-  // A user is no longer owed once the cluster's configuration has an entry for it. A deleted user
-  // keeps its entry, so it is not copied again.
+  // Remove a user from `owed_` (the users yet to be recorded) once the cluster's configuration has
+  // an entry for it. A deleted user keeps its entry, so it is not copied again.
   UserRules left = owed_;
   std::erase_if(left, [&](const auto& user) {
     return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
   });
-  // A follower's list may hold a user that the source deleted while the follower was away. So a
-  // follower drops its list after a restart, and when the primary has recorded users from it.
+  // On a replica's node, `owed_` may hold a user that the source deleted while this node was away.
+  // Recording that user later would bring it back. So discard the whole list if it was loaded from
+  // disk after a restart, or if the primary has already recorded some of its users.
   if (!view.leading && (from_disk_ || left != owed_)) left.clear();
   owe(left);
   if (!view.leading || !owes()) return;

@@ -1,6 +1,7 @@
-// The two polls of a takeover: SourceWatch reads the source (the external Redis that is being
-// migrated), and SourceUsers gives the source's users to the local Redis. Owned by the control
-// thread. A hook or `on_news` must not destroy the object that calls it.
+// Two classes that poll Redis servers during a migration into the cluster (a takeover). SourceWatch
+// reads the source (the external Redis that is being migrated), and SourceUsers gives the source's
+// users to the local Redis. Owned by the control thread. A hook or `on_news` must not destroy the
+// object that calls it.
 #pragma once
 
 #include <uv.h>
@@ -27,9 +28,10 @@ class SourceWatch {
  public:
   struct Hooks {
     std::function<void()> on_news;
-    // wants_end is called before each poll. It returns the number of a takeover attempt that needs
-    // the source's final offset, or 0. For an attempt, the poll also sends CLIENT LIST, and passes
-    // the reply to on_end. `again` is true if on_end has already been called for that attempt.
+    // wants_end is called before each poll. It returns the id of the takeover attempt that is
+    // waiting for the source's final offset, or 0 if none is. If the id is not 0, the poll also
+    // sends CLIENT LIST, and passes the reply to on_end. `again` is true if on_end has already been
+    // called for that attempt.
     std::function<std::uint64_t()> wants_end;
     std::function<void(std::uint64_t attempt, const ParsedReply& clients, bool again)> on_end;
   };
@@ -88,10 +90,11 @@ class SourceWatch {
 // Copies ACL users from the source to the local Redis.
 // After the takeover, this class also records the users in the cluster's configuration.
 //
-// Invariants: a member that copies the source saves the users in data_dir/source.users. These
-// users are called "owed". A primary records the users that it owes in the configuration, even
-// after a restart and without the source. A follower drops a list that may be stale.
-// This class never changes the user that azimuth logs in as, or a user that is already recorded.
+// Invariants: a member that copies the source saves the users in data_dir/source.users. Until they
+// are in the cluster's configuration, these users are called "owed". A primary records the users
+// that it owes in the configuration, even after a restart and without the source. A replica's node
+// discards its list of owed users if that list may be stale. This class never changes the user that
+// azimuth logs in as, or a user that is already recorded.
 class SourceUsers {
  public:
   // Requires settings.redis. `file` and `config` must outlive this object.

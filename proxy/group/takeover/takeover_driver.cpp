@@ -82,7 +82,8 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
   report_.address = to_string(settings_.source->address);
   progress_ = load_takeover_progress(file_);
   over_ = progress_.over;
-  // A sole founding member first waits to hear whether a cluster already exists.
+  // If this member would create the cluster alone, it first listens to gossip for a while, in case
+  // a cluster already exists.
   listen_until_ =
       now + milliseconds(expected == 1 ? std::max(settings_.cluster->lease_ms, 1000U) : 0);
   watch_ = std::make_unique<SourceWatch>(
@@ -172,7 +173,7 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
   if (!adopted_ && progress_.committed && state.promised > 0) {
     voted_ = adopted_ = true;
     TakeoverTerms terms = *progress_.committed;
-    // If [source] now names another server, do not fence that server.
+    // If [source] now names another server, do not make that server refuse writes.
     terms.keep_source = terms.keep_source || !is_saved_source();
     takeover_.resume(terms);
   }
@@ -224,8 +225,9 @@ std::string TakeoverDriver::about_source(const std::string& what) const {
 }
 
 // Returns why copying must not begin yet, or an empty string. A member that has lost its disk could
-// mistake an obsolete source for the live one, so it must first hear that no cluster exists. That
-// takes all members, or a majority if copying is known to have begun.
+// mistake an obsolete source for the live one, so it must first hear that no cluster exists.
+// Normally all members must be present for that. A majority is enough if some member is known to
+// have begun copying.
 std::string TakeoverDriver::why_not_begun(Instant now) const {
   std::size_t present = 1;
   for (const NodeRecord* each : gossip_.nodes()) present += each->member && each->lives();
@@ -397,8 +399,10 @@ void TakeoverDriver::on_datagram(const Envelope& envelope) {
   takeover_.on_notice(std::string(envelope.sender), std::move(*notice));
 }
 
-// Also reports the ports from when the takeover began to hold clients. Connections made for other
-// nodes close at that point, but the source may list them for a moment longer.
+// Reports the local ports of this node's connections to the source, so that they are not mistaken
+// for direct clients in CLIENT LIST. The report includes `ports_`, which was recorded when the
+// takeover began to pause clients. Connections made for other nodes closed at that point, but the
+// source may list them for a moment longer.
 void TakeoverDriver::on_drained() {
   if (!watch_ || !takeover_.holds()) return;
   std::set<std::uint16_t> ports(ports_.begin(), ports_.end());
@@ -479,7 +483,8 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
 
 void TakeoverDriver::route(Topology& topology) {
   const NodeRecord& self = gossip_.self();
-  // Prefer the current gateway, since a change would lose the requests in flight.
+  // A gateway is a member that forwards this node's requests to the source. Prefer the current one,
+  // since a change would lose the requests in flight.
   const auto rank = [&](const NodeRecord* each) {
     return std::tuple(each->id != gateway_, each->zone != self.zone, each->region != self.region,
                       std::hash<std::string>{}(each->id + self.id));

@@ -51,7 +51,7 @@ class TakeoverDriver {
   using Reply = std::function<void(const std::string& why_not)>;
 
   // Returns how many members are needed to create the cluster, normally cluster.bootstrap_expect.
-  // If that is 0 and [source] is set, returns the number saved in the TakeoverProgress.
+  // If that setting is 0 and [source] is set, returns the number saved in the TakeoverProgress.
   static std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
   // All references must outlive this object.
@@ -61,7 +61,8 @@ class TakeoverDriver {
   // Call before the first on_round(). `on_news` is called when the Group should run another round.
   void start(uv_loop_t* loop, const TlsContexts& tls, Instant now, std::function<void()> on_news);
   void set_settings(const Settings& settings);
-  // Idempotent. Do not call this from within a round.
+  // Closes all connections. It is safe to call this more than once, but not from inside
+  // Group::run_round().
   void close();
 
   // Call first in each round. Returns true if route() or describe() may now give a different
@@ -70,7 +71,8 @@ class TakeoverDriver {
   void on_datagram(const Envelope& envelope);
   // Call once no worker has a request in flight to the source.
   void on_drained();
-  // Call from the group's timer, outside a round.
+  // Frees the pollers that are no longer needed. Call this from the Group's timer, and not from
+  // inside Group::run_round(), where one of their hooks may still be running.
   void on_tick();
   Instant next_wakeup() const;
   // Starts a takeover, or returns why it cannot. An empty result means that it has started.
@@ -90,7 +92,8 @@ class TakeoverDriver {
   bool forwards() const {
     return abstains() && adopted_ && !takeover_.committed() && watch_->address().size != 0;
   }
-  // While the local Redis copies the source, returns the order that overrides Leadership's order.
+  // While the local Redis is copying the source, returns an order to replicate from the source. The
+  // caller gives Redis that order in place of Leadership's. Otherwise returns nullopt.
   std::optional<RedisOrder> order() const;
   // Makes the source the primary of `topology`, if this node can reach the source directly or
   // through a member.
@@ -146,7 +149,8 @@ class TakeoverDriver {
   std::string synced_run_id_;  // the local Redis's run id when last in sync with the source
   bool over_ = false;          // the cluster has been created
   bool voted_ = false;         // this member voted in a takeover before its last restart
-  // The local ports of the connections to the source, from when the takeover began to hold clients.
+  // The local ports of this node's connections to the source, recorded when the takeover began to
+  // pause clients' requests. They identify azimuth's own connections in the source's CLIENT LIST.
   std::vector<std::uint16_t> ports_;
   std::string gateway_;  // the member through which this node reaches the source, if any
 
