@@ -43,7 +43,8 @@ bool KeyRing::set_file(Instant now, KeyList in_file) {
   const KeyList before = std::exchange(keys_, std::move(in_file));
   in_file_ = keys_.size();
   for (const ClusterKeys& key : before) {
-    // Reserve one slot for the key that all nodes have, however often the file changes.
+    // The number of former keys is limited. Reserve one slot for the key that all nodes have
+    // (`common_`), so that several quick changes of the key file cannot push that key out.
     const std::size_t room = kFormerMax - (key.id == common_ || accepts(common_) ? 0 : 1);
     if (!accepts(key.id) && keys_.size() < in_file_ + room) keys_.push_back(key);
   }
@@ -102,7 +103,8 @@ void KeyRing::forget_stale(Instant now, const std::vector<Node>& nodes) {
     Peer& peer = at->second;
     const auto living = boots.find(at->first);
     const bool alive = living != boots.end();
-    // A node that has stopped may come back with another file before gossip sees it alive.
+    // Forget which keys a node has reported once that node is down or has restarted. It may come
+    // back with another key file before gossip sees it alive.
     if (peer.notice && (!alive || peer.notice->boot != living->second)) peer.notice.reset();
     at = !alive && now - peer.heard > kForgetKeysAfter ? peers_.erase(at) : std::next(at);
   }

@@ -1,9 +1,11 @@
 // The cluster keys that a node accepts, and the key that it uses with each peer. Normally there is
-// one key. During a key change, the ring holds the key file's keys and the file's former keys.
+// one key. During a key change, the ring holds the keys in the key file, and the "former" keys that
+// were recently removed from that file.
 //
-// Invariants: a former key is kept until every awaited node (see Node) has had a new key in its own
-// file for kRetireAfter, or until the operator's time limit. Nodes are identified by address, and
-// at most 2 * kGossipNodesMax are tracked. Pure; owned by the control thread.
+// Invariants: a former key is kept until every "awaited" node (each live node and each voter) has
+// had a new key in its own file for kRetireAfter, or until the operator's time limit has passed.
+// Nodes are identified by address, and at most 2 * kGossipNodesMax are tracked. Pure; owned by the
+// control thread.
 #pragma once
 
 #include <cstddef>
@@ -33,8 +35,8 @@ struct KeysInForce {
   // Never empty. Sign and encrypt with the first key, which all nodes have. Try every key when
   // reading.
   KeyList accepted;
-  // Maps a node's address to the id of the key for links to that node, unless it is
-  // accepted.front().
+  // Maps a node's address to the id of the key for links to that node. Nodes that use
+  // accepted.front() have no entry.
   std::map<std::string, std::string, std::less<>> by_address;
   // Recently retired keys. Links and datagrams reject them, but sessions may still hold tokens that
   // were signed with them.
@@ -46,8 +48,9 @@ struct KeysInForce {
 class KeyRing {
  public:
   static constexpr std::size_t kFormerMax = 2;
-  // This delay lets datagrams and handshakes under a former key arrive, and all notices be
-  // repeated.
+  // A former key stays accepted for this long after all nodes have the new key. That leaves time
+  // for datagrams and handshakes that still use the former key, and for every node to repeat its
+  // KeyNotice.
   static constexpr Duration kRetireAfter = seconds(10);
   static constexpr Duration kTokensOutlive = seconds(3600);
 
@@ -72,13 +75,14 @@ class KeyRing {
   // limit. Returns the keys that this call has retired.
   KeyList on_tick(Instant now, const std::vector<Node>& nodes, bool alone, Duration limit);
 
-  // The file's keys, then the former ones.
+  // Returns all accepted keys: first those in the key file, then the former keys.
   const KeyList& keys() const { return keys_; }
   KeyList former() const;
   std::vector<std::string> ids_in_file() const;
   // The id of the best key that the node at `address` is known to have. Empty if none is known.
   std::string_view key_for(std::string_view address) const;
-  // The awaited nodes that had none of the file's keys at the last tick.
+  // Returns the ids of the nodes that delay a key change. At the last on_tick(), they were not
+  // known to have any key from this node's key file.
   const std::vector<std::string>& lacking() const { return lacking_; }
   KeysInForce in_force() const;
 

@@ -1,7 +1,7 @@
 // The timeouts of one link: its handshake, its heartbeat, and the closing of an unused link. They
-// grow with the round-trip time. After packet loss, TCP may be silent for many seconds, so a far
-// peer is given that time as long as it answers gossip's pings. SilenceProbe suspects a peer much
-// sooner.
+// grow with the round-trip time. After packet loss, TCP may be silent for many seconds, so the
+// timeouts of a distant peer are extended as long as that peer answers gossip's UDP pings.
+// SilenceProbe, below, detects silence much sooner, but does not close the link.
 //
 // Invariant: a peer's silence only counts while the link has streams, since a link without streams
 // sends no pings. Pure: the link reports what happens, and asks at each tick what is due.
@@ -26,23 +26,24 @@ class LinkTimeouts {
     opener_ = opener;
     begun_ms_ = heard_ms_ = pinged_ms_ = used_ms_ = now_ms;
   }
-  // TCP's own handshake has taken `round_trip`.
+  // Call when TCP has connected. `round_trip` is the duration of the connect, which serves as the
+  // first estimate of the round-trip time.
   void on_connected(Duration round_trip) { round_trip_ = RoundTrip::of(round_trip); }
   void on_bytes(std::uint64_t now_ms) {
     ever_heard_ = true;
     quiet_ = doubted_ = false;
     heard_ms_ = now_ms;
   }
-  // PONGs arrive in the order of their PINGs. A regular PING is timed only if no other regular PING
-  // was in flight when it was sent.
+  // Call when a PONG arrives, to measure the round trip. PONGs arrive in the order of their PINGs.
+  // A regular PING is timed only if no other regular PING was in flight when it was sent.
   void on_pong(std::uint64_t now_ms) {
     if (std::exchange(extra_ping_, false)) return;
     if (unanswered_ != 0) --unanswered_;
     if (timed_ms_ != 0) round_trip_.on_answer(at(std::exchange(timed_ms_, 0)), at(now_ms));
   }
-  // Returns true if the caller should send an extra PING, which requires that none is in flight. An
-  // extra PING is not timed, since it is sent only when the peer is slow. Later regular PINGs still
-  // are.
+  // Call to request a PING outside the regular heartbeat. Returns true if the caller should send
+  // it, which is the case if no PING is in flight. This extra PING is sent only when the peer is
+  // slow, so it is not used to measure the round trip. Later regular PINGs are still measured.
   bool takes_extra_ping() { return unanswered_ == 0 && !std::exchange(extra_ping_, true); }
   // Whether bytes from the peer are overdue. While they are, the link calls on_gossip() at each
   // tick.
@@ -58,16 +59,18 @@ class LinkTimeouts {
   bool is_far() const { return slower().deadline_with_losses(kMake) > kMake; }
 
   const RoundTrip& round_trip() const { return round_trip_; }
-  // Returns the slower of the link's round trip and gossip's. Gossip's is known before the link is
-  // up, and is still measured while the link is silent.
+  // Returns the slower of two round-trip estimates: the link's own, and the one from gossip's
+  // pings. Gossip's estimate is known before the link is up, and is still measured while the link
+  // is silent.
   const RoundTrip& slower() const {
     return gossip_.round_trip.timeout() > round_trip_.timeout() ? gossip_.round_trip : round_trip_;
   }
   // Call after this process has stalled, so that the stall does not count as the peer's silence.
   void excuse_silence(std::uint64_t now_ms) { heard_ms_ = now_ms; }
-  // Call when a link without streams gets one. Repeatedly opening streams does not restart the
-  // silence timeout. But a long time without streams, in which no PING was sent, does not count as
-  // silence.
+  // Call when a link without streams gets one. This starts the silence timeout. If the peer has
+  // been silent since an earlier call, the timeout is not restarted, or else a series of short
+  // streams could keep a dead link open. It is only extended by a long pause without streams,
+  // because no PING was sent in that pause.
   void on_first_stream(std::uint64_t now_ms) {
     const std::uint64_t rest_ms = now_ms - std::exchange(used_ms_, now_ms);
     if (asked_ms_ <= heard_ms_) {
@@ -84,7 +87,8 @@ class LinkTimeouts {
     if (!has_streams) return now_ms - used_ms_ >= idle_ms_max ? Due::kCloseIdle : Due::kNothing;
     used_ms_ = now_ms;
     if (is_over(silent_from_ms(), milliseconds(kLinkSilentMsMax), now_ms)) return Due::kCloseSilent;
-    // A busy link pings only to measure its round trip.
+    // A link that is receiving bytes pings half as often, because it needs PINGs only to measure
+    // the round trip.
     const bool silent = now_ms - silent_from_ms() >= kLinkPingMs;
     if (now_ms - pinged_ms_ < (silent ? kLinkPingMs : 2 * kLinkPingMs)) return Due::kNothing;
     pinged_ms_ = now_ms;
@@ -92,14 +96,17 @@ class LinkTimeouts {
     return Due::kPing;
   }
 
-  // Gossip's pings cannot extend the timeout of an accepted link, whose peer is not identified yet.
+  // Whether the handshake has timed out. On a link that this node opened, the peer's answers to
+  // gossip's pings can extend the timeout. On an accepted link they cannot, because the peer is not
+  // identified yet.
   bool handshake_overdue(std::uint64_t now_ms) const {
     return opener_ ? is_over(begun_ms_, kMake, now_ms)
                    : since(begun_ms_, now_ms) >= slower().deadline_with_losses(kAccept);
   }
   bool ever_heard() const { return ever_heard_; }
   // Returns true once for each pause in the peer's bytes, when the link should free its buffers.
-  // The threshold is below the ping interval, so that links with only idle streams free them too.
+  // The required pause is shorter than the ping interval. Otherwise the heartbeat would keep a link
+  // with idle streams from ever freeing its buffers.
   bool fell_quiet(std::uint64_t now_ms) {
     return now_ms - heard_ms_ >= kLinkPingMs / 2 && !std::exchange(quiet_, true);
   }
@@ -116,7 +123,8 @@ class LinkTimeouts {
     return at(now_ms) - at(then_ms);
   }
   std::uint64_t silent_from_ms() const { return std::max(heard_ms_, asked_ms_); }
-  // Whether a wait that began at `from_ms` has lasted too long.
+  // Whether a wait that began at `from_ms` has lasted too long. `floor` is the shortest timeout,
+  // which a long round trip extends.
   bool is_over(std::uint64_t from_ms, Duration floor, std::uint64_t now_ms) const {
     return since(std::max(from_ms, vouched_ms_), now_ms) >= slower().deadline(floor, kTrips) ||
            since(from_ms, now_ms) >= slower().deadline_with_losses(floor);
@@ -139,9 +147,10 @@ class LinkTimeouts {
   bool quiet_ = false;
 };
 
-// A peer is silent if it has sent nothing for 20 ms and three round trips after it was sent bytes.
-// The peer's Redis may only be slow, so a PING is sent partway through the wait. The peer's worker
-// answers that PING itself.
+// Quickly detects a peer that has stopped responding. After this node sends bytes, the peer counts
+// as silent if nothing comes back within 20 ms plus three round trips. A slow Redis at the peer
+// must not cause that, so a PING is sent partway through the wait. The peer's worker answers the
+// PING without involving Redis.
 class SilenceProbe {
  public:
   // on_sent() and on_due() return the milliseconds until on_due() must be called, or 0 if no new

@@ -129,8 +129,9 @@ void PositionAsker::on_readable() {
 void PositionAsker::on_greeting(const std::string& reply) {
   const Greeting greeting = greeting_of(reply);
   if (greeting != Greeting::kAccepted) {
-    // A wrong password does not count as denied. It may be in the middle of a rotation, which must
-    // not weaken `quorum` writes.
+    // `denied` tells the listeners that azimuth is not allowed to ask for the offset, which weakens
+    // `quorum` writes. A wrong password gives a temporary error instead, because the password may
+    // just be in the middle of a rotation.
     const bool denied = greeting == Greeting::kForbidden || greeting == Greeting::kNeedsLogin;
     return fail(error_text(reply), denied);
   }
@@ -138,7 +139,9 @@ void PositionAsker::on_greeting(const std::string& reply) {
   go_on();
 }
 
-// If the connection had been working, reconnects at once, and the listeners see no error.
+// Closes the connection after a failure. If the connection had been working, the request is retried
+// at once on a new one. Otherwise the waiting listeners get an error: NOPERM if `denied` is set, or
+// else TRYAGAIN.
 void PositionAsker::fail(std::string_view why, bool denied) {
   const bool was_ready = connector_.state() == Connector::State::kReady;
   const std::string error = error_line((denied ? "-NOPERM" : "-TRYAGAIN") +

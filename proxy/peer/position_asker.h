@@ -1,6 +1,6 @@
-// Asks one server for its replication offset, over a connection with azimuth's own login. This
-// serves connections whose users may not run ROLE (redis/position_stamps.h). No client's request is
-// ever sent on this connection (I9).
+// Asks one server for its replication offset, over a connection with azimuth's own login. It is
+// used on behalf of client connections whose ACL users may not run ROLE themselves
+// (redis/position_stamps.h). No client's request is ever sent on this connection (I9).
 //
 // Invariants: each ask() gets one answer, unless a later ask() of the same listener replaces it.
 // The answer comes from a request that was sent after the call. One request is in flight at a time,
@@ -28,7 +28,8 @@ namespace azimuth {
 
 class StampListener {
  public:
-  // May be called inside PositionAsker::ask(), and may itself call ask() and forget().
+  // Receives the answer to PositionAsker::ask(): the server's reply with its offset, or an error.
+  // This may be called inside ask(), and may itself call ask() and forget().
   virtual void on_stamp(Stamp stamp) = 0;
 
  protected:
@@ -49,11 +50,14 @@ class PositionAsker {
                 const std::atomic<uint64_t>& syncs, std::function<Access()> access);
 
   const SocketAddress& address() const { return address_; }
-  // Returns the `series` that an answer would carry now. It rises with each reconnect or resync.
+  // Returns the value that Stamp::series would have in an answer now. The value rises whenever this
+  // object reconnects or the server resyncs, so a change shows that the server's data may have been
+  // replaced.
   uint64_t series() const { return dials_ + syncs_.load(); }
 
-  // Requests the server's offset for `listener`. The answer carries `frames` unchanged. If the
-  // server cannot be reached, the answer holds an error.
+  // Requests the server's offset for `listener`. `frames` is the caller's own counter, which is not
+  // interpreted here and comes back in Stamp::frames. If the server cannot be reached, the answer
+  // holds an error.
   void ask(StampListener& listener, uint64_t frames);
   void forget(StampListener& listener);
   void on_tick();

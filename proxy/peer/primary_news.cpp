@@ -17,8 +17,9 @@ bool differs_enough(std::uint32_t sent_us, std::uint32_t delay_us) {
 void PrimaryNews::on_commands_opened(Link& link) {
   look_at_quorum();
   if (++link.news_.command_streams != 1) return;
-  // The link missed all changes while it had no command stream. No reply is outstanding on it, so
-  // the present values are enough.
+  // This is the link's first command stream. No updates were sent while it had none, so send the
+  // quorum, the safe offset and the write delay now. The values in between do not matter, because
+  // no request was waiting for a reply on this link.
   if (quorum_sent_.raises != 0) send_quorum(link, quorum_sent_.now, quorum_sent_.now);
   if (lease_ != nullptr) send_safe(link, lease_->safe.get());
   tell_pace(link);
@@ -72,9 +73,10 @@ void PrimaryNews::look_at_quorum() {
   for (const auto& link : links_.accepted_) send_quorum(*link, since, seen.now);
 }
 
-// `since` is the largest quorum since the last QUORUM frame. For each reply, the peer requires the
-// largest quorum that it has received since the request. So a reply that follows these frames never
-// waits for too few replicas.
+// Sends the quorum, which is the number of replicas that a `quorum` write needs. `now` is its
+// current value, and `since` is its highest value since the last QUORUM frame. Both are sent,
+// because the peer applies to each write the highest value that it has received since sending that
+// write. So the peer never waits for too few replicas, even if the quorum rose only briefly.
 void PrimaryNews::send_quorum(Link& link, std::uint16_t since, std::uint16_t now) {
   if (link.news_.command_streams == 0) return;
   link.put_frame(FrameType::kQuorum, 0, encode_number(since));

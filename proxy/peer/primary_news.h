@@ -29,12 +29,14 @@ struct LinkNews {
   std::uint64_t pace_sent_ms = 0;
   std::optional<std::uint16_t> quorum;
   std::optional<Position> safe;
-  std::uint64_t safe_awaited_until_ms = 0;  // the peer wants each new offset until then
+  // Until this time, the peer wants to be sent each new safe offset.
+  std::uint64_t safe_awaited_until_ms = 0;
   std::uint64_t await_sent_ms = 0;
   std::size_t command_streams = 0;  // the number of command streams that the peer has open
 };
 
-// Sends and receives the news on all links of one worker. Owned by its Links.
+// Sends and receives the PACE, QUORUM and SAFE frames on all links of one worker. The worker's
+// Links object owns it.
 class PrimaryNews {
  public:
   explicit PrimaryNews(Links& links) : links_(links) {}
@@ -45,7 +47,8 @@ class PrimaryNews {
   void set_pace(std::uint32_t delay_us);
   // Sets where the quorum is read from. `count` must outlive this object.
   void set_quorum(const QuorumCount& count) { quorum_ = &count; }
-  // Sends the quorum if it has changed.
+  // Sends the number of replicas that a `quorum` write needs to the peers, if that number has
+  // changed.
   void look_at_quorum();
   // Sets where the safe offset is read from. `awaited` is called when a peer has `quorum` writes
   // under way. `lease` must outlive this object.
@@ -56,7 +59,8 @@ class PrimaryNews {
   // Sends the safe offset, if it has changed, to the peers that await it. Returns false if no peer
   // does.
   bool tell_safe();
-  // Whether a `quorum` write waits for replicas, so that replication must not be delayed.
+  // Whether a `quorum` write waits for replicas. If one does, the replication stream must not be
+  // held back.
   bool awaits_copies() const;
 
   // --- at the other nodes
@@ -78,8 +82,9 @@ class PrimaryNews {
   static void on_quorum(Link& link, std::string_view payload);
   void on_await(Link& link);
   void on_safe(Link& link, std::string_view payload);
-  // Call when a link that this node made has died, which cancels its write delay. No callback may
-  // run at that point, so report_lost_pace() reports the change in the loop's next turn.
+  // Call when a link that this node made has died, which cancels the write delay that its peer had
+  // asked for. No callback may run at that point, so report_lost_pace() reports the change in the
+  // loop's next turn.
   void on_link_dead(const Link& link);
   void report_lost_pace();
 

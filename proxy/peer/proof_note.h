@@ -1,7 +1,8 @@
 // Messages (notes) that tell a node how stale another member's replica is, without asking the
 // primary. The member passes on its own proofs (session/freshness.h), each of which is the
-// primary's offset at a known time. It sends their ages, and the asker subtracts these from the
-// time of its question. So no clocks are compared.
+// primary's offset at a known time. The member sends each proof's age instead of its time, and the
+// asking node subtracts that age from the time of its question. So the two nodes' clocks need not
+// agree.
 //
 // Invariant: passing a proof on never makes it look newer. Older releases ignore the question.
 // Pure.
@@ -25,8 +26,8 @@ std::string answer_proof_question(std::string_view note, const Freshness& freshn
 
 struct PassedProofs {
   Position applied;
-  // The newest proof that the replica has reached, and the newest of all. Both use the asker's
-  // clock.
+  // `reached` is the newest proof whose offset the replica has applied. `youngest` is the newest
+  // proof that the member has, applied or not. The times in both are on the asking node's clock.
   Freshness::Proof reached, youngest;
 };
 // Returns nothing unless `note` answers a question that was asked at or before `now_ms`.

@@ -8,8 +8,9 @@
 namespace azimuth {
 namespace {
 
-// An answer this short is accepted even beyond kAnswersBytesMax, so that long lists cannot crowd
-// out the result of a CLIENT KILL.
+// An answer this short is accepted even beyond kAnswersBytesMax. Otherwise large answers, such as
+// those for CLIENT LIST, could use up the limit, and the short result of a CLIENT KILL would be
+// lost.
 constexpr std::size_t kShortAnswerBytes = 256;
 
 // Sends as much of `text` as the stream takes now. Returns true once all of it has been sent.
@@ -42,14 +43,16 @@ class Asker::Call final : public StreamUser {
   void start(std::list<Call>::iterator self) {
     self_ = self;
     begun_ms_ = asker_.links_.now_ms();
-    // peer_address() returns an empty address for invalid text, and Links::open() refuses that.
+    // peer_address() returns an empty address for invalid text, and Links::open() refuses an empty
+    // address. So no check is needed here.
     stream_ =
         asker_.links_.open(peer_address(node_.address), node_.id, StreamKind::kQuestion, 0, *this);
   }
   std::uint64_t age_ms() const { return asker_.links_.now_ms() - begun_ms_; }
   bool overdue() const { return age_ms() >= stream_->deadline_ms(kQuestionWaitMsMax); }
 
-  // Destroys this call.
+  // Records the node's answer or its absence, and destroys this object. The last Call of an ask()
+  // also runs the callback.
   void finish(bool answered) {
     Asker& asker = asker_;
     const std::shared_ptr<Round> round = round_;
@@ -66,7 +69,8 @@ class Asker::Call final : public StreamUser {
   }
 
  private:
-  // The question waits for OPENED, so that a frozen node does not act on it when it wakes up.
+  // Send the question only after the peer has confirmed the stream with OPENED. Otherwise a frozen
+  // node could find the question when it wakes up, and act on it long after the timeout.
   void on_stream_open() override { on_stream_writable(); }
   void on_stream_writable() override {
     if (send_rest(*stream_, round_->question)) stream_->hold();
@@ -121,8 +125,9 @@ void Asker::ask(std::vector<PeerNode> nodes, std::string question, Finished fini
   if (!tick_.running()) tick_.start(kQuestionTickMs, kQuestionTickMs);
 }
 
-// Limits the rate of new calls. With a small limit on concurrent calls, silent nodes would occupy
-// every slot.
+// Starts queued calls, up to kQuestionsPerTickMax in each tick. This limits the rate rather than
+// the number of concurrent calls, because silent nodes could occupy every slot of a small
+// concurrency limit.
 void Asker::start_calls() {
   for (; !queued_.empty() && starts_in_tick_ < kQuestionsPerTickMax; ++starts_in_tick_) {
     started_.splice(started_.end(), queued_, queued_.begin());
@@ -144,7 +149,8 @@ void Asker::on_tick() {
 
 // --- answering ---------------------------------------------------------------------------------
 
-// One question of a peer. It needs no deadline: the asker closes the stream, or the link dies.
+// One question of a peer. This side needs no timeout. The asking node closes the stream when its
+// own timeout expires, and the link ends if that node dies.
 class Answerer::Call final : public StreamUser {
  public:
   Call(Answerer& answerer, Stream& stream, std::list<std::shared_ptr<Call>>::iterator self)
@@ -155,13 +161,14 @@ class Answerer::Call final : public StreamUser {
     state_ = State::kTaken;
     return std::move(question_);
   }
-  // May destroy this call.
+  // Starts sending `answer`. If all of it can be sent at once, this object is destroyed before the
+  // method returns.
   void respond(std::string answer) {
     answer_ = std::move(answer);
     answerer_.answer_bytes_ += answer_.size();
     if (send_rest(*stream_, answer_)) finish(StreamEnd::kDone);
   }
-  // Destroys this call.
+  // Ends the stream, and destroys this object.
   void finish(StreamEnd end) {
     if (stream_ != nullptr) stream_->end(end, 0);
     answerer_.answer_bytes_ -= answer_.size();

@@ -1,9 +1,9 @@
 // Questions that this node asks other nodes, and its answers to theirs. Each question and its
 // answer take one stream. Both are opaque bytes here; proxy/peer/frames.md has the exchange.
 //
-// Invariants: a node is asked at most once, and its answer counts only if it is whole. Every ask()
-// ends in bounded time, whatever the nodes do. Open questions and buffered answers are bounded for
-// all askers together (I8). Nothing here ends a link.
+// Invariants: a question is never resent, and an incomplete answer is discarded. Every ask() ends
+// in bounded time, whatever the nodes do. Open questions and buffered answers are bounded for all
+// askers together (I8). Nothing here ends a link.
 //
 // Owned by a worker's Links, and used on its thread.
 #pragma once
@@ -27,8 +27,8 @@ namespace azimuth {
 class Links;
 class Stream;
 
-// The limits of one worker, for each direction. A question may cost a TLS handshake, so only a few
-// start in one tick.
+// These limits apply to each worker, and separately to asking and to answering. A question may need
+// a new link with a TLS handshake, so only kQuestionsPerTickMax questions start in one tick.
 inline constexpr std::size_t kQuestionBytesMax = 64 * kKiB;
 inline constexpr std::size_t kOpenQuestionsMax = 8192;
 inline constexpr std::size_t kAnswersBytesMax = 32 * kMiB;
@@ -49,7 +49,7 @@ struct NodeAnswers {
   bool over_limit = false;           // some answers are missing because this node reached a limit
 };
 
-// The asking side.
+// Sends questions to other nodes, and collects their answers.
 class Asker {
  public:
   using Finished = std::function<void(NodeAnswers)>;
@@ -57,7 +57,8 @@ class Asker {
   explicit Asker(Links& links);
   ~Asker();
 
-  // Asks all `nodes`. Calls `finished` once, from inside this call if no node is asked.
+  // Asks all `nodes`. Calls `finished` exactly once. If `nodes` is empty or a limit forbids the
+  // question, that happens before ask() returns.
   void ask(std::vector<PeerNode> nodes, std::string question, Finished finished);
   // Drops all open questions without calling back, and ignores later ones.
   void close();
@@ -76,12 +77,13 @@ class Asker {
   std::size_t answer_bytes_ = 0;    // bytes of answers buffered for unfinished ask() calls
 };
 
-// The answering side. It works on one question at a time, so that many askers neither multiply the
-// memory for answers nor keep the workers from their clients.
+// Answers other nodes' questions. It works on one question at a time, so that many askers neither
+// multiply the memory for answers nor keep the workers from serving their clients.
 class Answerer {
  public:
   using Respond = std::function<void(std::string answer)>;
-  // Returns false to refuse the question. Otherwise it calls `respond` once, after it has returned.
+  // A handler returns false to refuse the question. If it returns true, it must call `respond`
+  // exactly once, and not from inside the handler call itself.
   using Handler = std::function<bool(std::string_view question, Respond respond)>;
 
   Answerer() = default;

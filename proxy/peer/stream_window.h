@@ -42,21 +42,24 @@ inline std::size_t widest_window(Taker taker, std::size_t first, std::size_t oth
 }
 
 // Returns how much of its `credit` a sender gives back, after sending `sent` bytes in the last
-// kWindowUnusedMs. The receiver may not have refilled up to a quarter of the initial window
-// `first`, so that quarter counts as credit too.
+// kWindowUnusedMs. The sender keeps `sent` plus the initial window `first`. The receiver returns
+// credit only in batches, so it may still owe up to a quarter of `first`. That quarter counts as
+// part of what the sender keeps.
 inline std::size_t unused_credit(std::size_t credit, std::size_t first, std::uint64_t sent) {
   const std::uint64_t kept = first - first / 4 + sent;
   return credit <= kept ? 0 : (credit - kept) / first * first;
 }
 
-// The bytes that a tunnel may write to its link in one turn. The limit is higher because no
-// commands share that link, and larger turns need fewer system calls and packets.
+// The number of bytes that a replication stream (tunnel) may write to its link in one turn, before
+// other streams may write. The limit is higher than for other streams, because no commands share
+// that link, and larger writes need fewer system calls and packets.
 inline constexpr std::size_t kTunnelTurnBytes = 2 * kStreamTurnBytes;
 static_assert(kTunnelTurnBytes <= kLinkOutBytesMax);
 
-// Limits the bytes that a stream other than a tunnel may write to its link in one turn. The kernel
-// may hold twice as much unsent, and a small frame waits behind about four times as much. So on a
-// slow, saturated network, the limit shrinks with the throughput.
+// The streams of a link take turns to write. This class sets how many bytes a stream other than a
+// tunnel may write in one turn. The kernel may hold two turns' worth of unsent bytes, and a small
+// frame waits behind about four turns' worth in total. To keep that wait short on a slow, saturated
+// network, the limit shrinks with the throughput.
 class TurnShare {
  public:
   std::size_t bytes() const { return bytes_; }
@@ -98,7 +101,9 @@ class ReceiveWindow {
   }
   // Call when `n` admitted bytes have been passed to the stream's user.
   void on_given(std::size_t n) { owed_ += n; }
-  // Credit goes back in large parts: a frame for each small reply would cost more than the reply.
+  // Whether credit should be returned to the sender now. Credit is returned in batches of at least
+  // a quarter of the initial window, because a WINDOW frame for each small reply would cost more
+  // than the reply.
   bool refill_due() const { return !paused_ && owed_ >= first_ / 4; }
 
   // Returns the credit to send now. The window grows to at most `widest` bytes.
@@ -117,12 +122,13 @@ class ReceiveWindow {
     return std::exchange(owed_, 0);
   }
 
-  // No credit is due until resume().
+  // Call when the consumer stops taking bytes. The sender gets no more credit until resume().
   void pause(Instant now) {
     if (!std::exchange(paused_, true)) paused_at_ = now;
   }
-  // A user that was paused for more than a round trip is slower than the network, so its window
-  // shrinks by up to half. The bytes that arrived meanwhile do not count towards its rate.
+  // Call when the consumer takes bytes again. A consumer that was paused for more than a round trip
+  // is slower than the network, so its window shrinks by up to half. The bytes that arrived
+  // meanwhile do not count towards its rate.
   void resume(Instant now, Duration round_trip) {
     if (!std::exchange(paused_, false) || now - paused_at_ <= round_trip) return;
     const std::size_t cut = round_down(std::min({owed_, size_ / 2, grown()}));
