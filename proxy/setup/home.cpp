@@ -149,7 +149,9 @@ void Files::revise(const Plan& plan) {
 Files::~Files() {
   if (kept_) return;
   std::error_code error;
-  if (written_) {  // deleting is safe: data_dir started empty, and no client was served
+  if (written_) {
+    // It is safe to empty data_dir, because it was empty before the setup, and the node has served
+    // no client.
     for (const fs::path& path : data_in(home_.paths.data_dir)) fs::remove_all(path, error);
   }
   for (auto path = made_.rbegin(); path != made_.rend(); ++path) fs::remove(*path, error);

@@ -15,7 +15,8 @@ namespace azimuth::setup {
 bool has_service(const Home& home);
 
 // Runs the node that has just been set up: as azimuth.service where systemd has that unit, and
-// otherwise as a child of this process, which passes signals on.
+// otherwise as a child of this process, in which case this process forwards its signals to the
+// child.
 class Launch {
  public:
   // Throws a Refusal if the service does not start.

@@ -33,7 +33,8 @@ struct RedisChoice {
   std::vector<std::string> lines = {};  // extra redis.conf lines to pass to `program`
 };
 
-// Describes the Redis from which the new member will replicate, and which its own Redis must match.
+// Describes the Redis from which the new member will replicate. The new member's own Redis must
+// have a matching start-up configuration.
 struct Model {
   std::string name;  // "the primary" or "the source", for messages; empty if there is none
   config::Startup startup;
@@ -45,7 +46,8 @@ struct Plan : ClusterTerms {
   RedisChoice redis;
   Model model;
   Endpoint clients, peer, advertise, admin;
-  std::optional<Endpoint> announced;        // `advertise` as a number, if it resolves
+  // `advertise` with its host resolved to an IP address. It is unset if the name does not resolve.
+  std::optional<Endpoint> announced;
   std::vector<Endpoint> seeds;              // empty for the cluster's first node
   std::map<std::string, Endpoint> seed_of;  // each seed's address, by node id
   bool founds = false;                      // true if this node is to create the cluster

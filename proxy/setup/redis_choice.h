@@ -1,9 +1,10 @@
 // Chooses a new member's Redis: either one that already runs on this machine, or one that azimuth
 // starts.
 //
-// Invariants: an existing Redis is only queried, never changed. A Redis at 127.0.0.1:6379 is chosen
-// unless the operator says otherwise or it is unused, as when Debian's package has just started it.
-// The functions block, and throw errors as Refusal. Owned by the main thread.
+// Invariants: an existing Redis is only queried, never changed. By default, a Redis at
+// 127.0.0.1:6379 is chosen. If that Redis is empty and unused, as when Debian's package has just
+// started it, azimuth starts its own instead. The functions block, and throw errors as Refusal.
+// Owned by the main thread.
 #pragma once
 
 #include <string>
@@ -26,7 +27,8 @@ RedisChoice choose_first_redis(const RedisOptions& options);
 // Parses the value of --from. If the URL has no password, uses the one from `options`.
 Url source_named(const std::string& from, const RedisOptions& options);
 // Chooses the Redis of a first member that copies from `source`. Unless the operator names a Redis,
-// azimuth starts one. It gets the source's password if the source's user is `default`.
+// azimuth starts one. If the login at the source is for the user `default`, the new Redis gets the
+// same password.
 RedisChoice choose_copying_redis(const RedisOptions& options, const Url& source);
 // Chooses the Redis of a joining member. An existing Redis must be empty, or a replica with one of
 // the cluster's replication ids.

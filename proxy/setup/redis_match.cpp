@@ -49,7 +49,8 @@ config::Startup startup_at(const Endpoint& endpoint, const Login& login,
     socket.send(startup_request(login));
     while (bytes.size() < kStartupBytesMax) bytes += socket.receive();
     return {};
-  } catch (const merge::Failure&) {  // the normal exit too: Redis disconnects after QUIT
+  } catch (const merge::Failure&) {
+    // Success also ends up here, because Redis disconnects after QUIT, which makes receive() throw.
     return startup_from(bytes);
   }
 }

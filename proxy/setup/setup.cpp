@@ -51,7 +51,8 @@ void say(const std::string& text) {
 // --- the plan ------------------------------------------------------------------------------------
 
 // Resolves plan.advertise. Debian gives a machine's own name the address 127.0.1.1, which other
-// machines cannot reach. Such a name gives way to `host`, this machine's likely address.
+// machines cannot reach. So if the advertised name resolves to a loopback address, the plan uses
+// `host` instead, which is this machine's likely address.
 void resolve_advertise(Plan& plan, const std::string& host) {
   const Endpoint usual = tcp_endpoint(host, plan.advertise.port);
   plan.announced = likely_address_of(plan.advertise, usual);
@@ -131,7 +132,8 @@ void move_listeners(Plan& plan, const Token& token, int shift) {
   }
 }
 
-// Adapts the inviter's DNS listener in the same way. Returns why it cannot be copied, or "".
+// Adapts `address`, the DNS listener of the member that printed the token, to this machine, and
+// adds `shift` to its port. Returns why this machine cannot use that listener, or "" on success.
 std::string move_dns(Endpoint& address, const Plan& plan, const Token& token, int shift) {
   constexpr std::uint16_t kFirstUnprivilegedPort = 1024;
   const Endpoint& inviter = token.nodes.front();
@@ -182,7 +184,8 @@ Settings complete(Plan& plan) {
 
 bool is_member(const Json& status, const Plan& plan) {
   const std::string& id = plan.id;
-  // A primary region that an operator has named overrules cluster.voter.
+  // If an operator has chosen a primary region, the members in that region vote and the others do
+  // not, whatever cluster.voter says.
   const Json& region = member(member(status, "cluster"), "primary_region");
   const bool is_to_vote = region.is_string() ? region == plan.region : !plan.reader;
   const Json& voters = member(member(status, "cluster"), "voters");
@@ -285,7 +288,8 @@ void forget_removed(Plan& plan, const Json& status) {
   }
 }
 
-// Writes the files and runs the node. `done` gets the status, which is null with --no-start.
+// Writes the files and runs the node. Calls `done` with the node's /status once the node is a
+// member, or with null if --no-start was given. Returns the exit code.
 int carry_out(const Options& options, const Home& home, Plan& plan,
               const std::function<void(const Json& status)>& done) {
   if (!plan.model.name.empty())
@@ -311,7 +315,8 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
     return 0;
   }
   Launch node(home);
-  ::unsetenv(kAdminPasswordVariable);  // await_member() needs the new node's password
+  ::unsetenv(kAdminPasswordVariable);  // await_member() must use the new node's admin password, and
+                                       // a password in the environment would take precedence.
   offer_password(kAdminPasswordVariable, plan.admin_password,
                  {plan.paths.settings(), plan.paths.data_dir});
   const Result<Json> status = await_member(plan, redis, node);
@@ -322,8 +327,8 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   }
   files.keep();
   // Rewrite the settings so that the node never creates a cluster again. Otherwise, after losing
-  // its data_dir, it would create a second cluster or serve an outdated --from source. A copy from
-  // the source that has begun continues, because it is already recorded in data_dir.
+  // its data_dir, it would create a second cluster or serve an outdated --from source. This change
+  // does not interrupt a copy from the source, because that copy is already recorded in data_dir.
   plan.founds = false;
   forget_removed(plan, status.value_or(Json()));
   files.revise(plan);

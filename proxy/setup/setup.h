@@ -36,8 +36,8 @@ struct Options {
   std::vector<std::string> overrides;  // for `token`: KEY=VALUE overrides, as for --set
 };
 
-// Each returns the exit code, or throws a Refusal. Without systemd, `init` and `join` return when
-// the node ends.
+// Each returns the exit code, or throws a Refusal. Without systemd, `init` and `join` run the node
+// in the foreground, and return only after it has exited.
 int run_init(const Options& options);
 int run_join(const Options& options);
 int run_token(const Options& options);

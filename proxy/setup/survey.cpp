@@ -92,7 +92,8 @@ std::string default_interface() {
     if (destination == "00000000") return name;
     routes.ignore(std::numeric_limits<std::streamsize>::max(), '\n');
   }
-  // A row begins with the destination and its prefix length, and ends with the interface.
+  // There is no IPv4 default route, so look for an IPv6 one. Each row of this file begins with the
+  // destination and its prefix length, and ends with the interface.
   std::ifstream ipv6_routes("/proc/net/ipv6_route");
   for (std::string row; std::getline(ipv6_routes, row);) {
     if (row.starts_with(std::string(32, '0') + " 00 ") && !row.ends_with(" lo"))
@@ -171,7 +172,8 @@ std::string likely_address() {
     if (family != AF_INET && family != AF_INET6) continue;
     if ((each->ifa_flags & IFF_UP) == 0 || (each->ifa_flags & IFF_LOOPBACK) != 0) continue;
     const std::string host = host_of(each->ifa_addr);
-    // Some clouds give a machine with only IPv6 a link-local IPv4 address too.
+    // Some clouds give a machine with only IPv6 a link-local IPv4 address too. Other machines
+    // cannot use that address (169.254.x.x), so it ranks below IPv6.
     const std::array rank = {routed == each->ifa_name, (each->ifa_flags & IFF_RUNNING) != 0,
                              !host.starts_with("169.254."), family == AF_INET};
     if (host.empty() || rank <= best_rank) continue;

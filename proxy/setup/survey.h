@@ -40,8 +40,9 @@ std::string likely_address();
 std::string address_towards(const Endpoint& peer);
 // Whether `endpoint` is an address of this machine. Also true for a name that does not resolve.
 bool is_this_machine(const Endpoint& endpoint);
-// The numeric address of `name` that suits a network in which this machine has the address `usual`.
-// Returns nothing for a name that does not resolve.
+// Resolves `name` to one numeric address. Prefers the address family of `usual`, which is this
+// machine's likely address, and then a routable address. Returns nothing for a name that does not
+// resolve.
 std::optional<Endpoint> likely_address_of(const Endpoint& name, const Endpoint& usual);
 // Whether `endpoint` can be bound for both TCP and UDP.
 bool is_free(const Endpoint& endpoint);

@@ -145,7 +145,8 @@ Result<Token> parse_token(std::string_view given) {
   const std::string again = ": `azimuth token` on a member prints it again";
   std::string text(given);
   std::erase_if(text, [](unsigned char c) { return std::isspace(c) != 0; });
-  const std::size_t begin = text.find(kJoinTokenPrefix);  // the whole line may have been pasted
+  // Skip any text before the prefix, since the user may have pasted the whole `azimuth join` line.
+  const std::size_t begin = text.find(kJoinTokenPrefix);
   if (begin == std::string::npos) {
     return unfit("that is not a token of azimuth's, which begins with " +
                  std::string(kJoinTokenPrefix) + again);
