@@ -21,7 +21,9 @@
 namespace azimuth::cli {
 namespace {
 
-constexpr uint32_t kMoveTimeoutMs = 75'000;  // longer than the node's own timeout for a region move
+// This is longer than the node's own timeout for a region move, so that the node can report the
+// outcome before the command gives up.
+constexpr uint32_t kMoveTimeoutMs = 75'000;
 
 std::string percent_encoded(std::string_view text) {
   std::string out;
@@ -65,8 +67,8 @@ void print_move_steps(Json& seen, const Json& status) {
   seen = status;
 }
 
-// Warns of problems that clients could hit once the primary changes: members with different users
-// or settings, and clients that connect to Redis directly.
+// Warns of two problems that clients could hit once the primary changes. Members may have different
+// users or settings, and some clients may connect directly to Redis.
 void warn_of_differences(const AskedNode& node, const Json& status) {
   node.warn(member(member(status, "cluster"), "config"), "differences");
   node.warn(member(status, "cluster"), "bypass");

@@ -49,7 +49,7 @@ std::string usage_line(const Command& command) {
   return line + "\n";
 }
 
-// The examples, with their comments in one column.
+// Formats the command's examples for --help, and aligns their "# ..." comments in one column.
 std::string example_lines(const Command& command) {
   size_t width = 0;
   for (const std::string& example : command.examples) {

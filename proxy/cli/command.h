@@ -1,6 +1,7 @@
-// A command of the program as data: its words, its options and its action. The parser, --help and
-// the advice for unknown words all work from this description. examples/packaging makes the manual
-// page and the shell's completion from the layout of --help. Pure.
+// Describes each command of the program as data: its name, its options and its action. The parser,
+// --help and the advice for unknown words all work from this description. examples/packaging makes
+// the manual page and the shell's completion from the layout of --help. This code does no I/O,
+// except that mistake() prints.
 #pragma once
 
 #include <cstdint>
@@ -28,14 +29,17 @@ struct Option {
   bool is_required = false, is_bare = false, is_repeated = false, is_secret = false;
 
   Option& required();
-  // The value may also be written without the name: `check FILE` for `check --config FILE`.
+  // Lets the user omit the option's name. For example, `check FILE` then means
+  // `check --config FILE`.
   Option& bare();
-  // The value is never shown in an error, and is overwritten in what `ps` shows.
+  // Marks the value as secret. It is never shown in an error, and is overwritten in the command
+  // line that `ps` shows.
   Option& secret();
-  // Refuses a value for which `why_not` returns a phrase.
+  // Adds a validator. The option rejects a value if `why_not` returns a non-empty error phrase for
+  // it.
   Option& check(Take why_not);
   Option& not_empty();
-  // "--config FILE", "--json" or "FILE".
+  // Returns the option as a usage line shows it, such as "--config FILE", "--json" or "FILE".
   std::string usage() const;
 };
 
@@ -105,7 +109,7 @@ std::string full_name(const Command& command);
 // Returns the last word of the name, such as "remove" for "member remove".
 std::string_view last_word(const Command& command);
 
-// Prints "azimuth COMMAND: why" on standard error, and returns the exit code for a mistake.
+// Prints "azimuth COMMAND: why" on standard error, and returns the exit code for a usage error.
 int mistake(const Command& command, const std::string& why);
 
 std::string help_text(const Commands& commands, const Command& command);

@@ -1,5 +1,6 @@
-// The commands for a cluster's data: `backup`, `restore`, `conflicts` and `leave`. All but
-// `conflicts` run as jobs at a node, with a login at Redis.
+// The commands for a cluster's data: `backup`, `restore`, `conflicts` and `leave`. `conflicts`
+// works on local files. The others ask a running node to do the work (a "job"), and give that node
+// a Redis login to use.
 #include <climits>
 #include <cstdlib>
 
@@ -24,11 +25,12 @@ void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   if (given != nullptr || !options.user.empty() || (!is_named && !node.address.empty())) return;
   const std::string file = is_named ? node.config_file : usual_settings_file();
   const Settings settings = unchecked_settings({file, {}, {}});
-  // Without [admin], the command tries the default admin port, which may belong to another process.
-  // So send no login.
+  // The settings have no [admin] section, so the command will try the default admin port. An
+  // unrelated process may be listening there, and must not receive the Redis login.
   if (!is_named && !settings.admin) return;
   const RedisSettings redis = settings.redis.value_or(RedisSettings());
-  // Outside a cluster, azimuth's own ACL user may lack the permissions that the job needs.
+  // Outside a cluster, azimuth's own ACL user may lack the permissions that the job needs. So do
+  // not fall back to that user.
   if (!settings.cluster && !redis.username.empty()) return;
   const auto stored = password_in_file(read_regular_file(redis.password_file).value_or(""));
   options.password = stored.value_or(redis.password);

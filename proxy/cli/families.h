@@ -1,5 +1,5 @@
-// The families of commands. Each is one file of this folder, which adds its commands with their
-// options and actions.
+// The commands are grouped into families. Each function below registers one family's commands, with
+// their options and actions.
 #pragma once
 
 #include <array>

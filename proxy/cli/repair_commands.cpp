@@ -1,4 +1,5 @@
-// `azimuth trim-aof`.
+// Implements `azimuth trim-aof`, which cuts off the damaged end of an append-only file after a
+// power cut.
 #include <cstdio>
 #include <filesystem>
 #include <string>

@@ -47,9 +47,10 @@ std::vector<Shorthand> shorthands_of(const RunArguments& given) {
   return all;
 }
 
-// Adds the default client and admin ports on loopback, if the command line names neither a settings
-// file nor a listener. Other command lines get no default admin port, because they could take that
-// port away from another node that is configured to use it.
+// Adds the default client and admin ports on loopback, unless the command line names a listener.
+// This is called only when there is no settings file. A node with an explicit listener gets no
+// default admin port on purpose, because another node on this machine may be configured to use that
+// port.
 void add_usual_ports(SettingsArguments& arguments) {
   const Settings named = unchecked_settings(arguments);
   if (!named.listen.empty()) return;

@@ -110,8 +110,9 @@ std::vector<std::string> overrides_in_environment() {
   for (const std::string& line : config::split(value != nullptr ? value : "", '\n')) {
     if (!trimmed(line).empty()) lines.emplace_back(trimmed(line));
   }
-  // This setting has its own variable, because an older container image would reject it as an
-  // unknown key in AZIMUTH_SET.
+  // admin.protect_operations has its own environment variable, which an older container image
+  // simply ignores. If the setting were passed in AZIMUTH_SET, that image would reject it as
+  // unknown.
   if (const char* const protect = std::getenv("AZIMUTH_PROTECT_OPERATIONS")) {
     lines.insert(lines.begin(), std::string("admin.protect_operations=") + protect);
   }
@@ -165,8 +166,9 @@ int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOpti
       parse_settings(text, options.config_file, options.overrides, host_name(), std::getenv);
   name_as_typed(typed, result.errors);
   if (const int wrong = complain(result.errors, kExitMistake); wrong != 0) return wrong;
-  // Reject an odd data_dir only if it does not exist yet. Earlier releases accepted any name and
-  // created folders called `~`, and such nodes must still start.
+  // Reject a data_dir that looks like a mistake, such as one with an unexpanded `~`, but only if
+  // the folder does not exist yet. Earlier releases accepted any name and really created folders
+  // called `~`. Nodes that use those folders must still start.
   if (const std::string& folder = result.settings.node.data_dir; !std::filesystem::exists(folder)) {
     const std::string odd = odd_path(*find_setting("node", "data_dir"), folder);
     if (!odd.empty())
@@ -205,8 +207,8 @@ std::string node_address(const Command& command, const NodeArguments& arguments)
   const std::string file = is_named ? arguments.config_file : usual_settings_file();
   std::string text;
   if (!read_text(file, text)) return "";
-  // Errors elsewhere in the file do not matter: the node may have been started with --set, or with
-  // variables that this shell lacks.
+  // Only [admin] is needed here, so errors elsewhere in the file are ignored. The node may have
+  // been started with --set, or with variables that this shell lacks.
   const SettingsResult result =
       parse_settings(text, file, overrides_in_environment(), host_name(), std::getenv);
   const AdminSettings admin = result.settings.admin.value_or(AdminSettings{});

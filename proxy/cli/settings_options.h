@@ -18,7 +18,7 @@ inline constexpr const char* kSettingsVariable = "AZIMUTH_CONFIG";
 // Each line of this environment variable acts like one --set option.
 inline constexpr const char* kOverridesVariable = "AZIMUTH_SET";
 
-// The lines of kOverridesVariable that are not blank.
+// Returns the non-blank lines of the environment variable AZIMUTH_SET.
 std::vector<std::string> overrides_in_environment();
 
 // Returns the default settings file: the value of AZIMUTH_CONFIG if set, else kUsualSettingsFile if
@@ -43,7 +43,8 @@ Option& add_settings_options(Command& command, SettingsArguments& arguments);
 // Parses the settings file and applies `arguments`. Ignores errors, which load_settings() reports
 // later.
 Settings unchecked_settings(SettingsArguments arguments);
-// Like unchecked_settings(), but also returns the errors, and where each path was given.
+// Like unchecked_settings(), but also returns the errors, and the place (a line of the file, or an
+// override) at which each file path was set.
 SettingsResult parse_unchecked(SettingsArguments arguments);
 // Parses `file` without resolving "env:NAME" values or applying AZIMUTH_SET. Ignores errors.
 Settings settings_as_written(const std::string& file);

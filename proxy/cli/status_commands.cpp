@@ -1,4 +1,4 @@
-// The commands that show how a node is: `status`, `top` and `doctor`.
+// The commands that show a node's state and health: `status`, `top` and `doctor`.
 #include <cstdio>
 #include <string>
 

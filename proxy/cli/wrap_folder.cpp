@@ -49,8 +49,9 @@ bool make_own_folder(const fs::path& folder) {
   return is_own_folder(folder) && can_write_or_make(folder);
 }
 
-// Lists the folders that the server may use, best first. The first lies beside Redis's data, so it
-// lasts as long as that and needs no HOME. The others are for a Redis that cannot write there.
+// Lists the candidates for data_dir, best first. The first is inside Redis's data directory, so it
+// survives as long as the data does, and does not depend on HOME. The others are in temporary
+// directories, in case Redis's data directory is not writable.
 std::vector<fs::path> wrap_folders(const RedisConf& conf, const Endpoint& listener) {
   std::error_code ignored;
   const fs::path data = fs::current_path(ignored) / data_directory(conf);
@@ -82,7 +83,8 @@ void warn_of_other_folders(const fs::path& chosen, const fs::path& usual, const 
   }
 }
 
-// Returns `usual`, which is the default, or one of `folders`.
+// Returns the folder to use as data_dir, which is either the default (`usual`) or one of `folders`.
+// An entry of `folders` that this user has used before comes first, then the default.
 Result<fs::path> pick_wrap_folder(const fs::path& usual, const std::vector<fs::path>& folders) {
   const auto used = std::ranges::find_if(folders, has_served_this_user);
   if (used != folders.end()) return *used;
@@ -110,9 +112,11 @@ Result<fs::path> pick_wrap_folder(const fs::path& usual, const std::vector<fs::p
 Outcome choose_wrap_folder(const RedisConf& conf, SettingsArguments& arguments) {
   const SettingsResult given = parse_unchecked(arguments);
   const Settings& settings = given.settings;
-  // A member's votes are in its folder, so that folder must not depend on a port or on permissions.
+  // Never choose a folder for a cluster member. Its data_dir records its votes in elections, so the
+  // path must stay the same when a port or a permission changes.
   if (settings.cluster || given.file_positions.contains("node.data_dir")) return Done{};
-  if (settings.listen.empty() || !settings.redis) return Done{};  // load_settings() says why
+  // These settings are invalid. load_settings() will report the error later.
+  if (settings.listen.empty() || !settings.redis) return Done{};
   const std::vector<fs::path> folders = wrap_folders(conf, settings.listen.front().address);
   const Result<fs::path> chosen = pick_wrap_folder(settings.node.data_dir, folders);
   if (!chosen.ok()) return chosen.error();
@@ -120,7 +124,9 @@ Outcome choose_wrap_folder(const RedisConf& conf, SettingsArguments& arguments) 
   log_info("data_dir_chosen", {{"dir", chosen->string()}});
   arguments.shorthands.push_back({"dir", "node.data_dir", azimuth::quoted(chosen->string())});
 
-  // Redis's data may lie too deep for the path of a UNIX socket. Then only the socket moves.
+  // The path of a UNIX socket has a length limit, which a socket in the chosen folder may exceed.
+  // In that case, keep the folder as data_dir, and put only the socket into a candidate folder with
+  // a shorter path.
   const auto fits = [](const fs::path& socket) {
     return socket.native().size() <= kUnixPathBytesMax;
   };

@@ -1,9 +1,11 @@
-// Chooses node.data_dir for `azimuth wrap`, so that a user who may not write to the default can
-// start it. The folder holds Redis's socket, and the users and settings that Redis has saved.
+// Chooses node.data_dir for `azimuth wrap`, so that the command also works for a user who may not
+// write to the default data_dir. The folder holds Redis's socket, and the users and settings that
+// Redis has saved.
 //
-// Invariants: a folder that this user's server has used before is used again. When a server gets a
-// new folder, the log names those that may have been its own. No folder of another user is chosen
-// instead of the default, since its redis.conf could load a module. Blocks on the disk.
+// Invariants: if this user has wrapped the same redis-server before, the same folder is chosen
+// again. When a server gets a new folder, the log names the existing folders that the server may
+// have used earlier. No folder of another user is chosen instead of the default, since that user
+// could plant a redis.conf that loads a module. The function blocks on disk I/O.
 #pragma once
 
 #include "conf/result.h"
@@ -12,10 +14,10 @@
 
 namespace azimuth::cli {
 
-// Makes the folder for the server with the directives `conf`, and adds it to `arguments`, which
-// must already hold the listeners. Does nothing if the default serves, or if `arguments` name a
-// data_dir or a cluster. Fails if no folder can be made, or if the server's folder belongs to
-// another user.
+// Chooses and creates a data_dir for the redis-server whose configuration is `conf`, and adds that
+// setting to `arguments`. `arguments` must already hold the listeners. Does nothing if the default
+// data_dir is chosen, or if `arguments` name a data_dir or a cluster. Fails if no folder can be
+// created, or if the server's folder belongs to another user.
 Outcome choose_wrap_folder(const RedisConf& conf, SettingsArguments& arguments);
 
 }  // namespace azimuth::cli
