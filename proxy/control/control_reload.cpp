@@ -47,8 +47,10 @@ void Control::reload() {
   std::vector<SettingsError> errors = parsed.errors;
   errors.insert(errors.end(), certificates.errors.begin(), certificates.errors.end());
   const TlsContexts tls = read_tls_contexts(parsed, errors);
-  // If a listener logs in to Redis for its clients, only a restart can remove that login. So the
-  // client certificate checks that protect the login must not change in a reload either.
+  // If a listener logs in to Redis on behalf of its clients, client certificates may be all that
+  // keeps strangers from using that login. A reload cannot remove the login; only a restart can. So
+  // refuse a reload that changes such a listener's certificate checks, as it could leave the login
+  // unprotected.
   const Settings in_force = without_restart(*settings_, parsed.settings);
   for (size_t i = 0; parsed.ok() && i < settings_->listen.size(); ++i) {
     const ListenSettings &was = settings_->listen[i], &now = in_force.listen[i];
@@ -93,8 +95,9 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
   const std::vector<SettingChange> changed = diff(*settings_, *applied);
   std::vector<SettingChange> left = diff(*applied, wanted);
-  // `azimuth init` lowers bootstrap_expect in the file while the node runs. Do not report that
-  // change as needing a restart.
+  // cluster.bootstrap_expect matters only for founding the cluster, and `azimuth init` lowers it in
+  // the file while the node runs. If the new value can no longer affect the founding, do not tell
+  // the operator that the change needs a restart.
   if (group_ && wanted.cluster && !group_->would_found_otherwise(wanted)) {
     std::erase_if(left, [](const auto& each) { return each.key == "cluster.bootstrap_expect"; });
   }
@@ -233,9 +236,11 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// If Redis is azimuth's child process, returns `wanted` with the login that azimuth itself uses for
-// that Redis. Outside a cluster, it also tells that Redis to require a changed redis.password,
-// which is the password for clients.
+// Returns `wanted` with the Redis login replaced by the one that azimuth uses for a Redis that it
+// runs as a child process. If azimuth does not run Redis, `wanted` is returned unchanged.
+//
+// Outside a cluster, redis.password is the password that clients must give to that child. So if
+// redis.password has changed, this function also sets it as `requirepass` in the running Redis.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;
@@ -267,7 +272,9 @@ void Control::on_listener_secret(size_t listener, const ListenerSecret& secret) 
   process_.post_to_workers(
       [listener, secret](Worker& each) { each.backend().login().set_secret(listener, secret); });
   if (listener != lent_.listener) return refresh_board();
-  try_password();  // first collect any pending verdict on the previous secret
+  // The previous secret may still be under test against Redis. Collect the result of that test
+  // before the new secret replaces it.
+  try_password();
   lent_.newest = secret;
   try_lent_secret();
   try_password();
@@ -276,8 +283,8 @@ void Control::on_listener_secret(size_t listener, const ListenerSecret& secret) 
 void Control::on_secret_judged(size_t listener, uint32_t number, const std::string& refusal) {
   listener_secrets_.on_judged(listener, number, refusal);
   const bool lent = listener == lent_.listener && number == lent_.newest.number;
-  // Redis has just accepted this secret for the listener, so azimuth can use it without a
-  // PasswordTrial.
+  // If Redis has just accepted the listener's newest secret, azimuth's own connections can switch
+  // to that secret without first testing it in a PasswordTrial.
   if (lent && refusal.empty() && !shutdown_.begun()) use_lent_secret();
 }
 
@@ -285,7 +292,8 @@ void Control::try_lent_secret() {
   const bool refused = lent_.used && watch_ && !watch_->login_error().empty();
   if (refused) listener_secrets_.hurry(lent_.listener);
   if (lent_.newest.text == lent_.secret) return;
-  // Switch to the new secret untested if there is no working login that the switch could break.
+  // A new secret is normally tested against Redis first, so that a bad one cannot replace a working
+  // login. Skip the test if azimuth has no working borrowed login to lose.
   if (refused || !lent_.used || !watch_ || lent_.secret.empty()) return use_lent_secret();
   if (password_trial_ && password_trial_->password() == lent_.newest.text) return;
   password_trial_ = std::make_unique<PasswordTrial>(&loop_, process_.tls, lent_.newest.text);

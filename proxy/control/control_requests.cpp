@@ -105,7 +105,9 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
   } else if (path != "/align" && path != "/takeover") {
     return std::nullopt;
   }
-  // The caller polls /status for the outcome. Only an immediate refusal is in this response.
+  // The operation finishes asynchronously. The response only gives it a number, under which the
+  // HTTP client finds the outcome by polling /status. If the operation is refused immediately, the
+  // response carries the refusal instead.
   const uint64_t number = wishes_.empty() ? 1 : wishes_.rbegin()->first + 1;
   if (wishes_.size() >= kWishesMax) wishes_.erase(wishes_.begin());
   const std::optional<OperationResult>& result = wishes_[number];

@@ -14,9 +14,9 @@
 namespace azimuth {
 namespace {
 
-// How long a node stays listed after it stops being ready. During a failover no node is ready, but
-// every node holds its clients' commands. Unlisting the nodes would turn that short delay into
-// errors.
+// How long a node stays listed in the directory (and so in DNS) after it stops being ready. During
+// a failover no node is ready, but every node queues its clients' commands until there is a new
+// primary. If the nodes were unlisted at once, clients would see errors instead of a short delay.
 constexpr Duration kServingGrace = seconds(3);
 
 std::string ip_bytes(const SocketAddress& address) {
@@ -28,7 +28,8 @@ std::string ip_bytes(const SocketAddress& address) {
   return {reinterpret_cast<const char*>(&ip), sizeof(ip)};
 }
 
-// Logs a failed lookup, and returns an empty endpoint for it.
+// Returns the endpoint that a name lookup has produced. If the lookup failed, logs a warning and
+// returns an empty endpoint.
 Endpoint resolved(const Result<Endpoint>& numeric) {
   if (!numeric.ok()) log_warning("address_not_listed", {{"reason", numeric.error().message}});
   return numeric.value_or({});
@@ -84,8 +85,8 @@ FrontDoor::FrontDoor(DirectoryBoard& board, const Settings& settings,
   own_.self.region = settings.node.region;
   own_.self.has_redis = settings.redis.has_value();
   own_.self.addresses = listed_addresses(settings, own_.listeners);
-  // A node without a cluster is listed from the start, because no other node could take its
-  // clients. Their commands wait until Redis is up.
+  // A node without a cluster is listed as serving right from its start, before it is ready, because
+  // there is no other node for clients to use. The clients' commands wait until Redis is up.
   if (!settings.cluster) serving_until_ = clock_now() + kServingGrace;
 }
 
@@ -119,8 +120,9 @@ std::string FrontDoor::respond(std::string_view packet, const SocketAddress& sen
                                DnsTransport transport) {
   const std::optional<DnsQuery> query = parse_dns_query(packet);
   if (!query || !dns_) return {};
-  // Rotate the records by the query id, which is random. With a counter, a client that alternates A
-  // and AAAA queries could get the same order every time.
+  // The query id, which clients choose at random, decides the order of the records. A round-robin
+  // counter would not do: with two nodes, a client that alternates A and AAAA queries would get the
+  // same order for every A query.
   const DnsAnswer answer =
       answer_dns_query(*dns_, *board_.read(), *query, ip_bytes(sender), query->id);
   return encode_dns_response(*query, answer, transport);

@@ -30,7 +30,8 @@ std::vector<ServiceAddress> listed_addresses(const Settings& settings,
 
 class FrontDoor {
  public:
-  // `board` must outlive this object. `listening` lists the client endpoints as bound.
+  // `board` must outlive this object. `listening` holds the addresses to which the client listeners
+  // are actually bound.
   FrontDoor(DirectoryBoard& board, const Settings& settings, std::vector<std::string> listening);
 
   const std::vector<std::string>& listening() const { return listening_; }
@@ -49,8 +50,10 @@ class FrontDoor {
 
   DirectoryBoard& board_;
   const std::vector<std::string> listening_;
-  Directory own_;            // the directory with only this node's entry
-  Instant serving_until_{};  // a node that is not ready stays listed as serving until this time
+  Directory own_;  // the directory with only this node's entry
+  // The end of a short grace period. Until this time, this node is still listed as serving clients
+  // even if it is not ready.
+  Instant serving_until_{};
   std::optional<DnsSettings> dns_;
   std::unique_ptr<DnsServer> dns_server_;
 };

@@ -139,7 +139,8 @@ void GroupWiring::mail_topology(const SocketAddress& redis) {
   const auto set = [shown = quiet_.shown(topology), redis, step = quiet_.hand_over()](
                        Worker& each) { each.backend().set_topology(shown, redis, step); };
   for (unsigned i = 0; i < process_.workers.size(); ++i) {
-    // post() fails if the worker has ended. Answer in its place, or a switchover would wait for it.
+    // post() fails if the worker has ended. In that case, record on the worker's behalf that it has
+    // no write in flight. Otherwise a switchover would wait for a report that never comes.
     if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());
   }
 }
@@ -217,8 +218,9 @@ void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
   if (!holding_ || !quiet_.say(index, hand_over)) return;
   group_.set_busy_client(quiet_.oldest_work().client);
   for (std::size_t i = 0; i < process_.workers.size(); ++i) {
-    // Keep waiting if a worker is still busy. The empty task tests whether that worker is alive:
-    // post() fails if the worker has ended.
+    // Keep waiting if a worker has not reported yet, unless that worker has ended and so never
+    // will. Posting an empty task tells the two cases apart, because post() fails for an ended
+    // worker.
     if (!quiet_.is_quiet(i) && process_.workers[i]->post([](Worker&) {})) return;
   }
   if (!quiet_.announces()) return group_.on_drained();

@@ -1,10 +1,11 @@
-// Connects a node's Group to the worker threads, through their mailboxes. GroupWiring gives the
-// workers each new topology, and has a worker send the Group's requests to other nodes. It also
-// coordinates the workers in switchovers, full syncs and replication (proxy/peer/tunnel.h).
+// Connects a node's Group (the object that runs its part of the cluster protocol) to the worker
+// threads, through their mailboxes. GroupWiring gives the workers each new topology, and has a
+// worker send the Group's requests to other nodes. It also coordinates the workers in switchovers,
+// full syncs and replication (proxy/peer/tunnel.h).
 //
 // Invariant: during a switchover, each worker reports when it has no write in flight.
-// Group::on_drained() is called only after all workers have reported in that same switchover.
-// Owned by the control thread; destroy this object after the workers end.
+// Group::on_drained() is called only after all workers have reported in that same switchover. Owned
+// by the control thread; destroy this object after the workers end.
 #pragma once
 
 #include <cstdint>
@@ -55,8 +56,9 @@ class GroupWiring {
   void serve_workers();
 
   void post(std::function<void()> task) const { process_.post_to_control(std::move(task)); }
-  // Posts `task` to worker 0, and returns false if that worker has ended. Worker 0 runs the
-  // replication tunnel, and sends the control thread's requests to other nodes.
+  // Posts `task` to worker 0, and returns false if that worker has ended. Worker 0 has two special
+  // duties. It sends the control thread's requests to other nodes, and it runs the tunnel, which is
+  // the loopback port through which the local Redis replicates from another node.
   bool mail_first(std::function<void(Worker&)> task) const;
 
   void on_worker_quiet(unsigned index, std::uint64_t hand_over);
@@ -70,10 +72,13 @@ class GroupWiring {
   Group group_;
 
   QuietWorkers quiet_;
-  bool holding_ = false;               // the workers were last told to hold writes
-  SocketAddress redis_;                // the local Redis's address, as last sent to the workers
-  std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
-  std::uint64_t tunnel_to_retry_ = 0;  // epoch of a tunnel that failed to open; 0 if none
+  // True if the last topology sent to the workers was part of a switchover that pauses writes.
+  bool holding_ = false;
+  SocketAddress redis_;  // the local Redis's address, as last sent to the workers
+  // The epoch for which worker 0 was last asked to open a replication tunnel.
+  std::uint64_t tunnel_wanted_ = 0;
+  // If that tunnel failed to open, this is its epoch, and on_tick() tries again. Otherwise 0.
+  std::uint64_t tunnel_to_retry_ = 0;
 };
 
 }  // namespace azimuth

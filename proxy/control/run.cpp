@@ -37,8 +37,9 @@ int fail_start(const std::string& text) {
 }
 
 // Stops glibc from hoarding freed buffers, which are up to a few hundred KiB each. By default,
-// glibc raises its mmap and trim thresholds after the first large blocks are freed. It then keeps
-// such blocks, in up to eight arenas per core.
+// glibc raises its mmap and trim thresholds after the first large blocks are freed. From then on it
+// keeps large freed blocks instead of returning them to the system, in up to eight arenas per core.
+// Fixed thresholds and one arena per thread prevent that.
 void tune_memory(unsigned workers) {
   ::mallopt(M_ARENA_MAX, static_cast<int>(workers) + 1);
   ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(4 * kMiB));
@@ -112,7 +113,8 @@ void tell_supervisor_ready() {
                              reinterpret_cast<const sockaddr*>(&address), size));
 }
 
-// `supervised` is null without redis.command.
+// Runs the node until its workers have ended, and returns the exit code. `supervised` is the Redis
+// that azimuth runs as a child process, or null if redis.command is not set.
 int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& settings,
              SupervisedRedis* supervised) {
   HeapTrimmer trimmer;

@@ -15,21 +15,25 @@
 
 namespace azimuth {
 
-// Exit codes. After kExitFault a restart may succeed: the cause is in the environment, such as an
-// address or data_dir in use, a name that does not resolve yet, or a missing file. After
-// kExitMistake it will not: the command line or the settings are wrong.
+// The exit codes tell whether a restart can help. kExitFault means that the cause lies in the
+// environment, so a restart may succeed. Examples are an address or data_dir in use, a name that
+// does not resolve yet, and a missing file. kExitMistake means that the command line or the
+// settings are wrong, so a restart would fail again.
 inline constexpr int kExitFault = 1;
 inline constexpr int kExitMistake = 2;
 
 struct RunOptions {
-  std::string config_file;             // read again on SIGHUP; empty: there is none
+  std::string config_file;             // reloaded on SIGHUP; empty if there is no file
   std::vector<std::string> overrides;  // --set and its shorthand flags, in order
   Settings settings;                   // the file with the overrides applied
   std::shared_ptr<const LinkCertificates> certificates;  // loaded from the peer.tls_* files
   TlsContexts tls;              // loaded from the listen.tls_* and redis.tls_* files
   std::optional<KeyList> keys;  // from cluster.key_file
-  FileSignatures stamps;        // the signatures of the secrets' files, taken before reading them
-  // True under `azimuth wrap`. Redis then keeps its data where it would without azimuth.
+  // The stat() signatures of the files that hold secrets. They were taken before the files were
+  // read, so that any later change is noticed.
+  FileSignatures stamps;
+  // True under `azimuth wrap`, where azimuth takes the place of a plain redis-server. Redis then
+  // keeps its data in the directory that it would use without azimuth.
   bool stands_in = false;
   std::optional<Endpoint> spare_admin;  // fallback address if admin.address cannot be bound
 };

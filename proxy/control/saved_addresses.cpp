@@ -8,9 +8,11 @@
 namespace azimuth {
 namespace {
 
-// The configured seeds are tried first, since a saved address may have passed to another machine.
+// For this long after the start, only the configured seeds are contacted. The saved addresses are
+// less reliable, since one of them may belong to another machine by now.
 constexpr Duration kSeedsHeadStart = seconds(3);
-// A member without a vote may be switched off for good without being removed.
+// How long the address of a missing non-voting member is kept. It must expire eventually, because
+// an operator may switch such a member off for good without removing it from the cluster.
 constexpr Duration kMissingReaderKept = seconds(86'400);
 constexpr const char* kAddressesNotSavedEvent = "addresses_not_saved";
 
@@ -33,7 +35,8 @@ SavedAddresses::SavedAddresses(Group& group, const ClusterSettings& cluster)
 void SavedAddresses::update() {
   file_.poll();
   const GroupState& state = group_.state();
-  // A node that belongs to no cluster, not yet or no longer, goes by its settings alone.
+  // A node that has not joined a cluster yet, or has left its cluster, ignores the saved addresses
+  // and uses only the configured seeds.
   if (state.electorate.version == 0 || group_.after_leave()) return group_.set_further_seeds({});
   const Instant now = clock_now();
   book_.update(state.founding, group_.messenger().gossip().nodes(), state.electorate.removed);

@@ -1,5 +1,6 @@
-// Keeps the other members' addresses (health/gossip/address_book.h) in data_dir, and has the group
-// look for missing members there.
+// Saves the other members' last known addresses (health/gossip/address_book.h) in a file in
+// data_dir. If a member is not heard from, for example after this node restarts, its saved address
+// is used as an additional gossip seed.
 //
 // Invariants: a file that is missing, damaged or unwritable only costs these hints. The file is
 // written in the background, when its text has changed or the last write has failed. Owned by the
@@ -20,16 +21,19 @@ class SavedAddresses {
   // Reads the file. `group` must outlive this object.
   SavedAddresses(Group& group, const ClusterSettings& cluster);
 
-  // Call once a second, and when a shutdown begins.
+  // Saves changed addresses, and gives the group the addresses of missing members as seeds. Call
+  // once a second, and when a shutdown begins.
   void update();
 
  private:
   Group& group_;
   BackgroundFile file_;
-  std::string text_;  // as last read from the file, or written to it
+  std::string text_;  // the file's content, as last read or written
   AddressBook book_;
   Instant use_from_;
-  Instant forget_at_ = kNever;  // kNever while no node is missing, or there is no primary
+  // The time at which the addresses of missing non-voting members are dropped. It is kNever while
+  // no node is missing, and also while the cluster has no primary.
+  Instant forget_at_ = kNever;
 };
 
 }  // namespace azimuth

@@ -17,7 +17,7 @@ namespace azimuth {
 
 class Shutdown {
  public:
-  // Call once, at the first signal.
+  // Starts the shutdown and sets its deadlines. Call once, at the first termination signal.
   void begin(uint64_t now_ms, uint64_t drain_timeout_ms) {
     deadline_ms_ = now_ms + drain_timeout_ms + kGraceMs;
     serves_until_ms_ = now_ms + std::min(drain_timeout_ms / 2, kServesOnMsMax);
@@ -25,7 +25,8 @@ class Shutdown {
   bool begun() const { return deadline_ms_ != kNoDeadline; }
   // Call at a second signal. Shortens the deadline to at most kGraceMs from now.
   void hurry(uint64_t now_ms) { deadline_ms_ = std::min(deadline_ms_, now_ms + kGraceMs); }
-  // Returns true if the workers should have ended long ago.
+  // Returns true once the shutdown's final deadline has passed. A worker that is still running then
+  // counts as stuck.
   bool stuck(uint64_t now_ms) const { return now_ms >= deadline_ms_; }
 
   // Whether the node should keep serving, to give clients time to find another node through
@@ -38,8 +39,8 @@ class Shutdown {
     return !std::exchange(drains_, true);
   }
 
-  // Starts the primary's hand-over, and returns its time limit in ms. At least half of
-  // `drain_timeout_ms` is left for draining clients.
+  // Starts the phase in which a primary hands its role to another member, and returns that phase's
+  // time limit in ms. The limit leaves at least half of `drain_timeout_ms` for draining clients.
   uint64_t begin_step_down(uint64_t now_ms, uint64_t drain_timeout_ms) {
     const uint64_t within_ms = std::min(drain_timeout_ms / 2, kStepDownMsMax);
     step_down_deadline_ms_ = now_ms + within_ms;
@@ -53,7 +54,9 @@ class Shutdown {
   // Workers should exit by drain_timeout_ms. A worker that runs this much longer counts as stuck.
   static constexpr uint64_t kGraceMs = 5000;
   static constexpr uint64_t kStepDownMsMax = 5000;
-  static constexpr uint64_t kServesOnMsMax = 4000;  // more than the default of dns.ttl_s
+  // The longest time that the node keeps serving after the signal. It exceeds the default of
+  // dns.ttl_s, so that cached DNS answers that name this node expire first.
+  static constexpr uint64_t kServesOnMsMax = 4000;
   static constexpr uint64_t kNoDeadline = UINT64_MAX;
 
   uint64_t deadline_ms_ = kNoDeadline;

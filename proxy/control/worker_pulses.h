@@ -1,5 +1,6 @@
-// Which workers are running, and whether their loops still respond, for /healthz. Once a second
-// each worker is sent a flag to set; one that leaves it unset for too long is stuck.
+// Tracks which workers are running and whether their event loops still respond, for /healthz. Once
+// a second, the control thread sends each worker a request to set a flag. A worker that leaves its
+// flag unset for too long counts as stuck.
 //
 // Invariant: a worker has at most one unanswered request, so a stuck worker's mailbox does not fill
 // up. Owned by the control thread; workers touch only their flags.
@@ -25,7 +26,8 @@ class WorkerPulses {
     return static_cast<size_t>(std::ranges::count(pulses_, false, &Pulse::ended));
   }
 
-  // Returns the flag to send to `worker`, or null if it has ended or has yet to set the last one.
+  // Starts a liveness check. Returns a cleared flag, which the caller must send to `worker` to be
+  // set. Returns null if the worker has ended, or has not yet answered the previous check.
   Beat ask(size_t worker, uint64_t now_ms) {
     Pulse& pulse = pulses_[worker];
     if (pulse.ended) return nullptr;
@@ -53,7 +55,7 @@ class WorkerPulses {
 
   struct Pulse {
     Beat beat = std::make_shared<std::atomic<bool>>(false);
-    uint64_t asked_ms = 0;  // 0: never asked
+    uint64_t asked_ms = 0;  // when the flag was last sent to the worker, or 0 if never
     bool ended = false;
   };
   std::vector<Pulse> pulses_;

@@ -18,8 +18,9 @@ namespace {
 HttpResponse perform(const AdminServer::Action& action, const HttpRequest& request,
                      bool has_password) {
   if (request.method == rest::Method::kPost && action && request.path.starts_with('/')) {
-    // Guard against cross-site requests: a browser also attaches its cached password to a form that
-    // another site submits here.
+    // Refuse POSTs from web pages, except for the switchover button on our own status page. A
+    // correct password is not enough, because a browser also attaches its cached password to a form
+    // that a foreign site submits here (cross-site request forgery).
     const bool is_button = has_password && request.from_own_page && request.path == "/switchover";
     if (request.from_page && !is_button) return {.status = 403, .body = "Not for web pages.\n"};
     if (auto done = action(request.path, request.query)) {
@@ -61,7 +62,8 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
     return {.status = 403, .body = "This Host is not in admin.hosts.\n"};
   }
   if (!is_probe && !password.empty() && !proves_password(request.authorization, password)) {
-    // Do not log a request without credentials, because a browser always tries that first.
+    // A request without credentials is not logged as a failed login. A browser always sends one
+    // first, and asks its user for the password only after the 401.
     if (!request.authorization.empty()) log_warning("admin_login_failed", {{"addr", request.peer}});
     return {.status = 401,
             .body = "This needs admin.password, with any user name.\n",
@@ -84,7 +86,8 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
   }
   if (!request.path.starts_with('/')) return {.status = 404, .body = "Not found.\n"};
   HttpResponse response = handler(request.path);
-  // The page loads nothing from elsewhere, and nobody may frame it.
+  // This policy forbids our pages to load anything from other sites, and forbids any page to embed
+  // them in a frame.
   response.headers.emplace_back("Content-Security-Policy",
                                 "default-src 'none'; style-src 'self' 'unsafe-inline'; "
                                 "script-src 'self'; connect-src 'self'; img-src 'self'; "
@@ -93,8 +96,9 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
   return response;
 }
 
-// Whether the node is a member whose Redis is neither the primary nor in sync with it. Before
-// `azimuth takeover`, a full copy of the external Redis ([source]) counts as in sync.
+// Returns true if the node is a cluster member whose Redis is neither the primary nor in sync with
+// the primary. Until `azimuth takeover` is run, a cluster may replicate from an external Redis,
+// configured in [source]. A complete copy of that Redis also counts as being in sync.
 bool lacks_copy(const NodeReport& node) {
   if (node.cluster && node.cluster->source && node.cluster->source->copied) return false;
   const auto own_copy = [&](const MemberStatus& each) { return each.id == node.id && each.ready; };
@@ -124,7 +128,8 @@ std::string last_backup_file(const Settings& settings) {
   return settings.cluster && settings.redis ? settings.node.data_dir + "/backup.time" : "";
 }
 
-// Ignores errors: at worst, a restarted node reports its last backup as older than it really is.
+// Saves the time of the last backup in `file`. Errors are ignored on purpose: at worst, a restarted
+// node reports its last backup as older than it really is.
 void save_backup_time(const std::string& file, int64_t unix_s) {
   try {
     backup::DraftFile draft(std::filesystem::absolute(file));

@@ -47,7 +47,8 @@ class AdminServer {
   using Action =
       std::function<std::optional<AdminResponse>(std::string_view path, std::string_view query)>;
 
-  // POST /transfer hands its connection to a backup or a restore (proxy/backup).
+  // The state behind POST /transfer. After that request, the connection stops speaking HTTP and is
+  // handed to a backup or restore job (proxy/backup).
   struct Transfers {
     // Supplies the facts about this node that a job needs. If unset, /transfer is disabled.
     std::function<backup::Surroundings()> surroundings;
@@ -63,7 +64,7 @@ class AdminServer {
               MayOperate may_operate = {});
 
   Transfers& transfers() { return transfers_; }
-  // Applies from the next request on.
+  // Replaces the settings. The new ones apply from the next request on.
   void set_settings(const AdminSettings& settings) { settings_ = settings; }
   bool has_password() const { return !settings_.password.empty(); }
   // Whether the current request came from this machine (admin_login.h). Valid only inside a
@@ -85,8 +86,8 @@ class AdminServer {
   HttpServer server_;
 };
 
-// The value of `name` in a query such as "to=b1&x=y", percent signs decoded; empty if there is
-// none. Pure.
+// Returns the percent-decoded value of the parameter `name` in a query such as "to=b1&x=y", or ""
+// if the query has no such parameter. Pure.
 std::string query_value(std::string_view query, std::string_view name);
 
 // Serves /tables /status /metrics /healthz /readyz /readyz/synced; 404 for anything else. /healthz

@@ -75,7 +75,7 @@ class HttpServer::Connection {
     await(Wire::kReadable);
   }
 
-  // Destroys this object.
+  // Closes the connection by destroying this object. The caller must not touch it afterwards.
   void close() {
     server_.connections_.remove_if([this](const auto& each) { return each.get() == this; });
   }
@@ -157,7 +157,9 @@ class HttpServer::Connection {
     unsent_ = output_;
     take_over_ = response.take_over;
     writing_ = true;
-    write();  // if this fails, on_writable() will get the error too
+    // The result can be ignored. If this write fails, on_writable() gets the same error and has the
+    // connection closed.
+    write();
     await(Wire::kWritable);
   }
 
@@ -202,7 +204,8 @@ class HttpServer::Connection {
   HttpRequest request_;
   std::function<void(int fd)> take_over_;
   std::string output_;
-  std::string_view unsent_, unread_;  // the remaining parts of output_ and input_
+  // The part of output_ that is not yet written, and the part of input_ that is not yet parsed.
+  std::string_view unsent_, unread_;
   std::array<char, kRequestPieceBytes> input_{};
 };
 

@@ -35,8 +35,8 @@ struct HttpRequest {
   std::string path;        // as sent, without the query; begins with '/' or is "*"
   std::string query;       // what follows the '?'
   bool from_page = false;  // true if it has an Origin header, so a web page sent it
-  // True if the request has the header X-Azimuth-Page. A browser lets only this server's own pages
-  // add this header.
+  // True if the request has the header X-Azimuth-Page. A browser does not let a page add custom
+  // headers to a cross-origin request, so the header shows that the page came from this server.
   bool from_own_page = false;
   std::string authorization;  // the Authorization header
   std::string body;
@@ -49,7 +49,8 @@ struct HttpResponse {
   std::string content_type = "text/plain; charset=utf-8";
   std::string body = {};
   std::vector<std::pair<std::string, std::string>> headers = {};  // additional headers
-  // If set, this callback receives the socket once the response is written, and must close it.
+  // If this callback is set, the server stops using the connection after writing the response, and
+  // passes the socket to the callback. The callback then owns the socket and must close it.
   std::function<void(int fd)> take_over = {};
 };
 
@@ -75,7 +76,8 @@ class HttpServer {
   // The bound address. If port 0 was requested, this has the port that the kernel chose.
   const Endpoint& bound() const { return bound_; }
 
-  // Idempotent. Drops all connections; the loop frees them in its next turn.
+  // Stops listening and drops all connections, which the loop frees in its next iteration. Safe to
+  // call twice.
   void close();
 
  private:

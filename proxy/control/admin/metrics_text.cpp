@@ -95,8 +95,9 @@ void append_node_facts(Text& text, const NodeReport& node) {
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
   }
-  // Before the first backup, only a member with a Redis exports this metric (as 0). Other nodes
-  // forget the time of their last backup when they restart, so a 0 from them could be wrong.
+  // The value 0 claims that there has never been a backup. Only a member with a Redis can know
+  // that, because only such a node saves the time on disk. Other nodes forget the time when they
+  // restart, so they omit the metric until their next backup.
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
                 "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
@@ -111,9 +112,9 @@ void append_node_facts(Text& text, const NodeReport& node) {
               node.process.start_unix_time_s);
 }
 
-// Writes Redis's memory and key statistics. In follow and Redis Cluster mode, each server gets its
-// own labelled samples; otherwise the node reports its own Redis. Servers that are down are left
-// out, since their figures may be stale.
+// Writes Redis's memory and key statistics. A node that proxies externally managed servers
+// ([follow] or [shards]) writes labelled samples for each server. Any other node reports its own
+// Redis. Servers that are down are left out, since their figures may be stale.
 void append_usage(Text& text, const NodeReport& node) {
   std::vector<std::pair<Labels, const RedisUsage*>> servers;
   const auto add = [&](const std::string& server) {

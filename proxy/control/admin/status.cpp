@@ -212,8 +212,9 @@ Json cluster_json(const ClusterReport& cluster) {
   return object;
 }
 
-// Back-pressure has its own object instead of fields in "members", because the fields of "members"
-// are a stable interface for scripts.
+// Returns the current write delay and each replica's back-pressure state. This is deliberately a
+// separate object in /status, and not part of each entry in "members". Users' scripts rely on those
+// entries, so their set of fields must stay the same.
 Json back_pressure_json(const NodeReport& node) {
   Json replicas = Json::object();
   for (const MemberStatus& each : node.members) {
@@ -411,8 +412,8 @@ std::string info_section(const NodeReport& node, WorkerMetricsView workers) {
   std::string text = "# Azimuth\r\n";
   const auto add = [&](std::string_view key, std::string_view value) {
     text.append("azimuth_").append(key).append(":");
-    // Replace line breaks, which would corrupt the INFO format. A value may come from Redis or a
-    // file.
+    // A value may come from Redis or from a file, and so may contain line breaks. Replace them with
+    // spaces, because they would corrupt INFO's line-based format.
     for (const char c : value) text += c == '\r' || c == '\n' ? ' ' : c;
     text += "\r\n";
   };

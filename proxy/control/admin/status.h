@@ -21,8 +21,8 @@ ProcessFacts read_process_facts();
 // bound of the quantile's bucket in microseconds, or 0 if the histogram is empty.
 uint64_t quantile_us(std::span<const uint64_t> buckets, double share);
 
-// status_json() for a user who may not run INFO: which node this is, and whether it is ready. All
-// other fields are empty or zero.
+// Returns a reduced status_json() for an ACL user who is not allowed to run INFO. It shows only
+// which node this is and whether the node is ready. All other fields are empty or zero.
 std::string status_json_without_info(const NodeReport& node);
 
 // Returns the JSON of GET /status as one line, without a newline. Users' scripts rely on its
@@ -37,8 +37,8 @@ std::string status_page(const NodeReport& node, WorkerMetricsView workers);
 // The `# Azimuth` section of INFO, in Redis's own key:value format.
 std::string info_section(const NodeReport& node, WorkerMetricsView workers);
 
-// Removes details of ACL users and clients from `cluster`. AZIMUTH STATUS needs this, because its
-// caller may lack the permission to list them.
+// Removes details of ACL users and clients from `cluster`. This is done for AZIMUTH STATUS, because
+// the user who runs that command may lack the permission to list users or clients.
 void hide_users_and_clients(ClusterReport& cluster);
 
 }  // namespace azimuth

@@ -1,5 +1,6 @@
 // The node's latest report, published so that workers can answer AZIMUTH STATUS and INFO without
-// waiting for the control thread. It also caches the process's facts, which are slow to read.
+// waiting for the control thread. The board also caches the process's facts (memory, CPU time, open
+// files), which are slow to read.
 //
 // Invariants: a published report never changes, and the lock is held only to copy or replace the
 // pointer to it. Any thread may call read() and uptime_s(); the rest is for the control thread.
@@ -26,7 +27,8 @@ class StatusBoard {
     report_ = std::move(fresh);
   }
 
-  // Returns the last report, with the current uptime. One must have been published.
+  // Returns a copy of the latest report, with the uptime brought up to date. publish() must have
+  // been called at least once.
   NodeReport read() const {
     NodeReport report = *latest();
     report.uptime_s = uptime_s();
@@ -34,7 +36,8 @@ class StatusBoard {
   }
   uint64_t uptime_s() const { return (monotonic_ns() - started_ns_) / 1'000'000'000; }
 
-  // Reads the process's facts from /proc again, unless they are younger than `age_ms_max`.
+  // Reads the process's memory, CPU time and open files again. Does nothing if the last reading is
+  // less than `age_ms_max` old.
   void refresh_facts(uint64_t age_ms_max) {
     const uint64_t now_ms = monotonic_ns() / 1'000'000;
     if (facts_read_ms_ != 0 && now_ms - facts_read_ms_ < age_ms_max) return;
@@ -51,7 +54,7 @@ class StatusBoard {
 
   const uint64_t started_ns_ = monotonic_ns();
   ProcessFacts facts_;
-  uint64_t facts_read_ms_ = 0;  // 0: never read
+  uint64_t facts_read_ms_ = 0;  // when facts_ was last read, or 0 if never
   mutable std::mutex mutex_;
   std::shared_ptr<const NodeReport> report_;
 };

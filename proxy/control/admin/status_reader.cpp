@@ -5,7 +5,9 @@
 namespace azimuth {
 namespace {
 
-// Keeps the node's own sentences, because a newer node may have codes that this release lacks.
+// Parses a list of reasons from /status. Each reason keeps the text that the node wrote. The text
+// is not rebuilt from the reason's code, because a newer node may use codes unknown to this
+// release.
 Reasons reasons_in(const Json& list) {
   Reasons reasons;
   for (const Json& each : list) {
@@ -18,7 +20,9 @@ Reasons reasons_in(const Json& list) {
   return reasons;
 }
 
-// Reads the lists of reasons, or the sentences of an older node. Needs `node.findings`.
+// Fills `node.not_ready_reason` and `node.why`. A current node reports them as lists, while an
+// older release reports only one sentence for each. `node.ready` and `node.findings` must already
+// be filled in. Clauses that merely repeat a finding are dropped from an older node's "why".
 void read_reasons(const Json& status, NodeReport& node) {
   node.not_ready_reason = reasons_in(member(status, "not_ready_reasons"));
   node.why = reasons_in(member(status, "reasons"));

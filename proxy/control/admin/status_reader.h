@@ -7,7 +7,8 @@
 
 namespace azimuth {
 
-// Fills only the fields that live::diagnose() reads. Texts are free of control characters.
+// Builds a report from the /status document `status`. Only the fields that live::diagnose() reads
+// are filled in. Control characters in strings are replaced, so the strings are safe to print.
 NodeReport report_in(const Json& status);
 
 }  // namespace azimuth

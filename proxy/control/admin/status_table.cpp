@@ -57,7 +57,8 @@ std::string redis_line(const Json& redis) {
   return out;
 }
 
-// Formats the address and the health of one followed server or Sentinel.
+// Formats the address and the health of one Redis server or Sentinel that the node polls in
+// [follow] mode.
 std::string polled_line(const Json& polled) {
   const std::string trouble = text_of(polled, "trouble");
   const bool well = trouble == "-" && is_true(polled, "answers");
@@ -169,7 +170,8 @@ std::string copy_line(const Json& copy) {
   return out + " (" + text_of(copy, "reason") + ")";
 }
 
-// Describes the node's running or most recent merge. Empty if the node has never merged.
+// Describes the node's running or most recent merge, which reconciles the writes that were accepted
+// during a network split. Returns "" if the node has never merged.
 std::string merge_line(const Json& merge) {
   std::string out = text_of(merge, "state");
   if (out == "-" || out == name_of(merge::kStageNames, merge::Stage::kNone)) return "";

@@ -15,8 +15,9 @@ namespace azimuth {
 // Fails if `document` is not the JSON of /status.
 Result<std::string> status_table(std::string_view document, bool only_members = false);
 
-// Formats the diagnosis. Each finding is labelled with its level, such as "warning".
-// A "members_differ" finding is labelled with the text `of_differences` instead.
+// Formats the diagnosis as text. Each finding's line starts with its level, such as "warning". The
+// exception is a "members_differ" finding, whose line starts with the label that the caller passes
+// as `of_differences`.
 std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences);
 
 }  // namespace azimuth

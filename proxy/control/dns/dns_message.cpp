@@ -16,11 +16,12 @@ namespace {
 constexpr unsigned kDnsResponse = 0x8000, kDnsOpcode = 0x7800, kDnsAuthoritative = 0x0400,
                    kDnsTruncated = 0x0200, kDnsRecursionDesired = 0x0100,
                    kDnsCheckingDisabled = 0x0010;
-constexpr unsigned kDnssecOk = 0x8000;  // in the TTL of an OPT record
+// The "DNSSEC OK" flag, which EDNS stores in the TTL field of the OPT record.
+constexpr unsigned kDnssecOk = 0x8000;
 constexpr unsigned kSubnetOption = 8;
 constexpr unsigned kPointerToQuestion = 0xC000 | NS_HFIXEDSZ;
 
-// Nearly everything in a message is a big-endian 16-bit word.
+// Reads the big-endian 16-bit word at offset `at`. Most fields of a DNS message have this form.
 std::uint16_t dns_word(std::string_view bytes, std::size_t at) {
   return static_cast<std::uint16_t>(static_cast<unsigned char>(bytes[at]) << 8U |
                                     static_cast<unsigned char>(bytes[at + 1]));
@@ -143,7 +144,8 @@ DnsRecord srv_record(const std::string& name, std::uint16_t priority, std::uint1
 DnsRecord soa_record(const std::string& name, const std::string& server,
                      std::uint32_t negative_ttl_s) {
   std::string data = dns_name(server) + dns_name("hostmaster." + name);
-  // Serial, refresh, retry and expiry matter only to secondary servers, and there are none.
+  // The first four values (serial, refresh, retry and expiry) are arbitrary constants. Only
+  // secondary name servers use them, and this zone has none.
   for (const std::uint32_t value : {1U, 3600U, 600U, 86400U, negative_ttl_s})
     data += dns_long(value);
   return {name, DnsType::kSoa, data};

@@ -52,7 +52,8 @@ struct DnsQuery {
 // shorter than a DNS header.
 std::optional<DnsQuery> parse_dns_query(std::string_view packet);
 
-// Names that are passed to the functions below must be valid.
+// One resource record. The functions below that build or encode records require valid domain names,
+// and fail an assertion otherwise.
 struct DnsRecord {
   std::string name;
   DnsType type;

@@ -1,9 +1,10 @@
 // The UDP and TCP sockets of the DNS listener. A callback parses and answers the queries.
 //
 // Invariants: each loop iteration answers a bounded number of queries, so that a flood cannot delay
-// lease renewals. A TCP connection buffers at most one query and one response, and times out after
-// kDnsIdleMsMax. At kDnsConnectionsMax, a new connection evicts the oldest. Owned by the thread of
-// its loop, which must run once more after the server is destroyed.
+// the cluster's lease renewals, which run on the same loop. A TCP connection buffers at most one
+// query and one response, and times out after kDnsIdleMsMax. At kDnsConnectionsMax, a new
+// connection evicts the oldest. Owned by the thread of its loop, which must run once more after the
+// server is destroyed.
 #pragma once
 
 #include <uv.h>
@@ -24,7 +25,7 @@ namespace azimuth {
 
 class DnsServer {
  public:
-  // Returns the response, or an empty string for none.
+  // Answers one query. Returns the encoded response, or an empty string if nothing should be sent.
   using Handler =
       std::function<std::string(std::string_view query, const SocketAddress& sender, DnsTransport)>;
 
@@ -32,7 +33,7 @@ class DnsServer {
 
   // Opens both sockets. Call it once, at start-up, because it may block on a host name lookup.
   Outcome listen(const Endpoint& endpoint);
-  // Closes connections that are overdue. Call it about once a second.
+  // Closes TCP connections whose idle timeout has expired. Call it about once a second.
   void on_tick();
 
  private:
@@ -47,8 +48,8 @@ class DnsServer {
   static void on_datagrams(void* owner, int status, int events);
   void on_accept(int fd);
   static void on_connection(void* owner, int status, int events);
-  // answer_datagram() returns false if no datagram is waiting. The other two return false if the
-  // connection must be closed.
+  // answer_datagram() returns false if no datagram is waiting. read_query() and write_response()
+  // return false if the connection must be closed.
   bool answer_datagram();
   bool read_query(Connection& connection);
   static bool write_response(Connection& connection);

@@ -59,7 +59,8 @@ class DnsLookup {
       find_near_zone(asker);
       rotation_ = rotation;
       labels ? answer_below(*labels) : answer_apex();
-      // The SOA tells resolvers for how long to remember that there is no such record.
+      // An empty answer carries the SOA record, which tells resolvers how long they may cache the
+      // negative result.
       if (answer_.answers.empty() && answer_.code != DnsCode::kServFail) {
         answer_.authorities.push_back(soa(apex_));
       }
@@ -70,8 +71,9 @@ class DnsLookup {
  private:
   using Nodes = std::vector<const DirectoryEntry*>;
 
-  // Guesses the client's zone. Each zone has its own subnets, so pick the zone of the node whose IP
-  // address shares the longest prefix with the client's. This node wins a tie.
+  // Guesses the client's availability zone, and stores it in near_zone_. The guess assumes that
+  // each zone has its own subnets, and picks the zone of the node whose IP address shares the
+  // longest prefix with the client's. In a tie, the local node's zone is preferred.
   void find_near_zone(const DnsSubnet& asker) {
     near_zone_ = nodes_.front()->zone;
     int best = 0;
@@ -125,10 +127,12 @@ class DnsLookup {
     for (const DirectoryEntry* node : nodes) answer_addresses(*node, data_service(*node));
   }
 
-  // Answers SRV with the first of `services` that each node has.
+  // If the query asks for SRV, adds one SRV record per node. `services` is in order of preference,
+  // and each record has the port of the first service that its node offers.
   void answer_services(const Nodes& nodes, std::initializer_list<Service> services) {
-    // If no node seems to serve, this node may just be cut off from the others. Unlike an empty
-    // answer, SERVFAIL makes the resolver try another name server.
+    // If no node appears to serve clients, the cause may be that this node is cut off from the
+    // others. So answer SERVFAIL, which makes the resolver try another name server. An empty answer
+    // would be taken as final.
     if (nodes.empty()) answer_.code = DnsCode::kServFail;
     if (query_.type != DnsType::kSrv) return;
     for (const DirectoryEntry* node : nodes) {

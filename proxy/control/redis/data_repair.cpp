@@ -51,7 +51,8 @@ Outcome check_no_writer(const fs::path& path) {
   const auto kind = static_cast<std::uint32_t>(disk.f_type);
   if (kind == NFS_SUPER_MAGIC || kind == CIFS_SUPER_MAGIC || kind == SMB2_SUPER_MAGIC)
     return Done{};
-  // The kernel signals a broken lease with SIGIO by default, which would kill this process.
+  // If another process opens the file for writing while we hold the lease, the kernel sends us a
+  // signal. The default, SIGIO, would kill this process, so ask for SIGURG, which is ignored.
   ::fcntl(file.fd, F_SETSIG, SIGURG);
   if (::fcntl(file.fd, F_SETLEASE, F_RDLCK) == 0 || errno != EAGAIN) return Done{};
   return system_fault("another process writes to " + printable(path.string()));
@@ -75,8 +76,9 @@ Result<std::uint64_t> trim_file(const fs::path& path, bool drops_writes,
   if (kept == bytes) return kept;
   if (::ftruncate(file.fd, static_cast<off_t>(kept)) != 0) return repair_fault("shorten", path);
   trimmed.push_back({path, kept, bytes - kept});
-  // Restore the modification time, which is used to decide whether the AOF or the snapshot is
-  // newer.
+  // Truncating has updated the file's modification time, so restore the old one.
+  // must_load_snapshot() compares modification times to decide whether the AOF or the snapshot has
+  // the newer data.
   const timespec times[] = {found.st_atim, found.st_mtim};
   ::futimens(file.fd, times);
   if (::fsync(file.fd) != 0) return repair_fault("sync", path);
@@ -159,9 +161,10 @@ Result<std::string> move_aside(const RedisConf& conf, unsigned failed_loads, boo
 
 }  // namespace
 
-// Trims the last non-empty file of the AOF. An empty file may follow the torn one, because a
-// rewrite opens a new file before the previous one is synced. A torn file that is followed by later
-// writes is left alone, because trimming it would let Redis load data with a gap.
+// A multi-part AOF is trimmed in its last non-empty file. That need not be the last file, because a
+// rewrite opens a new, empty file before the previous one is synced. Earlier files are left alone
+// even if they end in an incomplete write. Trimming one of them would let Redis load a history with
+// writes missing from the middle.
 Outcome trim_aof(const DataPaths& data, bool drops_writes, std::vector<TrimmedFile>& trimmed) {
   if (::access(data.single_aof.c_str(), F_OK) == 0) {
     if (auto left = trim_file(data.single_aof, drops_writes, trimmed); !left.ok())
@@ -206,8 +209,9 @@ void DataRepair::on_end(const RedisConf& conf) {
     std::string head;
     return read_start(file, kHead.size(), head) && head == kHead;
   };
-  // The first blames_files() call needs no disk access. It rules out an ordinary crash, so that the
-  // failover does not wait for the file checks.
+  // blames_files() is called twice on purpose. The first call looks only at Redis's log, and rules
+  // out an ordinary crash without disk access that would delay the failover. The second call also
+  // considers whether a file is in Valkey's format, which Redis wrongly reports as damage.
   const DataPaths data = data_paths(conf);
   const bool blamed = evidence_.blames_files(false) && !paths_to_move(data).empty() &&
                       evidence_.blames_files(std::ranges::any_of(data_files(data), is_valkeys));

@@ -24,26 +24,28 @@ struct TrimmedFile {
   std::uint64_t kept_bytes = 0, cut_bytes = 0;
 };
 
-// Cuts the torn end off the AOF, if there is one. Adds each file that it shortens to `trimmed`.
-// Refuses a file that a process has open for writing. See aof_bytes_to_keep() for the meaning of
-// `drops_writes`.
+// Cuts an incomplete last write off the AOF, and adds each shortened file to `trimmed`. Fails if
+// some process has the file open for writing. `drops_writes` corresponds to Redis's
+// aof-load-truncated: if it is false, only trailing zero bytes are cut.
 Outcome trim_aof(const DataPaths& data, bool drops_writes, std::vector<TrimmedFile>& trimmed);
 
-// Returns a warning for each "damaged-N" folder, to which damaged files were moved.
+// Returns a warning for each "damaged-N" folder in Redis's data directory. These are the folders to
+// which DataRepair::set_aside() moves damaged files.
 Findings aside_findings(const RedisConf& conf);
 
 // Tracks whether a supervised Redis fails to load its files, and repairs them between starts. Pass
 // each method the `conf` with which Redis was last started.
 class DataRepair {
  public:
-  // Truncates a torn AOF if `loads_aof` says that this start will load it. The caller must hold the
-  // lock on Redis's files.
+  // Call before each start of Redis, while holding the lock on Redis's files. `loads_aof` says
+  // whether Redis will load its AOF at this start. If so, an incomplete last write is cut off
+  // first.
   void before_start(const RedisConf& conf, bool loads_aof);
   void on_log(std::string_view lines);
   void on_loaded();
   // Call once when Redis has exited, after passing its remaining log to on_log().
   void on_end(const RedisConf& conf);
-  // Whether the last process that ended could not load its files.
+  // Returns true if Redis's most recent exit was caused by data files that it could not load.
   bool is_damaged() const { return failed_loads_ > 0; }
   // Tries to move the damaged files to a "damaged-N" folder, and returns true on success. Call only
   // on a cluster member, right after on_end(), while holding the lock on Redis's files.

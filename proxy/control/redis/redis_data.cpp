@@ -21,13 +21,14 @@ namespace {
 namespace fs = std::filesystem;
 
 struct AofFiles {
-  std::filesystem::path path;  // a directory from Redis 7 on
+  std::filesystem::path path;  // a file in Redis 6, and a directory from Redis 7 on
   std::filesystem::file_time_type appended;
   std::uintmax_t bytes = 0;
 };
 
-// Returns nullopt if there is no complete AOF. Until the first rewrite finishes, Redis 7 has no
-// manifest, and Redis 6 has an empty file.
+// Returns the AOF's path, modification time and size, or nullopt if there is no complete AOF. An
+// AOF is incomplete until its first rewrite finishes. In that state Redis 7 has no manifest yet,
+// and Redis 6 has an empty file.
 std::optional<AofFiles> find_aof(const RedisConf& conf) {
   const DataPaths data = data_paths(conf);
   std::error_code error;
@@ -39,7 +40,8 @@ std::optional<AofFiles> find_aof(const RedisConf& conf) {
     if (bytes == 0 || error) return std::nullopt;
     return AofFiles{data.single_aof, fs::last_write_time(data.single_aof, error), bytes};
   }
-  // An unfinished first rewrite leaves "temp-" files, which Redis does not load.
+  // Count only the files that start with the AOF's name. This skips the "temp-" files left by an
+  // unfinished first rewrite, which Redis does not load.
   for (const fs::directory_entry& part : fs::directory_iterator(parts, error)) {
     if (part.path().filename().string().starts_with(name)) {
       aof.appended = std::max(aof.appended, part.last_write_time(error));
@@ -117,13 +119,15 @@ LastSave last_save(std::string_view replies) {
   const auto is = [replies](std::string_view key, std::string_view value) {
     return info_value(replies, key) == value;
   };
-  // After an interrupted full resync, a replica has no valid replication offset and reports 1.
+  // A snapshot at exit is useful only for a replica with a valid replication offset. After an
+  // interrupted full resync a replica has none, which it reports as slave_repl_offset:1.
   const bool placed = is("role", "slave") && is("loading", "0") &&
                       is("master_sync_in_progress", "0") && !is("slave_repl_offset", "1");
   if (!placed || !has("\nsave\r\n$") || has("nosave")) return LastSave::kNone;
   if (!has("\nsave\r\n$0\r\n")) return LastSave::kByItself;
-  // Do not request a save during a BGSAVE. If Redis refused the request, the BGSAVE's older
-  // snapshot would be mistaken for the final one.
+  // Do not plan a SHUTDOWN SAVE while a BGSAVE is running. Azimuth concludes that the final save
+  // succeeded if the snapshot file changes during the shutdown. If Redis refused SHUTDOWN SAVE, the
+  // older snapshot from the BGSAVE would therefore be mistaken for the final one.
   const bool asks = is("aof_enabled", "1") && is("rdb_bgsave_in_progress", "0");
   return asks ? LastSave::kOnRequest : LastSave::kNone;
 }

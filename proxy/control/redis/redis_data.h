@@ -14,35 +14,41 @@
 
 namespace azimuth {
 
-// Calls read_redis_command(), and reads the configuration files that it needs from disk.
+// Parses the words of redis.command with read_redis_command(). Configuration files that the command
+// names or includes are read from disk.
 Result<RedisCommand> load_redis_command(const std::vector<std::string>& words);
 
-// Whether Redis's writes reach an AOF that a start would load.
+// Whether Redis is appending its writes to a complete AOF, from which it could restart.
 enum class AofUse : std::uint8_t { kUnknown, kOn, kOff };
 
 // Derives the AOF's state from a reply to INFO persistence. Returns kUnknown while Redis is
-// loading, and while a rewrite is pending or has failed. That rewrite might be the first one,
-// before which there is no usable AOF.
+// loading, and while a rewrite is pending or has failed. The rewrite might be the initial one that
+// creates the AOF, and in that case no usable AOF exists yet.
 AofUse aof_use(std::string_view info);
 
 // Returns whether Redis must start with `appendonly no`, because its latest data is in the
 // snapshot. `last` says whether the previous Redis process wrote an AOF.
 //
-// If `last` is kOff, an AOF older than the snapshot is renamed to NAME.outdated. If `last` is kOn
-// and `conf` disables an AOF that holds the latest writes, the call fails, unless `save` is "".
+// If the previous process wrote no AOF (kOff) and `conf` enables it, a leftover AOF that is older
+// than the snapshot is renamed to NAME.outdated.
+//
+// If the previous process wrote an AOF (kOn) that is newer than the snapshot, and `conf` disables
+// it, the call fails because the latest writes would be lost. The exception is a `conf` that also
+// has `save ""`, and so asks for no persistence at all.
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last);
 
 // Fails if `conf` makes Redis save to a folder that this process cannot write to. Such a Redis
 // would start normally, but lose its data when it stops.
 Outcome check_can_save(const RedisConf& conf);
 
-// Whether a replica saves a snapshot at exit: not at all, by itself, or only on SHUTDOWN SAVE. That
-// snapshot allows a partial resync after the restart.
+// How a replica comes to save a snapshot when it exits. It saves none (kNone), saves on SIGTERM
+// (kByItself), or saves only if azimuth sends SHUTDOWN SAVE (kOnRequest). Unlike an AOF, the
+// snapshot stores the replication id and offset, so it allows a partial resync after the restart.
 enum class LastSave : std::uint8_t { kNone, kByItself, kOnRequest };
 
 // Derives LastSave from the replies to CONFIG GET save, CONFIG GET shutdown-on-sigterm and INFO.
-// Returns kNone for a primary, which will probably be the primary again, and can resume as soon as
-// it has loaded its AOF.
+// Returns kNone for a primary. A primary needs no snapshot for a resync, because it will probably
+// be the primary again after the restart, and can resume as soon as it has loaded its AOF.
 LastSave last_save(std::string_view replies);
 
 // The signatures (size and modification time) of the data files. A missing file has an empty

@@ -15,14 +15,17 @@
 namespace azimuth {
 namespace {
 
-constexpr size_t kArrayElementsMax = 65536;            // COMMAND of Redis 7.0 has 240 entries
+// The limit on an array in a reply. It leaves ample room: the reply to COMMAND has 240 entries in
+// Redis 7.0.
+constexpr size_t kArrayElementsMax = 65536;
 constexpr size_t kKeySpecsAt = 8, kSubcommandsAt = 9;  // indexes in a COMMAND entry (Redis 7.0+)
 // A placeholder run_id for a Redis that reports none, for example because an ACL forbids INFO.
 constexpr std::string_view kNameless = "nameless";
 constexpr Duration kLoginAgainAfter = seconds(2);
 constexpr uint64_t kNamePollMs = 100;
-// The minimum time between two forced reconnects of the RedisWatch. The watch does its own DNS
-// lookup, which may still return the old address.
+// The minimum time between two reconnects that MovingRedis forces on the RedisWatch. The watch does
+// its own DNS lookup, which may still return the old address. Without this pause it would then be
+// made to reconnect over and over.
 constexpr Duration kWatchStays = seconds(2);
 
 int small_int(const ParsedReply& reply) {
@@ -160,12 +163,14 @@ void RedisWatch::on_connected() {
 
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
-    // Do not resend a pending COMMAND after reconnecting. Its reply would be unreadable again.
+    // If a reply to COMMAND was pending, it would be just as unreadable on the next connection.
+    // Clearing the flag keeps drop_connection() from scheduling COMMAND again.
     commands_due_ = false;
     return lost(reason);
   }
   if (error == -ECONNREFUSED) silent_since_ms_ = 0;  // a refusal shows that the host is up
-  // REDIS: a TLS port resets a connection that sends plain text.
+  // REDIS: a TLS port resets a connection that sends plain text. So a reset from a server that has
+  // never sent us a byte suggests that redis.tls should be set.
   const bool may_want_tls = error == -ECONNRESET && !ever_heard_ && !tls_.context;
   replace(std::string(reason) + (may_want_tls ? "; if this is a TLS port, set redis.tls" : ""));
 }
@@ -184,8 +189,10 @@ void RedisWatch::lost(std::string_view reason) {
 
 // Detects a dead host by its silence at the TCP level. A host that loses power or its network sends
 // no reset, so connections to it would hang for many minutes. A busy or stopped Redis is not
-// silent, because its kernel still answers. The test needs a nearly idle connection, such as this
-// one. A busy connection can fill a live host's buffers, and the host then drops packets silently.
+// silent, because its kernel still answers.
+//
+// The test is made on the watch's connection because that one is nearly idle. A connection with
+// heavy traffic can fill the buffers of a live host, which then drops packets and looks dead.
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
   if (remote_fd_ >= 0) {  // without a connection, silent_since_ms_ keeps its last value
@@ -197,7 +204,8 @@ uint64_t RedisWatch::machine_silent_ms() {
   }
   const uint64_t silent_ms = silent_since_ms_ == 0 ? 0 : now_ms - silent_since_ms_;
   if (silent_ms == 0 || !client_.connected()) return silent_ms;
-  // Only this connection may be broken. Reconnect to find out before reporting the host as silent.
+  // The host may be fine, with just this one connection broken. So reconnect first. A later call
+  // reports the silence if the host does not answer the new attempt either.
   lost("its machine has not answered for " + std::to_string(silent_ms) + " ms");
   return 0;
 }
@@ -275,8 +283,9 @@ void RedisWatch::ask_commands() {
 void RedisWatch::ask_clients() {
   if (!hooks_.on_direct_clients || now() < list_clients_at_) return;
   if (probe_.loading() || probe_.state().refusal != RedisRefusal::kNone) return;
-  // Schedule the longest pause first. It applies if Redis refuses CLIENT LIST or the reply is too
-  // large. A good reply shortens the pause below.
+  // Schedule the next CLIENT LIST after the longest possible pause. That pause stays in force if
+  // Redis refuses the command or the reply is too large. After a good reply, the callback below
+  // replaces it with a pause that fits the reply's size.
   list_clients_at_ = now() + pause_after_list(kReplyBytesMax);
   std::optional<std::set<std::string>> own = own_connections_to(found_);
   if (!own) return;

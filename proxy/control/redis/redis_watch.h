@@ -47,7 +47,8 @@ class RedisWatch {
     // Receives the clients that connect to Redis directly, bypassing azimuth. If unset, CLIENT LIST
     // is not sent.
     std::function<void(DirectClients)> on_direct_clients;
-    // Receives the replies to config::startup_questions(). If unset, those commands are not sent.
+    // Receives the replies to config::startup_questions(), which are read-only commands that show
+    // how Redis was started. If this hook is unset, those commands are not sent.
     std::function<void(const std::vector<ParsedReply>&)> on_startup = {};
     // Called after each probe with the number of further connections that `maxclients` allows, or
     // UINT32_MAX if that is unknown.
@@ -72,9 +73,9 @@ class RedisWatch {
   const std::optional<RedisUsage>& usage() const { return usage_; }
   // The error with which Redis rejected azimuth's own login, or "" if there was none.
   const std::string& login_error() const { return client_.login_error(); }
-  // Returns for how long Redis's host has been silent at the TCP level, both on the last connection
-  // and to attempts to reconnect. Returns 0 if the host answers or its state is unknown. Call about
-  // once a second.
+  // Returns the number of milliseconds for which Redis's host has sent no TCP packet, neither on
+  // the last connection nor in answer to attempts to reconnect. Returns 0 if the host answers or
+  // its state is unknown. Call about once a second.
   uint64_t machine_silent_ms();
   // Call after deciding that Redis's host is dead. Disconnects, and resets machine_silent_ms().
   void give_up_machine(std::string_view reason);
@@ -97,7 +98,8 @@ class RedisWatch {
   void ask_commands();
   void ask_clients();
   void lost(std::string_view reason);
-  // Drops the connection like lost(), but Redis still counts as up if the reconnect succeeds.
+  // Drops the connection so that a new one is made. Unlike lost(), this does not report Redis as
+  // down, provided that the reconnect succeeds.
   void replace(std::string_view reason);
   void drop_connection();
 
@@ -119,7 +121,8 @@ class RedisWatch {
   bool ever_heard_ = false;
   bool answered_ = false;
   bool commands_due_ = false;  // COMMAND has been sent, and not answered
-  // The run_id of the Redis that we last asked for its commands. Clear it to ask again.
+  // The run_id of the Redis process to which COMMAND was last sent. Clearing this field causes
+  // COMMAND to be sent again after the next probe.
   std::string commands_of_;
   std::string modules_;  // the Modules section of the last INFO
   std::vector<ParsedReply> startup_;

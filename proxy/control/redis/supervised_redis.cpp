@@ -43,8 +43,9 @@ constexpr Duration kFormerRedisEndsWithin = seconds(60);
 constexpr Duration kRedisSteadyAfter = seconds(10);
 // SIGTERM is repeated at this interval, because Redis ignores it if it cannot save at that moment.
 constexpr Duration kAskToEndEvery = seconds(2);
-// The time limit for a save that azimuth requests at shutdown. An operator who set `save ""` has
-// not allowed for a long save in the service's stop timeout.
+// The time limit for the SHUTDOWN SAVE that azimuth sends to a Redis configured with `save ""`. The
+// operator of such a Redis expects no save at exit, so the service's stop timeout may be too short
+// for a long one.
 constexpr Duration kRequestedSaveWithin = seconds(20);
 constexpr std::uint32_t kRefusalWaitMs = 500;
 constexpr std::uint32_t kLastLookWaitMs = 1000;
@@ -65,8 +66,9 @@ std::string log_file(const RedisConf& conf) {
   return data_directory(conf) / value_in(conf, "logfile");
 }
 
-// Redis logs a rejected directive as ">>> 'name values'". Returns true if the partial `line` has
-// reached the values, which must not be logged because they may hold a password.
+// When Redis rejects a directive, it logs the directive as ">>> 'name values'". `line` is the part
+// of a log line that has been read so far. Returns true if the values come next. The caller must
+// keep them out of azimuth's log, because they may hold a password.
 bool ends_before_values(std::string_view line) {
   return line.ends_with(' ') && line.find(">>> '") != line.npos;
 }
@@ -96,8 +98,8 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
     }
   }
   plan.member = settings.cluster.has_value();
-  // A member waits longer before restarting Redis, so that loading the data does not compete with
-  // the failover.
+  // A cluster member waits longer than a standalone node before it restarts a dead Redis, so that
+  // loading the data does not compete with the failover.
   redis->backoff_ = Backoff(milliseconds(plan.member ? 500 : 100), seconds(10));
   plan.supervisor_password = password_hash(random_bytes(32));
   if (Outcome read = redis->read_command(); !read.ok()) return read.error();
@@ -145,16 +147,20 @@ bool SupervisedRedis::has_left() const {
   return plan_.member && ::access(files_->path_of(kLeftInDataDir).c_str(), F_OK) == 0;
 }
 
-// After `azimuth leave`, write_conf() calls this to reuse the existing redis.conf (`found`).
+// Prepares a start of Redis after `azimuth leave`. From then on redis.conf is no longer generated,
+// and the existing file is reused. `found` is that file's parsed content.
 Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
-  // Without redis.conf, Redis could start empty, and as a primary it would wipe its replicas.
+  // Refuse to start if redis.conf is missing. Redis could otherwise start without its data, and as
+  // an empty primary it would wipe its replicas.
   if (found.empty()) {
     return system_fault("this node has left its cluster, and " + plan_.directory +
                         " no longer holds its Redis: disable azimuth, or delete the file `" +
                         saved::kLeft.name + "` to start anew");
   }
-  // If `azimuth leave` did not rewrite redis.conf, the file may lack the cluster's ACL users.
-  // In that case, take the users from the cluster's configuration, which is saved in data_dir.
+  // `azimuth leave` normally rewrites redis.conf. It has not done so if the file still has a
+  // member's directive that blocks writes (the fence), and is no newer than the file `left`. The
+  // ACL users in redis.conf may then be outdated, so take them from the cluster's configuration in
+  // data_dir.
   std::error_code ignored;
   const auto time_of = [&](const SavedFile& file) {
     return std::filesystem::last_write_time(files_->path_of(file), ignored);
@@ -170,9 +176,12 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
   return conf_ == found ? Done{} : files_->replace(kRedisConfFile, conf_text(conf_));
 }
 
-// Writes redis.conf for the next start, and then planned.conf, which is used to detect the
-// operator's edits. In this order, a crash between the two writes only causes an edit to be applied
-// again.
+// Writes two files for the next start. redis.conf is what Redis reads, and includes the changes
+// that CONFIG REWRITE has saved. planned.conf is the configuration without those changes, and a
+// later start compares with it to detect the operator's edits.
+//
+// planned.conf is written last on purpose. After a crash between the two writes, an edit is then
+// applied a second time instead of being lost.
 Outcome SupervisedRedis::write_conf() {
   const auto load = [this](const SavedFile& file) -> Result<RedisConf> {
     const Result<std::string> text = files_->load_bytes(file);
@@ -188,7 +197,8 @@ Outcome SupervisedRedis::write_conf() {
   if (child_.pid() == 0 && !plan_.working_directory.empty()) {
     if (Outcome writable = check_can_save(conf_); !writable.ok()) return writable;
   }
-  // A member does not track unchanged users. It must restart with the users exactly as CONFIG
+  // Only a node without a cluster records which ACL users are unchanged, in order to restart them
+  // from the operator's original lines. A member must restart with the users exactly as CONFIG
   // REWRITE wrote them, or it would mistake the difference for an edit by the operator.
   awaits_users_ = !plan_.member;
   const DataSignatures data = data_signatures(conf_);
@@ -199,15 +209,17 @@ Outcome SupervisedRedis::write_conf() {
   const Result<bool> snapshot = parked_ ? has_aof(conf_) : must_load_snapshot(conf_, last);
   if (!snapshot.ok()) return snapshot.error();
   awaits_aof_ = *snapshot;
-  // Skip unchanged files, so that Redis can start on a full disk. Outside a cluster the files
-  // change at each start of azimuth, because it generates a new password for its own login.
+  // Write a file only if its content has changed, so that Redis can start on a full disk. Outside a
+  // cluster, this helps only when Redis alone restarts. Each start of azimuth generates a new
+  // password for its own login there, which changes both files.
   Outcome written = has_conf() ? Done{} : files_->replace(kRedisConfFile, conf_text(conf_));
   if (written.ok()) (void)files_->remove(kUnchangedConfFile);
   if (written.ok() && planned != *before)
     written = files_->replace(kPlannedConfFile, conf_text(planned));
   if (!written.ok()) return written;
-  // A parked start (health/redis/parked.h) leaves aof.off alone, because the AOF stays valid until
-  // Redis has loaded the snapshot.
+  // Record in the file aof.off whether the AOF will miss writes after this start. Skip that for a
+  // "parked" start, in which Redis loads the snapshot from its last orderly stop
+  // (health/redis/parked.h). The existing AOF then stays valid until Redis has loaded the snapshot.
   if (!parked_) note_aof(has_aof(conf_) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
   return Done{};
 }
@@ -246,7 +258,9 @@ std::string SupervisedRedis::logged_to_file() const {
 // If Redis refused to start because of an ACL rule, removes that rule from redis.conf and returns
 // true.
 bool SupervisedRedis::drop_refused_rules() {
-  if (!has_conf()) return false;  // Redis has rewritten redis.conf, so it did start
+  // If redis.conf differs from what azimuth wrote, Redis has run CONFIG REWRITE. So it started
+  // successfully, and no rule was refused.
+  if (!has_conf()) return false;
   const std::string log = joined(last_lines_, "") + logged_to_file();
   const auto dropped = drop_refused_rule(conf_, planned_conf(command_.conf, plan_), log);
   for (const auto& [user, rule, closes] : dropped) {
@@ -255,15 +269,17 @@ bool SupervisedRedis::drop_refused_rules() {
   return !dropped.empty() && files_->replace(kRedisConfFile, conf_text(conf_)).ok();
 }
 
-// If Redis exited after starting from its shutdown snapshot, that snapshot may be damaged. Deletes
-// last.save, so that the next start loads the AOF instead. Returns true if it did so.
+// If Redis exited after starting from the snapshot of its last shutdown, that snapshot may be
+// damaged. In that case, deletes the file last.save, which vouches for the snapshot, so that the
+// next start loads the AOF instead. Returns true if the file was deleted.
 bool SupervisedRedis::drop_last_save(const Child::End& end) const {
   return parked_ && awaits_aof_ && end.signal != SIGKILL &&
          ::unlink(files_->path_of(kLastSaveFile).c_str()) == 0;
 }
 
-// Tries to remove the cause of Redis's exit, and returns true if it changed something for the next
-// start. Otherwise lets `repair_` check whether damaged files were the cause.
+// Called after Redis has exited. Tries two remedies: dropping an ACL rule that Redis refused, and
+// falling back from the shutdown snapshot to the AOF. Returns true if one of them was applied.
+// Otherwise lets `repair_` check whether damaged files caused the exit, and returns false.
 bool SupervisedRedis::prepare_retry(const Child::End& end) {
   if ((end.exit_code != 0 && drop_refused_rules()) || drop_last_save(end)) return true;
   repair_.on_log(logged_to_file());
@@ -399,8 +415,9 @@ void SupervisedRedis::on_end(const Child::End& end, bool has_primary) {
   restart_later(end, !prepare_retry(end) && has_primary);
 }
 
-// Schedules the next start. Damaged files are moved aside now rather than at that start, because an
-// operator might repair them in between.
+// Schedules the next start of Redis. Damaged data files are moved aside right now, while they are
+// known to be damaged. By the time of the next start an operator might have repaired them, and good
+// files would be moved.
 void SupervisedRedis::restart_later(const Child::End& end, bool has_primary) {
   if (repair_.is_damaged() && plan_.member) {
     const OwnedFd lock(lock_redis_files(plan_.directory));
@@ -479,8 +496,10 @@ void SupervisedRedis::take_last_look(std::string login) {
   login_ = std::move(login);
 }
 
-// Sends SHUTDOWN SAVE if needed, and returns true if Redis does not refuse it. Redis flushes its
-// AOF before it saves. While it is writing its first AOF, it refuses immediately.
+// Sends SHUTDOWN SAVE if a final snapshot is wanted and Redis would not save one by itself. Returns
+// true if the command was sent and no error came back within kRefusalWaitMs. A short wait is
+// enough, because a Redis that is still writing its first AOF refuses immediately. The save may
+// safely be interrupted, because Redis flushes its AOF before it saves.
 bool SupervisedRedis::takes_save_request() const {
   if (last_save_ != LastSave::kOnRequest) return false;
   const std::string request =

@@ -1,13 +1,15 @@
 // Runs this node's redis-server (redis.command) as a child process, and manages its files and log.
 //
 // Invariants: Redis inherits a lock on redis.pid. No second Redis starts while that lock is held,
-// even after azimuth was killed. Redis gets SIGTERM when azimuth dies. It gets SIGKILL only if the
-// operator signals again, or during a save that only azimuth asked for.
+// even after azimuth was killed. Redis gets SIGTERM when azimuth dies. Redis gets SIGKILL in only
+// two cases: the operator sends a second signal during the shutdown, or a final save that azimuth
+// requested on its own initiative takes too long.
 //
 // A member's Redis may start "parked", that is, as a replica that keeps its replication offset but
-// has no primary yet (health/redis/parked.h). This requires the snapshot that the previous process
-// saved at exit, and that neither the snapshot nor the AOF has changed since. Owned by the main
-// thread.
+// has no primary yet (health/redis/parked.h). A parked start is possible only if the previous Redis
+// saved a snapshot at exit, and neither that snapshot nor the AOF has changed since.
+//
+// Owned by the main thread.
 #pragma once
 
 #include <cstdint>
@@ -32,11 +34,13 @@ namespace azimuth {
 class SupervisedRedis {
  public:
   // Opens Redis's directory and reads the user's configuration files. Requires
-  // runs_redis(settings). `stands_in` is true under `azimuth wrap`.
+  // runs_redis(settings). `stands_in` is true under `azimuth wrap`, where azimuth takes the place
+  // of a plain redis-server.
   static Result<std::unique_ptr<SupervisedRedis>> open(const Settings& settings, bool stands_in);
 
-  // Stores the user name and password of `redis` for later starts. Returns `redis` with the login
-  // that azimuth itself must use.
+  // Stores the operator's user name and password from `redis`, to configure Redis with at its next
+  // start. Returns a copy of `redis` with the login for azimuth's own connections, which may differ
+  // from the operator's.
   RedisSettings adopt(RedisSettings redis);
   // The Redis settings with the operator's login, as last passed to adopt().
   const RedisSettings& configured() const { return plan_.redis; }
@@ -54,8 +58,8 @@ class SupervisedRedis {
   // Call just before stop(). Asks Redis whether its AOF is on, and whether it will save at exit.
   // May block for a second. `login` is the encoded command that authenticates azimuth.
   void take_last_look(std::string login);
-  // Asks Redis to save and end, and waits for as long as that takes. Returns false if a further
-  // signal has cut that short.
+  // Asks Redis to save and exit, and waits for as long as that takes. If azimuth receives another
+  // SIGTERM or SIGINT during the wait, kills Redis and returns false.
   bool stop();
 
   // Redis's process id, or 0 while Redis is not running.
@@ -69,11 +73,14 @@ class SupervisedRedis {
   // turned on.
   bool awaits_aof() const { return awaits_aof_; }
   void on_aof_started() { awaits_aof_ = false; }
-  // Creates or removes the file aof.off, which tells the next start that the AOF lacks some writes.
+  // Records on disk whether the AOF is on, by creating the file aof.off for kOff and removing it
+  // for kOn. At the next start of Redis, that file shows that the AOF lacks some writes.
   void note_aof(AofUse use);
-  // These methods track which ACL users clients have changed, outside a cluster. After each start,
-  // awaits_users() is true until on_users() receives the reply to ACL LIST. Call note_change()
-  // before a client changes a user, because that reply may already include the change.
+  // On a node without a cluster, these methods track which ACL users have been changed by clients.
+  // After each start of Redis, awaits_users() is true until the caller passes the reply to ACL LIST
+  // to on_users(). That reply is taken as the users' original state. Call note_change() before a
+  // client changes a user. Otherwise a change that runs before ACL LIST would be taken for the
+  // original state.
   bool awaits_users() const { return awaits_users_; }
   void on_users(std::string_view list);
   void note_change(const std::vector<config::Name>& names);

@@ -13,7 +13,9 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kSupervisionTurnMs = 50;
-constexpr std::size_t kUserListBytesMax = 128 * kMiB;  // more than redis.conf may hold
+// The limit on the reply to ACL LIST. It exceeds the size limit of redis.conf, so that all users
+// from that file fit.
+constexpr std::size_t kUserListBytesMax = 128 * kMiB;
 constexpr Duration kLookAtAofEvery = milliseconds(250);
 constexpr Duration kStartAofEvery = seconds(5);
 
@@ -92,8 +94,9 @@ void Supervision::ask() {
   server_->poll();
 }
 
-// Returns the commands for the next poll. The AOF is turned on only after loading has finished, or
-// Redis would write an AOF with part of its data. While loading, Redis refuses the PING.
+// Returns the commands for the next poll. The command that turns the AOF on is included only after
+// an earlier poll has shown that Redis has finished loading. Otherwise Redis would write an AOF
+// with only part of its data. No poll succeeds during loading, because Redis then refuses the PING.
 std::vector<std::string> Supervision::questions() {
   using Words = std::vector<std::string_view>;
   std::vector<std::string> requests = {own_request(Words{"PING"}),

@@ -26,7 +26,7 @@ class Supervision {
  public:
   using TakeVerdict = std::function<void(const config::Verdict&)>;
 
-  // `redis` has started, and must outlive this object. `login` is azimuth's own login.
+  // `redis` must already be started, and must outlive this object. `login` is azimuth's own login.
   // `has_primary` returns whether there is a primary to resync from (see has_primary_to_copy()).
   Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login,
               std::function<bool()> has_primary);
@@ -36,8 +36,10 @@ class Supervision {
 
   void set_login(const RedisSettings& login);
   // Handles a client's ACL or CONFIG change on a node without a cluster. In a cluster, the leader
-  // does this (health/config/README.md). `epoch` is the topology's epoch. `take` is called once
-  // with the verdict before the timeout `within` expires, unless the node stops first.
+  // does this instead (health/config/README.md). `epoch` is the topology's epoch.
+  //
+  // `take` is called once with the verdict, at the latest when the timeout `within` expires. If the
+  // node stops before then, `take` is never called.
   void request(const config::Request& request, Duration within, std::uint64_t epoch,
                TakeVerdict take);
   // Sets requirepass in the running Redis, so that a new password needs no restart. Use only

@@ -44,7 +44,8 @@ bool CertificateWatch::replace(std::shared_ptr<const LinkCertificates> certifica
 void CertificateWatch::renew(const TlsContexts& fresh, const Settings& running,
                              const Settings& wanted) {
   for (size_t i = 0; i < std::min(running.listen.size(), wanted.listen.size()); ++i) {
-    // A listener whose address has changed needs a restart.
+    // Skip a listener whose address differs in the new settings. That change takes effect only at a
+    // restart, so the running listener keeps its certificate.
     if (running.listen[i].address != wanted.listen[i].address) continue;
     renew_if_both(tls_.listener(i), fresh.listener(i));
   }

@@ -1,7 +1,9 @@
-// The certificates that this node presents: their renewal, and the warnings before they expire.
+// Tracks the TLS certificates that this node presents. It installs renewed certificates, and warns
+// before they expire.
 //
-// Invariant: between two reloads, the log names a certificate once a day while its renewal is
-// overdue, and once more when it expires. Owned by the control thread.
+// Invariant: a certificate whose renewal is overdue is logged once a day, and once more when it
+// expires. A reload resets this schedule, so a warning may then be repeated sooner. Owned by the
+// control thread.
 #pragma once
 
 #include <cstdint>
@@ -19,8 +21,8 @@ namespace azimuth {
 
 class CertificateWatch {
  public:
-  // `certificates` are for the links between nodes. Here and in replace(), null means that the
-  // links use only the cluster key.
+  // `certificates` are for the links between nodes. Here and in replace(), a null pointer means
+  // that the links use no certificates, and are authenticated by the cluster key alone.
   CertificateWatch(std::shared_ptr<const LinkCertificates> certificates, TlsContexts tls)
       : certificates_(std::move(certificates)), tls_(std::move(tls)) {}
 
@@ -29,15 +31,17 @@ class CertificateWatch {
   bool replace(std::shared_ptr<const LinkCertificates> certificates);
   const std::shared_ptr<const LinkCertificates>& current() const { return certificates_; }
 
-  // Renews the TLS contexts for clients and Redis from `fresh`, which was loaded with the settings
-  // `wanted`. Never turns TLS on or off, so a context that is missing from `fresh` stays unchanged.
+  // Copies newly loaded certificates from `fresh` into the TLS contexts in use for clients and
+  // Redis. `wanted` holds the settings with which `fresh` was loaded, and `running` the settings in
+  // force. This never turns TLS on or off, so a context that is missing from `fresh` stays
+  // unchanged.
   void renew(const TlsContexts& fresh, const Settings& running, const Settings& wanted);
   std::vector<CertificateExpiry> expiries(const Settings& running) const;
 
   // One sentence for each certificate in use that has expired.
   std::vector<std::string> expired(const Settings& running) const;
 
-  // Whether the node has any TLS files to read again.
+  // Returns true if the node uses any TLS files, which a reload would have to read again.
   bool any() const;
   // Logs the warnings that are due. Call regularly.
   void warn_of_expiry(const Settings& running);

@@ -41,8 +41,8 @@ std::vector<WatchedSecret> secrets_of(const Settings& settings) {
   return all;
 }
 
-// Returns the signature of the secret's files. It uses ctime, which changes with the content, the
-// mode and the owner.
+// Returns a string that changes whenever one of the secret's files does. It uses ctime rather than
+// mtime, so that a change of permissions or owner is noticed too.
 std::string signature_of(const WatchedSecret& secret) {
   std::string signature;
   const auto add = [&signature](auto... numbers) {

@@ -3,8 +3,8 @@
 // counts as a change.
 //
 // Invariants: related files, such as a certificate and its key, count as one secret. A changed
-// secret is reported only once two checks in a row see the same signature, so that the writer can
-// finish. Owned by the control thread.
+// secret is reported only once two checks in a row see the same signature, so that a file is not
+// reloaded while it is still being written. Owned by the control thread.
 #pragma once
 
 #include <cstddef>
@@ -37,13 +37,13 @@ class FileWatch {
   // Records that all secrets were loaded successfully. `read` holds their signatures.
   void on_read(const FileSignatures& read);
   // Returns the secrets to reload because their files have changed. Every tenth call also returns
-  // the refused secrets, because a certificate that was not yet valid may be valid now. Call once a
-  // second.
+  // the secrets whose last reload failed (see set_fault()), even if their files are unchanged. For
+  // example, a certificate that was not yet valid may be valid by now. Call once a second.
   std::vector<WatchedSecret> look(const Settings& settings);
   // Records why the secret `name` was refused, and logs the reason if it is new. An empty `why`
   // means that the secret was accepted.
   void set_fault(const std::string& name, const std::string& why);
-  // One sentence for each secret that is refused at present.
+  // Returns one message for each secret whose latest reload has failed.
   std::vector<std::string> faults() const;
 
  private:

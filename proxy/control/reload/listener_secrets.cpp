@@ -17,7 +17,8 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kSecretsTurnMs = 50;
-// Redis rejects any argument above this size from a client that has not logged in yet.
+// A longer secret could not be sent with AUTH, because Redis rejects any argument above this size
+// from a client that has not logged in yet.
 constexpr std::size_t kListenerSecretBytesMax = kUnauthBulkBytesMax;
 // A command's timeout is password_refresh_ms, clamped to these bounds. The minimum allows for cloud
 // providers' tools, which take seconds to start.

@@ -25,12 +25,13 @@
 
 namespace azimuth {
 
-// The secret in a listener's password_file. Blocks on the disk.
+// Reads a listener's password_file and returns the password in it. This is blocking file I/O.
 Result<std::string> read_listener_secret(const std::string& path);
 
-// Whether azimuth's own connections use the login of the first listener that has one. Never true in
-// a cluster or if azimuth runs Redis, because azimuth then needs more permissions than an
-// application has.
+// Returns whether azimuth, lacking a Redis login of its own, uses a listener's login for its own
+// connections. It then takes the login of the first listener that has one. The result is always
+// false in a cluster and when azimuth runs Redis itself, because azimuth then needs more
+// permissions than an application's user has.
 bool borrows_login(const Settings& settings);
 
 // Every `listener` parameter is an index into Settings::listen. That listener must have a login.
@@ -43,13 +44,15 @@ class ListenerSecrets {
   void start(uv_loop_t* loop, const Settings& settings, OnSecret on_secret);
   // Applies reloaded settings, and schedules an immediate fetch of every secret.
   void reload(const Settings& settings);
-  // Kills the commands. The object must outlive the loop.
+  // Stops fetching, and kills any password_command that is still running. This object must outlive
+  // the event loop.
   void close();
 
   // Reports how Redis answered a login with version `number` of the secret. `refusal` is Redis's
   // error, or empty on success (see ListenerLogin::Report).
   void on_judged(std::size_t listener, std::uint32_t number, const std::string& refusal);
-  // Fetches the secret early, as soon as the backoff since the last fetch has passed.
+  // Moves the listener's next fetch forward, for example because Redis has rejected the secret. The
+  // fetch still waits until the backoff delay since the previous fetch has passed.
   void hurry(std::size_t listener);
 
   bool runs_command() const;
@@ -67,7 +70,9 @@ class ListenerSecrets {
     // `secret`. Each is empty after a success.
     std::string fault, refusal;
     std::uint64_t due_ms = 0, ended_ms = 0, deadline_ms = 0;
-    unsigned troubles = 0;  // counts consecutive failed or early fetches, for the backoff
+    // The number of consecutive fetches that failed or were requested by hurry(). The backoff delay
+    // grows with this number.
+    unsigned troubles = 0;
     bool hurried = false;
     Child child;
     std::optional<OwnedFd> output;  // the pipe from the command's stdout, while a fetch runs

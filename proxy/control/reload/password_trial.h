@@ -1,6 +1,6 @@
-// Tests a new redis.password against Redis before the node switches to it. The password file may be
-// half written, or updated before Redis was, while the old password still works. Owned by the
-// control thread.
+// Tests a new redis.password against Redis before the node switches to it. Switching at once could
+// break a login that still works, because the password file may be half written, or may have been
+// updated before Redis was given the new password. Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -22,9 +22,10 @@ class PasswordTrial {
   PasswordTrial(uv_loop_t* loop, const TlsContexts& tls, std::string password);
 
   const std::string& password() const { return access_.password; }
-  // Returns the verdict so far, and tries the login again unless the verdict is kTake. An
-  // unreachable server also gives kTake, because the old password is of no use there either. Call
-  // once a second.
+  // Returns the verdict so far: kOpen if there is no result yet, kRefused if Redis rejects the new
+  // password, or kTake if the node should switch to it. Until the verdict is kTake, each call tries
+  // the login again. An unreachable Redis also gives kTake, because there is then no working login
+  // to protect. Call once a second.
   Verdict poll(const RedisSettings& redis);
 
  private:

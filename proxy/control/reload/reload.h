@@ -1,5 +1,6 @@
-// Reads the settings file, at the start and at each reload, and the values that it refers to but
-// does not contain: the zone and the region (conf/outside_values.h), the password, and the users.
+// Reads the settings file, at start-up and at each reload. Also reads the values that the settings
+// take from other files or from the environment: the zone and the region (conf/outside_values.h),
+// the password, and the ACL users.
 //
 // Used by the thread that parses settings: the main thread at start-up, then the control thread.
 #pragma once
@@ -12,9 +13,9 @@
 
 namespace azimuth {
 
-// Reads at most kSettingsBytesMax + 1 bytes, so that parse_settings() can detect an oversized file.
-// A pipe or /dev/stdin is read once, and later calls return the cached text. Call only on the main
-// thread.
+// Returns the file's text. Reading stops one byte past kSettingsBytesMax, so that parse_settings()
+// can detect an oversized file. A pipe or /dev/stdin can be read only once, so its text is cached
+// for later calls. Call only on the main thread.
 Result<std::string> read_settings_file(const std::string& path);
 
 // Returns the machine's host name, from which the default node id is made.
@@ -26,8 +27,9 @@ void read_places(SettingsResult& result);
 // Like read_settings_file(), but fails unless `path` is a regular file, so it never blocks on a
 // pipe.
 Result<std::string> read_regular_file(const std::string& path);
-// Reads the password_file of [redis] and [source] into their `password` settings. The listeners'
-// password files are only checked. Errors are handled as in read_places().
+// Reads the password_file of [redis] and of [source] into their `password` settings. The listeners'
+// password files are checked for validity, but their contents are not stored. Failures are added to
+// result.errors. Does nothing if `result` already has errors.
 void read_password_file(SettingsResult& result);
 
 // --- cluster.users_dir. The meaning of its files: health/config/user_files.h

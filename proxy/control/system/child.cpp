@@ -18,8 +18,9 @@ namespace {
 
 constexpr int kEndingSignals[] = {SIGTERM, SIGINT, SIGHUP};
 
-// Sets up the forked child and executes `program`. Returns only on failure, with an errno. The
-// parent has threads, so this function may only make system calls.
+// Sets up the forked child and executes `program`. Returns only on failure, with an errno. This
+// function may only make system calls, because another thread of the parent may have held a lock,
+// such as malloc's, at the time of the fork.
 int become(const char* program, char* const* arguments, const Child::Options& options,
            pid_t parent) {
   ::setsid();
@@ -61,13 +62,14 @@ Outcome Child::start(std::vector<std::string> command, const Options& options) {
                       "cannot start " + printable(program) + ": " + std::strerror(error));
   };
 
-  // If this process inherited SIG_IGN for SIGCHLD, the kernel would discard the child's exit
-  // status.
+  // Reset SIGCHLD, in case this process was started with that signal ignored. The kernel would then
+  // discard the child's exit status.
   ::signal(SIGCHLD, SIG_DFL);
   int ends[2];
   if (::pipe2(ends, O_CLOEXEC) != 0) return failed(errno);
   const OwnedFd report(ends[0]);
-  const HeldSignals held;  // this process's handlers must not run in the child
+  // Block signals across fork(), so that this process's handlers cannot run in the child.
+  const HeldSignals held;
   const pid_t parent = ::getpid(), pid = ::fork();
   int error = errno;
   if (pid == 0) {

@@ -2,7 +2,8 @@
 //
 // Invariants: each child has its own session, so Ctrl-C reaches only the parent, which then stops
 // the child cleanly. A child inherits only the descriptors in Options. Use only on the main thread,
-// because the kernel sends the parent-death signal when the forking thread exits.
+// because the kernel sends a child its parent-death signal (PR_SET_PDEATHSIG) as soon as the thread
+// that forked it exits, even if the process lives on.
 #pragma once
 
 #include <csignal>
@@ -30,14 +31,15 @@ class Child {
   };
   struct End {
     int exit_code = 0, signal = 0;
-    // "ended with exit code 1" or "was ended by signal 9".
+    // Describes the exit for a message, as in "ended with exit code 1" or "was ended by signal 9".
     std::string text() const;
   };
 
-  // Looks the program up in PATH. Requires !running(). The error's code is kUnavailable if there is
-  // no such program.
+  // Starts `command`, whose first word is looked up in PATH. Requires !running(). If there is no
+  // such program, returns an error with the code kUnavailable.
   Outcome start(std::vector<std::string> command, const Options& options);
-  // Reaps the child without blocking. Returns its exit status once, and nullopt at all other times.
+  // Reaps the child without blocking. The first call after the child has exited returns the exit
+  // status. All other calls return nullopt.
   std::optional<End> take_end();
   // True from start() until take_end() has reported the child's exit.
   bool running() const { return running_; }
@@ -52,8 +54,8 @@ class Child {
   bool running_ = false;
 };
 
-// Reaps orphaned processes if this process is PID 1, as in a container. Skips the PID `own`, which
-// Child::take_end() must reap.
+// Reaps orphaned processes if this process is PID 1, as in a container. `own` is the PID of our own
+// child. That child is not reaped here, so that Child::take_end() still gets its exit status.
 void reap_orphans(int own);
 
 // Blocks SIGTERM, SIGINT and SIGHUP while this object exists, so that take() can receive them. All

@@ -12,7 +12,8 @@
 namespace azimuth {
 namespace {
 
-// The allowance for listeners, connections to Redis and other files.
+// The number of descriptors that the node is assumed to need besides those of its clients: for
+// listeners, connections to Redis and other files.
 constexpr rlim_t kFilesBesideClients = 128;
 
 // Grows the file descriptor table before the threads start. Linux doubles the table on demand. In a

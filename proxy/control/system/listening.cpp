@@ -40,19 +40,20 @@ std::string_view advice_on_listening(int error) {
 // Whether another process listens on `address`. Tests this by binding without SO_REUSEPORT, because
 // that option would hide the conflict.
 bool shared_with_another(const SocketAddress& address, bool dual_stack) {
-  // For a UNIX socket, the real bind() reports the conflict.
+  // A UNIX socket needs no test, because the caller's own bind() fails if the path is in use.
   if (address.family() == AF_UNIX) return false;
   const OwnedFd socket(::socket(address.family(), SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (socket.fd < 0) return false;
   const int on = 1;
-  // SO_REUSEADDR makes bind() ignore connections in TIME_WAIT. A listener still makes it fail.
+  // With SO_REUSEADDR, old connections in TIME_WAIT do not make bind() fail, but a listening socket
+  // still does.
   ::setsockopt(socket.fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
   if (address.family() == AF_INET6) set_dual_stack(socket.fd, dual_stack);
   return ::bind(socket.fd, address.get(), address.size) != 0 && errno == EADDRINUSE;
 }
 
-// Returns a listening socket for the next worker, or -errno. A UNIX socket is duplicated, so the
-// workers share its accept queue.
+// Returns a listening socket for the next worker, or -errno. A UNIX path can be bound only once, so
+// further workers get a duplicate of the first socket and share its accept queue.
 int one_more(const Listening& opened, const SocketAddress& address, unsigned unix_mode,
              bool dual_stack) {
   if (address.family() != AF_UNIX || opened.sockets.empty())
@@ -61,7 +62,8 @@ int one_more(const Listening& opened, const SocketAddress& address, unsigned uni
   return fd < 0 ? -errno : fd;
 }
 
-// Whether the settings give the numeric `address` to some listener, by number or by wildcard.
+// Returns whether some listener in the settings will bind the IP address and port in `address`. The
+// listener may name that IP address itself, or a wildcard such as 0.0.0.0 that includes it.
 bool is_reserved_in(const Settings& settings, const Endpoint& address) {
   const auto covers = [&](const Endpoint& other) {
     return other.port == address.port && other.port != 0 &&

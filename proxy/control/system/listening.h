@@ -1,9 +1,10 @@
-// Opens the sockets on which a node listens for clients, one socket for each worker.
-// This file also helps to diagnose an unreachable Redis; see listening_elsewhere().
+// Opens the sockets on which a node listens for clients, one socket for each worker. This file also
+// helps to diagnose an unreachable Redis; see listening_elsewhere().
 //
 // Invariants: if one socket fails to open, those opened before it are closed. An address is refused
-// if another process listens on it. Otherwise SO_REUSEPORT would let two nodes share the clients
-// unnoticed. A host name lookup blocks the caller. Owned by the main thread, at start-up.
+// if another process listens on it. Without that check, SO_REUSEPORT would let two nodes bind the
+// same port, and each would silently get a part of the clients. A host name lookup blocks the
+// caller. Owned by the main thread, at start-up.
 #pragma once
 
 #include <string>
@@ -28,11 +29,12 @@ Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned wo
                                      bool dual_stack = false);
 
 // Opens the client listeners in the order of the settings and then, in a cluster, the peer port. A
-// client listener named localhost gets both loopback addresses, except one that another listener
-// has.
+// client listener whose host is "localhost" binds both 127.0.0.1 and ::1. If the settings assign
+// one of these addresses to another listener on the same port, that address is skipped.
 Result<std::vector<Listening>> open_listeners(const Settings& settings);
 
-// Logs that a listener named localhost serves without its second address.
+// Logs a warning that a listener on "localhost" could bind only one of 127.0.0.1 and ::1. The
+// listener still serves on that one address.
 void warn_of_unbound_loopback(const std::string& reason);
 
 void remove_socket_files(const std::vector<Listening>& listening);
