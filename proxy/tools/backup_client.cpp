@@ -40,7 +40,8 @@ class ProgressBar {
     if (!step_.empty()) std::fputs("\r\x1b[K", stderr);
   }
 
-  // `percent` is 0 to 100. `bytes` are left out if 0.
+  // Draws the bar for `step`. `percent` ranges from 0 to 100. The byte count is shown only if
+  // `bytes` is not 0.
   void show(std::string_view step, std::uint64_t percent, std::uint64_t bytes) {
     if (!on_terminal_ || (step == step_ && clock_now() - drawn_ < kDrawEvery)) return;
     step_ = step;
@@ -70,7 +71,8 @@ class ProgressBar {
 // admin listener.
 class NodeJob {
  public:
-  // Asks the node at `address` for the job `what`. `lost` is the error when the connection ends.
+  // Connects to the node at `address` and starts the job `what` ("backup", "restore" or "leave").
+  // `lost` is the error message to report if the connection breaks.
   NodeJob(const char* what, const std::string& address, const BackupOptions& options,
           std::string lost)
       : socket_("the node", {}, open(what, address, options), backup::kLongPatience + seconds(60)),
@@ -91,9 +93,10 @@ class NodeJob {
   }
 
  private:
-  // Connects to the node, and checks that the port's owner may see the Redis password. The check
-  // runs before and after connecting, because another user's process could accept the connection
-  // and then release the port to the node.
+  // Connects to the node. The Redis password will be sent over this connection, so this also checks
+  // that the local user who listens on the port may know that password. A check after connecting
+  // would not be enough: another user's process could accept our connection and then release the
+  // port to the real node. So the check runs both before and after.
   static Opener open(const char* what, const std::string& address, const BackupOptions& options) {
     const AskedNode node(what, address);
     const SocketAddress expected = address_to_dial(reached_locally(node.endpoint())).value_or({});
@@ -110,8 +113,8 @@ class NodeJob {
   Conversation conversation_;
 };
 
-// The destination of a backup: a regular file, a pipe or a device. A regular file gets its name
-// only once it is complete.
+// The destination of a backup: a regular file, a pipe or a device. A regular file appears under its
+// final name only once it is complete, so a failed backup leaves no partial file there.
 class BackupOutput {
  public:
   explicit BackupOutput(const std::string& file) : name_(file == "-" ? "to the pipe" : file) {
@@ -168,8 +171,8 @@ std::string read_piece(int fd, const std::string& file, std::size_t most = backu
   return bytes;
 }
 
-// Asks `question`, and throws unless the user answers yes. `taken` means that standard input
-// carries the data, so the answer is read from /dev/tty.
+// Asks `question`, and throws unless the user answers yes. `taken` is true if standard input is
+// already in use for the RDB file. The answer is then read from /dev/tty.
 void confirm(const std::string& command, const std::string& question, bool taken) {
   const OwnedFd input(taken ? ::open("/dev/tty", O_RDONLY | O_CLOEXEC) : ::dup(STDIN_FILENO));
   std::string answer;
@@ -204,7 +207,8 @@ std::string send_restore(NodeJob& node, int fd, const std::string& file, std::st
   }
 }
 
-// Turns what `work` throws into a message and an exit code.
+// Runs `work` and returns the exit code 0. If `work` throws a std::exception, prints its message
+// and returns 1.
 int run_transfer(const char* command, const std::function<void()>& work) {
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);
@@ -232,7 +236,9 @@ int run_backup(const std::string& address, const BackupOptions& options) {
     try {
       node.send({"kept"});
     } catch (const Failure&) {
-      return;  // the backup is good, even if the node has just ended
+      // This failure is harmless. The backup is already stored, and "kept" only lets the node
+      // record the time of its last backup.
+      return;
     }
   });
 }
@@ -243,8 +249,9 @@ int run_restore(const std::string& address, const BackupOptions& options) {
     const OwnedFd input(file == "-" ? ::dup(STDIN_FILENO)
                                     : ::open(file.c_str(), O_RDONLY | O_CLOEXEC));
     if (input.fd < 0) merge::cannot("read", file);
-    // Redis 7 keeps an AOF as a folder, whose base file is a valid RDB file but lacks the later
-    // writes.
+    // Catch attempts to restore an AOF. Redis 7 keeps an AOF as a folder, which is refused. The
+    // base file in that folder is a valid RDB file but lacks the later writes, so it gets a
+    // warning.
     if (std::filesystem::is_directory(file)) {
       throw Failure(file + " is a folder. If it holds an append-only file (AOF), " +
                     backup::kAofAdvice);

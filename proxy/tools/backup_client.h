@@ -1,4 +1,5 @@
-// `azimuth backup`, `restore` and `leave`: the client's side of proxy/backup. They block.
+// The commands `azimuth backup`, `restore` and `leave`. Each is the client of a job that runs
+// inside a node (proxy/backup), and blocks until that job ends.
 #pragma once
 
 #include <optional>
@@ -18,8 +19,8 @@ struct BackupOptions {
 };
 
 // Each function runs its command against the node with the admin address `address`. It returns 0,
-// or prints the reason on standard error and returns 1. It throws Reported if the node cannot be
-// asked.
+// or prints the reason on standard error and returns 1. If the node is unreachable or refuses the
+// request, the function prints the reason and throws Reported (status_client.h).
 int run_backup(const std::string& address, const BackupOptions& options);
 int run_restore(const std::string& address, const BackupOptions& options);
 int run_leave(const std::string& address, const BackupOptions& options);

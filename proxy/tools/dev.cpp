@@ -28,16 +28,18 @@ constexpr uint32_t kTurnMs = 20;
 // How often to check which zone is the primary, while no failover is expected.
 constexpr Duration kQuietLookEvery = milliseconds(250);
 constexpr Duration kDevStartsWithin = seconds(30);
-// This is longer than azimuth's default drain timeout.
+// How long to wait for the nodes to exit after SIGTERM. This is longer than azimuth's default drain
+// timeout, so that a normal shutdown can finish.
 constexpr Duration kDevStopsWithin = seconds(15);
 constexpr Duration kAzimuthAgainAfter = milliseconds(1500);
-// The first start is retried, because another process may take the chosen port before Redis binds
-// it.
+// How many times a zone's azimuth is started before `azimuth dev` gives up at start-up. Retries are
+// needed because another process may take the port chosen for Redis before Redis binds it.
 constexpr int kFirstStartsMax = 3;
 constexpr int kStartsMax = 1000;  // give up after starting one zone's azimuth this many times
 
-// A new primary may be elected before the kernel reports that the old one died. So wait this long
-// for such a report before treating a change of primary as a switchover.
+// A new primary may be elected before this process learns that the old primary's process has died.
+// So after a change of primary, wait this long for news of a death. If none comes, the change is
+// reported as a switchover rather than a failover.
 constexpr Duration kDeathIsKnownWithin = seconds(1);
 
 Error errno_error(const std::string& what, int code) {
@@ -107,14 +109,17 @@ class TemporaryDirectory {
 
  private:
   std::string path_;
-  int life_ = -1;  // the write end of a pipe; the janitor cleans up when it closes
+  // The write end of a pipe to the janitor, which removes the directory once this end is closed.
+  int life_ = -1;
   int janitor_ = 0;
 };
 
-// Follows the primary of the cluster, to tell who took over and how long that took.
+// Tracks which zone is the primary. After a failover, it reports which zone took over and how long
+// the failover lasted.
 class DevPrimary {
  public:
-  // Asks the zones. Returns a sentence if the primary has changed, or else an empty string.
+  // Polls the zones' /status. Returns a message for the user if the primary has changed, and
+  // otherwise an empty string.
   std::string look(const DevZones& zones) {
     const Instant now = clock_now();
     if (zone_ != nullptr && !died_ && epoch_led_by(*zone_) == epoch_) {

@@ -28,9 +28,11 @@
 namespace azimuth {
 namespace {
 
-constexpr unsigned kAdminPortDistance = 3000;  // 6380 -> 9380, where `azimuth status` asks
-constexpr unsigned kPeerPortDistance = 1000;   // 6380 -> 7380
-constexpr unsigned kRestPortDistance = 2000;   // 6380 -> 8380
+// A zone's other ports lie at these distances from its client port. The default client port 6380
+// thus gives the admin port 9380, which `azimuth status` uses by default.
+constexpr unsigned kAdminPortDistance = 3000;
+constexpr unsigned kPeerPortDistance = 1000;  // 6380 -> 7380
+constexpr unsigned kRestPortDistance = 2000;  // 6380 -> 8380
 constexpr uint32_t kAskMsMax = 300;
 constexpr uint32_t kAddUserMsMax = 5000;
 const std::string kRestUser = "rest";
@@ -158,8 +160,9 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
     std::error_code failed;
     std::filesystem::create_directories(zone->directory, failed);
     if (failed) return system_fault("cannot make " + zone->directory + ": " + failed.message());
-    // The REST password is random, because any web page can send requests to localhost. It is
-    // stored with the data.
+    // The REST password must not be guessable, because any web page can send requests to localhost.
+    // It is saved in the data directory, so that a later run with the same --dir keeps the
+    // password.
     const Result<std::string> password = secret_in(directory + "/rest.password", 16);
     if (!password.ok()) return password.error();
     zone->rest_password = *password;
@@ -218,8 +221,9 @@ bool azimuth_answers(const DevZone& zone) {
   return reply.ok() && reply->status == 200;
 }
 
-// A reply such as NOAUTH counts as success. Redis can only require a password if its data is from
-// an earlier run, and that run has already created the user.
+// A reply such as NOAUTH counts as success. A fresh Redis requires no password, so such a reply
+// means that this Redis has kept its users from an earlier run of `azimuth dev`. That run has
+// already created the REST user.
 bool add_rest_user(const DevZone& zone) {
   const std::string password = ">" + zone.rest_password;
   std::vector<std::string_view> words = {"ACL",    "SETUSER", kRestUser, "on",
@@ -229,7 +233,8 @@ bool add_rest_user(const DevZone& zone) {
     return ask_briefly(clients, encode_request(words), "\n", kAddUserMsMax).value_or("");
   };
   std::string reply = ask();
-  words.pop_back();  // Redis 6.0 has no rules for channels
+  // Redis 6.0 rejects the channel rule "&*", so after an error try again without that rule.
+  words.pop_back();
   if (reply.starts_with("-ERR")) reply = ask();
   return reply.starts_with("+OK") || reply.starts_with("-NO");
 }

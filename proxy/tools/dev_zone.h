@@ -38,8 +38,9 @@ bool port_is_free(uint16_t port);
 // Returns a free port that is not in `planned`, or nullopt if there is none.
 std::optional<uint16_t> any_free_port(const std::vector<uint16_t>& planned);
 
-// Returns the number of zones whose data an earlier run left in `directory`, or 0. Restarted with
-// fewer zones, that cluster would wait for the missing ones, or lose data that only they hold.
+// Returns the number of zones whose data an earlier run left in `directory`, or 0. The caller must
+// not start fewer zones than that, because the cluster would wait for the missing zones, or lose
+// data that only they hold.
 unsigned zones_kept_in(const std::string& directory);
 // Chooses ports and makes directories. The error says which port or directory is unavailable.
 Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::string& directory);
@@ -52,8 +53,9 @@ Outcome write_settings(const DevZones& zones, const std::string& directory, bool
 int redis_process_of(const DevZone& zone);
 // Whether the zone's azimuth reports ready on /readyz. Blocks for at most 300 ms.
 bool azimuth_answers(const DevZone& zone);
-// Creates the ACL user for rest_token() through `zone`, and returns true on success. Azimuth
-// persists the user and copies it to the other zones.
+// Creates the ACL user as which REST clients log in with rest_token(), and returns true on success.
+// It is enough to call this for one zone, because azimuth persists the user and copies it to the
+// other zones.
 bool add_rest_user(const DevZone& zone);
 std::string rest_token(const DevZone& zone);
 // Whether the first zone reports all members as in sync. Any one member can then be killed without

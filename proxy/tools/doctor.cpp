@@ -52,8 +52,9 @@ class NetworkExam {
     sight_.doubted = runs() && std::ranges::none_of(sight_.others, [&](const NodeAnswer& each) {
                        return knows_alive(each, sight_.id);
                      });
-    // A firewall may let UDP replies reach this program but block the node's own port. So count UDP
-    // as broken for each peer that the running node does not see as alive.
+    // A successful UDP probe from this program does not prove that UDP works for the node. A
+    // firewall may let replies reach this program, but block the node's own port. So count UDP as
+    // broken for each peer that the running node does not see as alive.
     for (NodeAnswer& each : sight_.others) {
       if (runs() && own_.udp && !knows_alive(own_, each.id)) each.udp = false;
     }
@@ -67,8 +68,9 @@ class NetworkExam {
   }
 
  private:
-  // Adds each untried address of `endpoint` to `wanted`, since a host name may resolve to several
-  // nodes. A name that does not resolve is added unchanged, so that its failure is reported.
+  // Resolves `endpoint`, and adds to `wanted` each of its addresses that has not been probed yet.
+  // One host name may resolve to several nodes. A name that does not resolve is added unchanged, so
+  // that its probe fails and the failure is reported.
   void want(const Endpoint& endpoint, std::vector<Endpoint>& wanted) {
     const NameLookup::Answer found = look_up(endpoint);
     if (found.addresses.empty()) wanted.push_back(endpoint);
@@ -112,8 +114,9 @@ class NetworkExam {
     if (!listens_at(peer.address, advertise) || !sight_.advertise_is_local) {
       sight_.advertised = answers[1];
     }
-    // In a Kubernetes StatefulSet, the seeds may name pods beyond the current replica count. So
-    // once the cluster exists, ignore unreachable seeds.
+    // In a Kubernetes StatefulSet, the seeds may name pods that do not exist, because the set
+    // currently has fewer replicas. So once the cluster has been founded, an unreachable seed is
+    // not reported as a problem.
     const bool is_founded_pod = pod_ordinal(settings_.cluster->stateful_set, sight_.id) &&
                                 !own_.records.empty() && own_.records.front().has_state;
     for (std::size_t i = 2; i < answers.size(); ++i) {
@@ -140,8 +143,8 @@ class NetworkExam {
       }
     }
     for (NodeAnswer& answer : probe_nodes(wanted, access_)) {
-      // Skip a dead address that is recorded under this node's own id. It is left from an earlier
-      // run.
+      // Skip an address that does not answer and is recorded under this node's own id. This node
+      // had that address in an earlier run, so the silence is no problem.
       if (answer.boot != 0 || ids[answer.address] != sight_.id) take(std::move(answer));
     }
     for (NodeAnswer& each : sight_.others) {
@@ -240,8 +243,8 @@ void add_findings_of_node(const Findings& told, Findings& all) {
   }
 }
 
-// Whether the node may have an admin password. An older release does not report this in /status, so
-// assume that it has one if our request carried one.
+// Returns whether the node may have an admin password. An older release does not report this in
+// /status. For such a node, assume that there is a password if this command was given one to send.
 bool may_have_password(const Json& status) {
   return status.contains("admin_password") ? is_true(status, "admin_password")
                                            : std::getenv(kAdminPasswordVariable) != nullptr;
@@ -286,7 +289,8 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   }
   const Settings& settings = options->settings;
   const bool answers = asked.ok() && text_of(*asked, "node") == settings.node.id;
-  // The node may have an admin password that is not in the file, for example from --set.
+  // Judge from the node's response whether its admin listener has a password. The settings file is
+  // not enough, because the password may come from elsewhere, for example from --set.
   const bool refused = !asked.ok() && asked.error().code == ErrorCode::kRefused;
   const bool guarded = refused || (asked.ok() && may_have_password(*asked));
   const Json status = answers ? *asked : Json::object();
@@ -303,7 +307,9 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   NodeReport node = report_in(status);
   add_findings_of_node(node.findings, all);
   node.findings = std::move(all);
-  // If the node did not answer, avoid reporting "not ready" without a reason.
+  // If the node did not answer, `ready` is false only because its status is empty. Set it to true,
+  // so that diagnose() does not report "not ready" without a reason. The code below writes the
+  // headline for this case.
   node.ready = node.ready || !answers;
   live::Diagnosis diagnosis = live::diagnose(node);
   if (!answers) {

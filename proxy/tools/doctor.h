@@ -10,8 +10,8 @@
 
 namespace azimuth {
 
-// Runs the checks. Returns kExitFault if it finds a problem, and 0 if there are only warnings or
-// none.
+// Runs the checks. Returns kExitFault if it finds a problem, and otherwise 0. Warnings do not count
+// as problems.
 //
 // `options` holds the node's settings. If it is null, only the running node's own findings are
 // shown. `installed` is set if the settings come from the machine's default file. `admin` is the

@@ -88,8 +88,9 @@ fs::path without_links(const fs::path& path) {
 }
 
 // Returns the paths that belong to this node alone: data_dir, the settings file and that file's
-// folder. A top-level folder such as /etc is excluded. If the file is a symlink, the link's folder
-// counts, because the target's folder may be shared.
+// folder. A top-level folder such as /etc is excluded. If the settings file is a symlink, the
+// folder returned is the one that holds the link, because other programs may share the target's
+// folder.
 std::vector<std::string> own_paths_of(const RunOptions& options) {
   std::error_code error;
   const fs::path folder = without_links(fs::absolute(options.config_file, error).parent_path());
@@ -161,7 +162,8 @@ Installation find_installation(const std::string& file, const Settings& settings
 Findings denied_files(const RunOptions& options, const Account& account) {
   Findings all;
   const auto look_at = [&](const std::string& setting, const std::string& path, int rights) {
-    // Advice names the target of a link, because chown and chmod would change the target.
+    // Resolve symlinks, so that the finding's advice names the file that the suggested chown or
+    // chmod would really change.
     const fs::path real = without_links(path);
     if (real.empty() || !ActingAs(account).is_denied(path, rights)) return;
     std::error_code error;
@@ -199,8 +201,9 @@ void look_at_process(const std::string& pid, const std::string& folder,
   // /proc/PID.
   std::optional<ActingAs> acting(std::in_place, account);
   std::error_code error;
-  // Redis's working directory is its `dir`. If they differ, Redis runs in another PID namespace,
-  // and `pid` is an unrelated process here.
+  // Check that `pid` really is this Redis, whose working directory is always its `dir` setting. If
+  // the process has another working directory, Redis runs in another PID namespace, and `pid`
+  // belongs to an unrelated process here.
   if (fs::read_symlink(process + "/cwd", error) != folder || error) return;
   const std::string program = fs::read_symlink(process + "/exe", error);
   sight.program_replaced = program.ends_with(" (deleted)");
@@ -214,8 +217,9 @@ void look_at_process(const std::string& pid, const std::string& folder,
 }
 
 std::optional<int> overcommit_policy_for(const RedisSight& sight) {
-  // A port on loopback may be a tunnel to another machine. The size of the memory tells that from a
-  // container on this machine, which shares the kernel.
+  // A loopback address does not prove that Redis runs on this kernel, because the port may be a
+  // tunnel to another machine. So also compare the total memory that Redis reports with this
+  // machine's. A Redis in a local container shares the kernel, and reports the same size.
   const std::uint64_t own_bytes = static_cast<std::uint64_t>(::sysconf(_SC_PHYS_PAGES)) *
                                   static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
   if (!is_loopback_address(sight.address) || sight.machine_bytes != own_bytes) return std::nullopt;

@@ -28,8 +28,9 @@ struct Account {
 std::optional<Account> find_account(const std::function<bool(const Account&)>& wanted);
 
 struct Installation {
-  RunSight sight;                       // the service's state according to systemd
-  std::optional<Account> account = {};  // the node's user; unset if root or unknown
+  RunSight sight;  // the service's state according to systemd
+  // The user as which the node runs. It is unset if that user is root or unknown.
+  std::optional<Account> account = {};
 };
 
 // Finds out how the node is installed. `file` is the machine's default settings file. The node's
@@ -45,8 +46,8 @@ Findings denied_files(const RunOptions& options, const Account& account);
 void look_at_process(const std::string& pid, const std::string& folder,
                      const std::string& own_folder, RedisSight& sight);
 
-// Returns this machine's vm.overcommit_memory, if it can be read and applies to the Redis of
-// `sight`.
+// Returns this machine's vm.overcommit_memory setting. Returns nullopt if the setting cannot be
+// read, or if the Redis that `sight` describes does not appear to run on this machine.
 std::optional<int> overcommit_policy_for(const RedisSight& sight);
 
 }  // namespace azimuth

@@ -38,8 +38,9 @@ std::optional<std::string> setting_at(merge::Redis& redis, const char* name) {
   return reply.elements.size() == 2 ? reply.elements[1].text : std::nullopt;
 }
 
-// Tests whether `user` may run `command`, without running it. Returns "" if so, or the error if the
-// command is forbidden or renamed. Returns nullopt if Redis offers no way to test it.
+// Tests whether `user` may run `command`, without running it. Returns "" if the command is allowed,
+// and an error text if it is forbidden or renamed. Returns nullopt if Redis allows neither ACL
+// DRYRUN nor MULTI, so that no test is possible.
 std::optional<std::string> refusal_for(merge::Redis& redis, const std::string& user,
                                        const merge::Command& command) {
   merge::Command dry_run = {"ACL", "DRYRUN", user};
@@ -65,7 +66,8 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   const merge::Reply info = greeted.error ? greeted : redis.reply_to({"INFO"});
   const std::string text = info.text.value_or("");
   if (greeted.error || (info.error && refusal_of(text) == RedisRefusal::kNoAuth)) {
-    // The node uses a listener's password, which only the running node has.
+    // If the node logs in with a listener's password, this refusal is expected and is not reported.
+    // Only the running node fetches that password, so this program did not send it.
     if (borrows_login(settings)) return;
     return exam.findings.push_back(login_refused(address, text, member));
   }
@@ -105,7 +107,8 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   }
 }
 
-// Connects, and reports whatever goes wrong with the connection while `ask` uses it.
+// Connects to the server at `endpoint`, and calls `ask` with the connection. If connecting fails,
+// or the connection breaks during `ask`, adds a finding to `findings`.
 void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& findings,
                   const std::function<void(merge::Redis&, const std::string& address)>& ask) {
   const std::string address = to_string(endpoint);
@@ -142,7 +145,8 @@ void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
 
 }  // namespace
 
-// The test commands have arguments that make them harmless, in case Redis does execute one.
+// The commands below are only checked for permission, and should never run. As a precaution, their
+// arguments make them harmless even if Redis does execute one.
 Findings rights_at(merge::Redis& redis, const std::string& address, const std::string& username) {
   const std::string user = username.empty() ? "default" : username;
   const std::vector<merge::Command> needed = {{"ROLE"},
@@ -223,8 +227,8 @@ Findings find_stray_redis(const Settings& settings, const RedisExam& own) {
   const auto is_there = [&](const ListenSettings& each) { return reaches(usual, each.address); };
   if (!settings.cluster || settings.source || std::ranges::any_of(settings.listen, is_there))
     return {};
-  // The Redis on port 6379 may be the node's own under another address. Without the run_id of the
-  // node's Redis, the two cannot be told apart.
+  // The Redis on port 6379 may be the node's own Redis, reached at another address. Only the run_id
+  // can tell, so report nothing if the run_id of the node's Redis is unknown.
   if (settings.redis && own.run_id.empty()) return {};
   const InfoFields info(ask_briefly(usual, "INFO\r\nQUIT\r\n", "+OK\r\n", 1000).value_or(""));
   if (!info.has("run_id") || info.text("run_id") == own.run_id) return {};

@@ -14,7 +14,9 @@ namespace azimuth {
 
 struct RedisExam {
   Findings findings;
-  bool logged_in = false;  // true if the login succeeded, or is known to be right
+  // True if the login to Redis succeeded. Also true if a Redis that azimuth runs itself is down,
+  // but its password is known from the settings.
+  bool logged_in = false;
   ServerRelease release;
   std::string run_id;
   // The values of the Redis settings that should match on all members.

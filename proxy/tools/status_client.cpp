@@ -45,7 +45,8 @@ std::map<std::string, PasswordOffer> password_offers;  // keyed by the environme
 bool takes_connections(const Endpoint& listener, const SocketAddress& address) {
   const SocketAddress target = unmapped(address);
   if (is_wildcard(listener)) return is_ipv6(listener) || target.family() == AF_INET;
-  // Compare the addresses as text, which omits the IPv6 scope id. /proc/net does not show that id.
+  // Compare the addresses as text in order to ignore the IPv6 scope id. `listener` comes from
+  // /proc/net, which does not show that id.
   const std::optional<SocketAddress> bound = numeric_address(listener);
   return bound && address_text(unmapped(*bound), false) == address_text(target, false);
 }
@@ -110,7 +111,8 @@ void offer_password(const char* variable, const std::string& password, SecretOri
 
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
                                std::string_view target, uint32_t timeout_ms, int* kept) {
-  // Choose once, so that the password goes to the address whose owner was checked.
+  // Resolve the name only once. password_for() checks which user listens at this address, and a
+  // second lookup could send the password to a different, unchecked address.
   const Result<SocketAddress> address =
       address_to_dial(reached_locally(endpoint), milliseconds(timeout_ms / 2));
   if (!address.ok())
@@ -201,8 +203,9 @@ int AskedNode::run_wish(const std::string& target, const TakeStatus& print_done,
     return 1;
   };
   HttpReply asked = authorized(http_request(endpoint_, "POST", target, kTimeoutMs));
-  // A 403 means that the node has no admin.password, or has not loaded it yet. Retry with the
-  // password derived from the cluster key.
+  // If we sent an admin password and got a 403, the node has no admin.password, or has not loaded
+  // it yet. The node then expects the password derived from the cluster key. Unsetting the variable
+  // makes http_request() send that password on the second try.
   if (asked.status == 403 && std::getenv(kAdminPasswordVariable) != nullptr) {
     ::unsetenv(kAdminPasswordVariable);
     asked = authorized(http_request(endpoint_, "POST", target, kTimeoutMs));

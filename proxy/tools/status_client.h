@@ -1,11 +1,15 @@
 // Sends requests to a running node's admin listener, with the passwords that a command has read
 // from the node's settings. The calls block, with a timeout.
 //
-// While a node is down, any user of its machine may listen on its admin port. So a password from
-// the settings is sent to a local port only if the listener's user is root, is the current user,
-// owns the node's data_dir, or can read the password's file anyway. A UNIX socket is guarded by its
-// folder's permissions. The listener on another machine cannot be checked. Owned by the main
-// thread.
+// While a node is down, any user of its machine could listen on its admin port and collect those
+// passwords. So a password from the settings is sent to a local port only if the listening user is
+// trusted. Trusted users are root, the current user, the owner of the node's data_dir, and anyone
+// who can read the password's file anyway.
+//
+// Two kinds of address get the password without this check. A UNIX socket is already guarded by its
+// folder's permissions, and a listener on another machine cannot be checked.
+//
+// Owned by the main thread.
 #pragma once
 
 #include <cstdint>
@@ -24,8 +28,8 @@ namespace azimuth {
 
 inline constexpr std::uint16_t kUsualAdminPort = 9380;
 inline constexpr const char* kAdminPasswordVariable = "AZIMUTH_ADMIN_PASSWORD";
-// This process stores the password derived from the cluster key in this environment variable. That
-// password is sent only with operations, such as a switchover.
+// The environment variable in which this process keeps the operations password, which is derived
+// from the cluster key. That password is sent only with operations, such as a switchover.
 inline constexpr const char* kOperationsPasswordVariable = "AZIMUTH_OPERATIONS_PASSWORD";
 
 // Parses the value of --addr.
@@ -39,8 +43,9 @@ struct SecretOrigin {
   std::string data_dir = {};  // the node's data_dir
 };
 
-// Why a secret from `origin` must not be sent to `admin` now; empty if it may be. A secret
-// without an origin was given by the operator for this command, and is always sent.
+// Checks whether the user who listens at `admin` may receive a secret that was read from `origin`.
+// Returns "" if so, and otherwise the reason to withhold the secret. If `origin` is nullopt, the
+// operator supplied the secret for this very command, and it may always be sent.
 std::string why_withheld(const std::optional<SecretOrigin>& origin, const SocketAddress& admin);
 
 // Sets the environment variable `variable` to a password from the node's settings, and remembers
@@ -76,8 +81,8 @@ class AskedNode {
   AskedNode(const char* command, std::string address);
 
   const Endpoint& endpoint() const { return endpoint_; }
-  // Fetches /status ahead of an operation. Returns a JSON null on failure, and leaves it to the
-  // operation's request to report the error.
+  // Fetches /status before an operation is requested. On failure, returns a JSON null and prints
+  // nothing, because the operation's own request will then fail too and report the error.
   Json status_before() const;
   // Prints /status as a table, or as raw JSON. Returns the exit code.
   int print_status(bool as_json, bool only_members) const;

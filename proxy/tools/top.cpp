@@ -24,7 +24,8 @@ namespace {
 
 constexpr Duration kFrameLasts = seconds(1);
 constexpr uint32_t kFirstFrameTimeoutMs = 5000;
-// Kept short, because key presses are not handled while a request waits for the node.
+// The request timeout for each frame after the first. It is short, because key presses are not
+// handled while a request waits for the node.
 constexpr uint32_t kFrameTimeoutMs = 1500;
 constexpr useconds_t kCollectingUs = 300'000;
 
@@ -77,7 +78,8 @@ std::string refresh_snapshot(const Endpoint& node, uint32_t timeout_ms, live::Sn
 }
 
 // Switches the terminal to its alternate screen and to unbuffered input while this object exists.
-// Signals are read through a signalfd, so that the terminal is always restored.
+// Signals are read through a signalfd, so that they cannot end the process before it has restored
+// the terminal.
 class FullScreen {
  public:
   FullScreen() {
