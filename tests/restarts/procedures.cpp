@@ -8,8 +8,9 @@
 namespace azimuth::restarts {
 namespace {
 
-// The primary's machine, or only its Redis, goes down. It returns with all its data once another
-// member leads. It also returns after kDownMs, because an election may have to wait for it.
+// The primary's machine, or only its Redis, goes down. The old primary comes back with all its data
+// once another member leads. It comes back after kDownMs at the latest, because the election may be
+// unable to finish without it.
 class Failover final : public Procedure {
  public:
   enum class Loss : std::uint8_t { kMachine, kRedis };
@@ -83,7 +84,8 @@ class VoterJoins final : public Command {
   }
 };
 
-// The operator switches the machine off once the other voters have saved its removal.
+// The operator removes kReplica from the cluster, and switches its machine off once all other
+// voters have saved the removal.
 class VoterIsRemoved final : public Command {
  public:
   bool advance(World& world) override {

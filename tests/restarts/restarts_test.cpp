@@ -12,7 +12,8 @@ namespace {
 
 using enum Finds;
 
-// Which restarts a search tries, and how many in one run.
+// The scope of a search: the kinds of restart to try, and the most restarts (`depth`) to inject
+// into one run.
 struct Search {
   std::vector<Restart> restarts;
   std::size_t depth;
@@ -59,8 +60,9 @@ std::size_t explore(const Scene& scene, const Search& search, std::vector<Inject
 
 void explore_all(const Cluster& cluster, const Search& search) {
   Words slow_ones = cluster.voters;
-  // Try "no slow voter" in place of the primary, since a slow primary would only delay all
-  // messages.
+  // Each voter takes a turn at being slow, except for the primary, which is first in the list. A
+  // slow primary would only delay all messages alike. Its entry becomes "", which means that no
+  // voter is slow.
   slow_ones.front().clear();
   for (const NamedProcedure& procedure : procedures()) {
     DYNAMIC_SECTION(procedure.name) {
@@ -84,8 +86,9 @@ TEST_CASE("two members and a witness", "[checks]") {
   explore_all({{kPrimary, kReplica, kWitness}}, singles());
 }
 
-// In 0.4.0, the coordinator of an election names the winning node but not its process. So a winner
-// that has restarted must rely on its data_dir.
+// In release 0.4.0, the election result names the winning node, but not which process of that node
+// took part. So a winner that has restarted in the meantime cannot see that from the message, and
+// must rely on the state in its data_dir.
 TEST_CASE("a coordinator of release 0.4.0", "[checks][mixed]") {
   explore_all({{kPrimary, kReplica, "c3"}, true}, {{{kItsData, kNothing}}, 1, false});
 }

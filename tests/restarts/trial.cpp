@@ -14,10 +14,12 @@ namespace {
 
 using test::Step;
 
-// The delay of the slow voter, each way. A coordinator repeats its Prepare within such a round
-// trip, and still waits for the answer.
+// The one-way delay of the slow voter's messages. The round trip is long enough that an election's
+// coordinator resends its Prepare, but short enough that the coordinator still waits for the
+// answer.
 constexpr std::int64_t kSlowMs = 40;
-// This is shorter than kSlowMs, so that the slow voter always lacks a write.
+// The interval between client writes. It is shorter than kSlowMs on purpose, so that the slow voter
+// always lacks at least one write.
 constexpr std::int64_t kWriteEveryMs = 30;
 constexpr std::int64_t kSkipMsMax = 20;
 constexpr std::int64_t kOperatorMs = 6000;
@@ -96,7 +98,8 @@ class Trial {
       next_write_ = world_.now() + kWriteEveryMs;
   }
 
-  // Writes until a write is acknowledged, which World then requires of every later leader.
+  // Writes `word` and waits until a quorum acknowledges it, repeating the write in each new epoch.
+  // From then on, World checks that every later leader has this write.
   void write_with_quorum(const std::string& word) {
     std::uint64_t written_in = 0;  // the epoch in which the word was last written
     run_until("a write is acknowledged", [&] {
@@ -142,9 +145,9 @@ class Trial {
     restart_node(at.node, how.node);
   }
 
-  // Records which nodes could restart at this step. An idle node is recorded only once per
-  // millisecond, because restarting it at a later step of that millisecond would have the same
-  // effect.
+  // Records which nodes could be restarted at this step. A node that does not take the step itself
+  // is recorded only once per millisecond, because restarting it at a later step of that
+  // millisecond would have the same effect.
   void note_openings(std::size_t number, const Step& step) {
     for (const auto& [id, node] : world_.nodes()) {
       const bool acts = id == step.node;
@@ -159,8 +162,9 @@ class Trial {
     if (finds == Finds::kItsData) world_.start_redis_from_snapshot(id, world_.node(id).redis);
     if (finds == Finds::kOlderData) world_.start_redis_from_snapshot(id, older_[id].redis);
     if (finds == Finds::kNothing) world_.start_redis(id);
-    // Once most voters have lost data, a newcomer without a vote may hold more than any of them.
-    // Only an operator can elect it.
+    // Once a majority of the voters have lost data, a joining member that has no vote yet may hold
+    // more data than any voter. Only a forced election can make that member the leader, so allow
+    // the simulated operator to step in.
     const Words& voters = scene_.cluster.voters;
     if (finds >= Finds::kOlderData && std::ranges::count(voters, id) != 0) lost_data_.insert(id);
     if (2 * lost_data_.size() > voters.size() && world_.nodes().size() > voters.size())
@@ -175,8 +179,9 @@ class Trial {
     world_.start(id);
   }
 
-  // A voter without its data_dir cannot vote, and the procedure may harm a second voter. If the
-  // unharmed voters are no majority, the cluster is allowed to wait for an operator.
+  // Erases the node's data_dir, without which the node cannot vote. The procedure itself may cost a
+  // second voter its vote or its data. If the remaining voters are not a majority, the cluster need
+  // not recover unaided, so the simulated operator is scheduled to force an election.
   void lose_data_dir(const std::string& id) {
     world_.node(id).disk.reset();
     const std::string& other = scene_.procedure->harmed;
@@ -184,8 +189,9 @@ class Trial {
     if (2 * harmed >= scene_.cluster.voters.size()) operator_at_ = world_.now() + kOperatorMs;
   }
 
-  // Forces the election of the member with the most acknowledged writes, at a node that still has
-  // its data_dir.
+  // Plays the operator, if one is scheduled and there is still no leader. The operator forces the
+  // election of the member with the most acknowledged writes. The command is sent to a node that
+  // still has its data_dir.
   void let_operator_act() {
     if (!operator_at_ || world_.now() < *operator_at_ || !world_.leader().empty()) return;
     operator_at_ = world_.now() + kOperatorMs;
@@ -209,11 +215,14 @@ class Trial {
   std::span<const Injection> injections_;  // the restarts that are still to come
   std::map<std::string, Files> older_;
   std::int64_t next_write_ = 0;
-  std::optional<std::int64_t> operator_at_;  // set only if the cluster may need an operator
+  // The time at which the simulated operator may force an election. It is unset if the cluster must
+  // recover unaided.
+  std::optional<std::int64_t> operator_at_;
   std::set<std::string> lost_data_;  // the voters whose Redis has restarted with older or no data
   std::size_t steps_ = 0;
   std::vector<Opening> openings_;
-  std::map<std::string, std::int64_t> opened_at_;  // the time of each node's last opening
+  // For each node, the time of the last step that note_openings() considered for a restart.
+  std::map<std::string, std::int64_t> opened_at_;
 };
 
 }  // namespace

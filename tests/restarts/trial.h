@@ -1,5 +1,6 @@
-// One run of a procedure, with restarts at given steps. Runs are deterministic: two runs of a scene
-// take the same steps up to the first restart in which they differ.
+// Plays one run of a procedure, and injects restarts at given steps. Runs are deterministic: two
+// runs of the same Scene take identical steps until one of them injects a restart that the other
+// does not.
 #pragma once
 
 #include <cstddef>
@@ -12,8 +13,9 @@
 namespace azimuth::restarts {
 
 struct Cluster {
-  Words voters;  // sorted
-  // If true, election results are announced as in release 0.4.0, without Elected::boot.
+  Words voters;  // the voters' node ids, in sorted order
+  // If true, election results are announced as in release 0.4.0. They then lack Elected::boot,
+  // which identifies the winner's process.
   bool has_old_coordinator = false;
 };
 
@@ -31,17 +33,19 @@ enum class Finds : std::uint8_t {
   kNothing,
 };
 
-// What happens to one node, and to the Redis beside it.
+// Says whether a node and its Redis restart, and which data each of them then finds on disk.
 struct Restart {
   Finds node, redis;
 };
 
-// A step, counted from the start of the procedure, and a node that can restart there.
+// An opportunity to inject a restart. It consists of a step, counted from the start of the
+// procedure, and a node that can be restarted at that step.
 struct Opening {
   std::size_t step = 0;
   std::string node;
   bool has_redis = false;  // whether the node's Redis runs
-  // Whether the node itself takes this step, and the step is a save or a message of a ballot.
+  // True if, in this step, `node` itself saves its state, or sends or receives an election message.
+  // The search for pairs of restarts tries only these steps, to limit the number of runs.
   bool is_decisive = false;
 };
 
@@ -51,8 +55,8 @@ struct Injection {
 };
 
 // Plays `scene` with `injections`, which must be in the order of their steps. Fails the test if an
-// invariant breaks, or if the cluster does not recover. Returns the openings behind the last
-// injection.
+// invariant breaks, or if the cluster does not recover. Returns the opportunities for a further
+// restart that come after the last injected one.
 std::vector<Opening> play(const Scene& scene, const std::vector<Injection>& injections);
 
 }  // namespace azimuth::restarts
