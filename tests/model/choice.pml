@@ -1,9 +1,11 @@
-/* Who wins among three members whose Redis may restart with less (choice.cpp, memory.cpp, checkpoints.cpp).
+/* Models which of three members wins an election, when a Redis may restart with less data than it had (choice.cpp,
+ * memory.cpp, checkpoints.cpp).
  * Asserted: the winner lacks no `quorum` write that any member, present or absent, really holds (I3, I5).
  * README.md has the two exceptions.
  *
- * A ballot is one step, since a voter that has promised changes only by a restart. A former leader goes on until it
- * hears of a later epoch.
+ * A ballot (one attempt at an election) is modelled as one atomic step. That is sound because, once a voter has
+ * promised, only a restart changes its state. A former leader keeps acting as the leader until it hears of a later
+ * epoch.
  *
  * AOFS      the members with an AOF, as bits; the others have RDB files
  * FAULTS    restarts of one Redis or of all, and files that are put back
@@ -31,25 +33,31 @@
  */
 #define NOBODY 3
 #define COPIES 2
-#define POSITION(epoch, offset) (4 * (epoch) + (offset)) /* 0: none */
+/* Packs an epoch and a replication offset into one byte. The value 0 means that the position is unknown. */
+#define POSITION(epoch, offset) (4 * (epoch) + (offset))
 #define NO_LIMIT 255
 #define IN(n, set) ((set) >> (n) & 1)
 #define MIN(a, b) ((a) < (b) -> (a) : (b))
 #define MAX(a, b) ((a) > (b) -> (a) : (b))
 #define EACH(v) for (v : 0 .. 2)
 
-/* Sets of writes are bits. Only the assertion looks at them; the rules see positions. */
+/* A set of writes is a bit mask with one bit per write. The assertions use these sets to detect a lost write. The
+ * election rules see only positions, as the real code does. */
 byte promised[3] = 1, accepted[3] = 1;
-bool led[3], rested[3];                    /* In its accepted epoch, the member has led, or has stopped cleanly. */
+/* Whether the member has been the leader in its accepted epoch (`led`), and has then stopped cleanly (`rested`). */
+bool led[3], rested[3];
 bool leads[3];
-byte data[3], at[3] = POSITION(1, 0);      /* Redis's writes and position, which is 0 after loading an AOF. */
+/* The writes that each Redis holds, and its position. An AOF stores no position, so `at` is 0 after loading one. */
+byte data[3], at[3] = POSITION(1, 0);
 bool intact[3] = true;                     /* False after Redis has restarted. */
 byte file[3], file_at[3] = POSITION(1, 0); /* The writes and the position that survive a power cut. */
 bool rewrites[3];                          /* The AOF has not yet been rewritten after a full resync. */
 byte checkpoint[3] = POSITION(1, 0), file_checkpoint[3] = POSITION(1, 0);
 byte covered[3], file_covered[3];          /* the writes before that checkpoint */
 byte checkpoints_from[3];
-byte table = 1;                            /* the epoch in which the fork table begins */
+/* The first epoch in the fork table, which is the cluster's replication history. A replica whose position is from an
+ * earlier epoch needs a full resync. */
+byte table = 1;
 
 bool counted = true; /* Whether the first leader counts the copies of member 2. */
 byte behind;         /* The first leader's record, in group.members, of where member 2 fell behind. */
@@ -92,8 +100,9 @@ inline learn(n, from) {
 }
 inline hear(n, from) { d_step { FOLLOWS(n, from); learn(n, from) } }
 
-/* The first grant of an epoch lets the leader promote its Redis, and write a checkpoint.
- * An AOF that has won begins a new fork table. */
+/* Member n grants a lease to the leader `to`. The first grant of an epoch lets the leader promote its Redis and
+ * write a checkpoint. If the leader loaded its data from an AOF, it has no position, so the replication history
+ * (`table`) starts anew at this epoch. */
 inline grant(n, to) {
   d_step {
     leads[to] && promised[n] <= accepted[to] && accepted[n] < accepted[to];
@@ -127,7 +136,8 @@ inline cease(n) { d_step { IS_READY(n); checkpoints_from[n] = NO_LIMIT } }
 #else
 #define WAITS(n) (AOFS != 0 && checkpoints_from[n] != NO_LIMIT)
 #endif
-/* Only a checkpoint of the leader's own epoch counts. */
+/* The writes on member n that the leader `by` may acknowledge. If the leader waits for checkpoints, these are only
+ * the writes before n's checkpoint, and that checkpoint must be from the leader's own epoch. */
 #define SAFE_AT(n, by) (!WAITS(by) -> data[n] : (checkpoint[n] / 4 == accepted[by] -> covered[n] : 0))
 #if defined(ALWAYS) && !defined(REWRITING_ONE_COUNTED)
 #define ARE_COPIES(n, by) (!rewrites[n] && !rewrites[by])
@@ -160,7 +170,7 @@ inline replicate(n, from) {
 
 /* --- disks --- */
 
-/* An fsync, the end of a rewrite, or a snapshot. */
+/* Member n's data reaches its disk. This stands for an fsync, the end of an AOF rewrite, or a snapshot. */
 inline flush(n) { d_step { faults < FAULTS && intact[n]; to_file(n); rewrites[n] = false } }
 
 inline load(n) {
@@ -172,7 +182,8 @@ inline load(n) {
 inline restart(n) { d_step { faults < FAULTS; faults++; load(n) } }
 inline restart_all() { d_step { faults < FAULTS; faults++; load(0); load(1); load(2) } }
 
-/* Azimuth stops in order, and its Redis may be killed before it saves. Without checkpoints, its AOF is flushed. */
+/* The leader's azimuth shuts down cleanly, although its Redis may still be killed before it saves. If the leader
+ * writes no checkpoints, the model assumes that its AOF has been flushed by then. */
 inline rest(n) {
   d_step {
     faults < FAULTS && IS_READY(n) && (WAITS(n) || !APPENDS(n) || file[n] == data[n]);
@@ -183,7 +194,7 @@ inline rest(n) {
   }
 }
 
-/* An operator puts the AOF of the first day back. */
+/* An operator replaces the member's AOF with an old copy from before the first write. */
 inline put_back(n) {
   d_step {
     faults < FAULTS && HAS_AOF(n) && !intact[n] && !was_put_back && (WAITS(n) || !rested[n]);
@@ -212,7 +223,8 @@ inline on_renew() { d_step { promised[2] == 1; told = renew } }
 inline on_renew() { d_step { promised[2] == 1 && !was_in_sync; told = renew } }
 #endif
 
-/* Two rounds pass without the voter being in sync. No datagram takes longer. */
+/* Two rounds of lease renewal pass in which member 2 is not in sync. The model assumes that no datagram is delayed
+ * for longer, so any Renew still in flight is dropped. */
 inline fall_behind() {
   d_step {
     was_in_sync; was_in_sync = false;
@@ -236,7 +248,8 @@ inline fall_behind() {
 #endif
 #define HAS_POSITION(n) (at[n] != 0 || checkpoint[n] >= checkpoints_from[n])
 
-/* uncertain_members() and has_all() */
+/* Models uncertain_members() and has_all(). Sets `uncertain` to the members that may hold more than any of `voters`
+ * reports, and `whole` to whether `voters` are known to have every acknowledged write. */
 inline survey(voters) {
   last = 0; leader = NOBODY; most = 0; uncertain = 0; intact_ones = 0;
   EACH(i) { last = MAX(last, IN(i, voters) * accepted[i]); most = MAX(most, IN(i, voters) * HOLDS(i)) }
@@ -287,7 +300,8 @@ inline doubt_files(voters, best) {
   wins = wins && (whole || trusted || files == 0 || !gap)
 }
 
-/* The writes that member n holds, except any whose awaited checkpoint is missing from the AOF that it loaded. */
+/* The writes that the assertion counts as held by member n. After n has loaded an AOF, a write whose acknowledgement
+ * waited for a checkpoint counts only if that checkpoint is in the AOF too. */
 #define KEPT_BY(n) (at[n] != 0 -> data[n] : data[n] & (covered[n] | bare))
 #define IS_EXCUSED(n, voters) (n == 2 && !IN(2, voters) && behind != 0 && !whole)
 inline elect(voters, best) {
@@ -302,7 +316,7 @@ inline elect(voters, best) {
     assert(!wins || (acknowledged & ~data[best]) == 0);
 #endif
     if
-    :: wins && epoch < ELECTIONS -> /* nothing is asserted after the last one */
+    :: wins && epoch < ELECTIONS -> /* The last election's result is not applied, as no assertion follows. */
        acknowledged = acknowledged & data[best];
        epoch++;
        EACH(i) { promised[i] = (IN(i, voters) -> epoch : promised[i]); leads[i] = leads[i] && !IN(i, voters) }

@@ -1,8 +1,9 @@
 /* Leases and ballots of three voters, whose lease_ms may differ and may change at a restart.
  * Asserted: no two nodes hold a lease at once, and no epoch has two leaders (I2).
  *
- * A message that was sent can be delivered at any later time, any number of times, or never. Two shortcuts only give
- * a leader more lease than it could have: a late Renew counts as a fresh one, and a late Grant as the latest one.
+ * A message that was sent can be delivered at any later time, any number of times, or never. The model makes two
+ * simplifications: a late Renew counts as a fresh one, and a late Grant counts as the latest one. Both can only
+ * lengthen a leader's lease, so they cannot hide an overlap of two leases.
  *
  * check: BALLOTS=2 RESTARTS=0
  * check: BALLOTS=1 RESTARTS=1
@@ -76,7 +77,8 @@ inline on_prepare(n, b) {
   d_step { IS_LATER && (IS_RELEASED || N.held + N.lease == 0); promise(n, b) }
 }
 
-/* Who wins is the subject of choice.pml. Here it is anybody who has promised. */
+/* Announces node n as the winner of ballot b. This model lets any node that has promised win. The rules that choose
+ * the winner are checked in choice.pml. */
 inline announce(n, b) {
   d_step {
     B.winner == NOBODY && B.promises & 1 << n && B.promises != 1 << B.coordinator;
@@ -116,7 +118,8 @@ inline on_renew(n, b) {
 #define LEASE_BY(granted) (MIN(N.length, granted) - AGE(granted))
 #endif
 
-/* One grant and the leader itself are a majority. */
+/* The leader receives a Grant and extends its lease. One Grant is enough, because its sender and the leader are a
+ * majority of the three voters. */
 inline on_grant(n, b, granted) {
   d_step {
     B.winner == n && B.grant[granted - 1] > 0 && LEASE_BY(granted) > N.lease;

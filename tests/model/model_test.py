@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Searches every state of the models with spin.
 
-Each model lists its runs in its opening comment. After `check:` no assertion may fail. After `finds:` one must, because
-the first word switches a defect on. The other words set the model's bounds.
+Each model lists its runs in its opening comment. In a run listed as `check:`, no assertion may fail.
+In a run listed as `finds:`, an assertion must fail, because the first word of that line switches a deliberate
+defect on. The other words set the model's bounds.
 """
 import argparse
 import os
@@ -26,7 +27,7 @@ def output(folder: str, *command: str) -> str:
 
 
 def search(model: pathlib.Path, words: list[str], exhaustive: bool) -> tuple[bool, str]:
-    """Whether the outcome is the expected one, and what to say about it."""
+    """Runs one spin search. Returns whether its outcome is the expected one, and a message for the report."""
     switches = [f"-D{word}" for word in words]
     with tempfile.TemporaryDirectory(prefix="azimuth-model-") as folder:
         # Spin writes its error trail beside the model, so link the model into the temporary folder.

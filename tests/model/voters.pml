@@ -1,6 +1,8 @@
-/* Voters come and go, leaders change, and the founder's disk is put back to its first day (electorate.cpp, memory.cpp).
- * Asserted: without such a disk, no leader is refused, and two majorities never save one version in different ways.
- * With it, the two others never take an electorate that stems from the old disk.
+/* Models changes to the electorate, which is the versioned list of voters (electorate.cpp, memory.cpp). Voters are
+ * added and removed, and leaders change. The disk of node 0, which founded the cluster, may be "put back", that is,
+ * restored to its state just after the founding. Asserted: as long as the disk is not put back, no node refuses a
+ * leader, and two majorities never save different electorates under one version. After it is put back, the other two
+ * nodes never adopt an electorate that stems from the old disk.
  *
  * A ballot is one step. One Renew at a time may be delayed, and then arrives at any later time, to anybody.
  *
@@ -19,11 +21,12 @@
 #define VERSIONS (EPOCHS + CHANGES + 1)
 #define LATE 3 /* The array index that holds the delayed Renew instead of a node. */
 
-/* The electorate. `from_old_disk` is for the assertion alone. */
+/* Each node's copy of the electorate. Only the assertion reads `from_old_disk`, which a real node cannot know. */
 byte voters[4], stamp[4], version[4]; /* `stamp` is the epoch of the electorate's leader. */
 bool from_old_disk[4];
 
-/* The versions that a majority has saved, each with a digest of its leader and voters; 0: not remembered. */
+/* Each node's memory of the electorate versions that a majority has saved. An entry is a digest of that version's
+ * leader and voters, or 0 if the node does not remember the version. */
 byte digests[4 * VERSIONS], last_committed[4];
 #define DIGEST(n, v) digests[VERSIONS * (n) + (v)]
 #define DIGEST_OF(n) (8 * n + voters[n])
@@ -52,7 +55,7 @@ inline adopt(taker, giver) {
   fi
 }
 
-/* contradicts() */
+/* Models contradicts(). Sets `clash` if the electorate history of `its` conflicts with what node `own` remembers. */
 inline compare(own, its, with_versions) {
   clash = with_versions && IS_NEWER(its, own) && version[its] <= last_committed[own];
   for (v : 1 .. VERSIONS - 1) {
@@ -66,10 +69,12 @@ inline compare(own, its, with_versions) {
 
 inline step_down(who) { leads[who] = false; saved_by[who] = 0 }
 
-/* A sole voter notes its version as saved before anything else can happen. */
+/* Whether node n has recorded its current version as saved by a majority. A sole voter is its own majority and does
+ * so immediately, so the steps that use this condition must not happen earlier. */
 #define HAS_NOTED(n) (last_committed[n] == version[n])
 
-/* notice_put_back(): a founder that has always been alone hears of other voters, by a Renew or a Prepare. */
+/* Models notice_put_back(). The founder's disk says that it has always been the only voter, but a Renew or a Prepare
+ * names other voters. The founder concludes that its disk is an old copy, and steps down. */
 inline notice(hearer, heard) {
 #ifndef ANY_LEADER_FOLLOWED
   if
@@ -133,7 +138,8 @@ inline note_committed(n) {
 #else
 #define MAY_CHANGE(n) IS_SAVED(n)
 #endif
-/* Gives a vote to a node that follows, or takes it away. */
+/* The leader n removes `other` from the voters, or adds it. Only a node that has saved the leader's current
+ * electorate can be added. */
 inline change(n, other) {
   d_step {
     changes < CHANGES && MAY_CHANGE(n) && (IN(other, voters[n]) || IN(other, saved_by[n]));
