@@ -1,6 +1,6 @@
 // Parses arbitrary bytes as a DNS query, and as another node's listing of its services. Nothing may
 // crash. The response must be readable by libresolv, must fit the client's UDP size limit, and must
-// not itself parse as a query.
+// not itself parse as a query, or two servers could answer each other for ever.
 #include <arpa/nameser.h>
 
 #include <cstdint>

@@ -1,6 +1,9 @@
-// Fuzzes the translation of Redis's replies into REST responses. The body must not depend on how
-// the input is split into pieces, a complete JSON body must be valid, and each event must be one
-// line. The input's first byte chooses the splits, and the second the kind of call.
+// Fuzzes the translation of Redis's replies into REST responses. The response body must not depend
+// on how the replies are split into pieces. A complete JSON body must be valid, and each
+// server-sent event must be one line.
+//
+// The input's first byte chooses where to split. Its second byte chooses the kind of REST call
+// (command, pipeline or transaction) and the response format.
 #include <openssl/evp.h>
 
 #include <cstdint>
@@ -28,7 +31,8 @@ void feed_both(Translator& at_once, Translator& in_pieces, const std::string& te
   AGREE(at_once.error() == in_pieces.error());
 }
 
-// Returns the body, or null if it is incomplete or not meant to be JSON.
+// Translates the replies in `text` both at once and in pieces, and checks that the results agree.
+// Returns the parsed response body, or a JSON null if the body is incomplete or is in RESP2 format.
 Json as_results(const std::string& text, unsigned cuts, CallKind kind, Format format,
                 size_t count) {
   Bytes whole, cut;
@@ -87,7 +91,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   constexpr CallKind kKinds[] = {CallKind::kCommand, CallKind::kPipeline, CallKind::kTransaction};
   const CallKind kind = kKinds[data[1] % 3];
   const auto format = static_cast<Format>(data[1] / 3 % 3);
-  // No real call is a transaction in RESP2 format, so this combination tests single values instead.
+  // The REST API never answers a transaction in RESP2 format. This spare combination therefore
+  // selects another test, which checks how `text` is encoded as a string value.
   if (kind == CallKind::kTransaction && format == Format::kResp2) {
     as_value(text, data[0]);
     return 0;

@@ -1,7 +1,9 @@
 // Fuzzes REST requests. The input is read both as HTTP and as a JSON body, and its first byte
-// chooses how it is split into pieces. An accepted request must yield exactly the announced number
-// of RESP commands. JSON must parse as in nlohmann-json, even if parts of the commands are moved
-// out of memory meanwhile.
+// chooses how it is split into pieces.
+//
+// An accepted request must yield exactly as many RESP commands as Commands::count() reports. Our
+// JSON parser must agree with the nlohmann-json library. The result must also stay the same if
+// Commands::move_out() takes partly built commands out of memory during parsing.
 #include <cstdint>
 #include <nlohmann/json.hpp>
 #include <optional>
