@@ -1,7 +1,7 @@
-// An azimuth process as proxy/control/run.cpp puts it together: the real workers and, on the
-// control thread, the real Group, or the real watcher of a followed group or a Redis Cluster.
-//
-// Destroying it is `kill -9`.
+// A simulated azimuth process, assembled from the product's code as in proxy/control/run.cpp. It
+// has the real workers. Its control thread runs either the real Group (for a node of azimuth's own
+// cluster), or the real code that tracks the topology of an externally managed primary with
+// replicas (a followed group) or of a Redis Cluster. Destroying the object simulates `kill -9`.
 #pragma once
 
 #include <functional>
@@ -39,14 +39,14 @@ class AzimuthProcess {
   Program& program() { return program_; }
   // The state that the process's threads share.
   azimuth::Process& shared() { return shared_; }
-  // Null unless start_node() has succeeded.
+  // Returns this node's Group, or null unless start_node() has succeeded.
   Group* group() { return wiring_ ? &wiring_->group() : nullptr; }
   // Runs `task` on the control thread, at once.
   void call(const std::function<void()>& task);
   void keep_control_busy(Time until);
 
-  // Tells the workers the run_id of the single Redis, as the product does once it has found that
-  // process.
+  // Tells the workers the run_id of Redis, when azimuth proxies a single Redis. The product does
+  // the same once it has identified the Redis process.
   void name_redis(const std::string& run_id);
 
  private:

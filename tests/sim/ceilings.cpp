@@ -11,8 +11,10 @@ namespace {
 // The highest acceptable probability that a count exceeds its ceiling by bad luck alone.
 constexpr double kFalseAlarmChance = 1e-4;
 
-// Counts of runs. The columns are cluster plain, cluster stateful, following plain and following
-// stateful. The other two modes have none of these outcomes. README.md says how to measure them.
+// A row of the baseline holds four counts of runs: the mode `cluster` with plain sessions,
+// `cluster` with stateful sessions, `following` with plain sessions, and `following` with stateful
+// sessions. The other two modes need no column, because no forgiven outcome occurs in them.
+// README.md says how to measure the counts.
 using BaselineRow = std::array<unsigned, 4>;
 constexpr BaselineRow kBaselineRuns = {300, 100, 200, 200};
 
@@ -22,8 +24,9 @@ struct ForgivenOutcome {
   bool (*is_in)(const RunResult& result);
 };
 
-// An outcome counts once per run. One failover may send many notices, so a count of notices would
-// vary far more than the test below assumes.
+// An outcome counts at most once per run, however often it occurs there. For example, one failover
+// may tell many clients of lost data. A count of those notices would vary far more than Fisher's
+// exact test (below) assumes.
 constexpr auto kForgivenOutcomes = std::to_array<ForgivenOutcome>({
     {"lost all holders", {74, 24, 0, 0}, [](auto& run) { return run.lost_all; }},
     {"lost a kept write", {8, 4, 0, 0}, [](auto& run) { return run.losses.of_kept_write; }},
@@ -47,9 +50,10 @@ double log_binomial(unsigned n, unsigned k) {
   return std::lgamma(n + 1.0) - std::lgamma(k + 1.0) - std::lgamma(n - k + 1.0);
 }
 
-// Fisher's exact test, one-sided: if the runs of both samples were shuffled, how likely would the
-// batch get at least its count? The test allows for chance in the baseline too, so it also suits a
-// batch that is far larger than the baseline.
+// Returns the p-value of Fisher's exact test, one-sided. This is the probability that at least
+// `batch.count` runs with the outcome would land in the batch if the runs of both samples were
+// shuffled. The test treats the baseline as a random sample too, so it stays valid for a batch that
+// is far larger than the baseline.
 double chance_of_at_least(ShareOfRuns batch, ShareOfRuns baseline) {
   const unsigned total = batch.count + baseline.count;
   const double all_ways = log_binomial(batch.runs + baseline.runs, total);
@@ -61,7 +65,7 @@ double chance_of_at_least(ShareOfRuns batch, ShareOfRuns baseline) {
   return chance;
 }
 
-// The highest count that passes in a batch of `runs`.
+// Returns how many of a batch's `runs` may have an outcome without failing the batch.
 unsigned ceiling_for(unsigned runs, ShareOfRuns baseline) {
   unsigned count = 0;
   while (count < runs && chance_of_at_least({count + 1, runs}, baseline) > kFalseAlarmChance)

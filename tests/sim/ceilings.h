@@ -1,6 +1,7 @@
-// The judges forgive some outcomes that no protocol can always avoid, such as the loss of a write
-// whose holders have all died. A fault in the product could hide among those. So a batch of seeds
-// fails if clearly more of its runs have such an outcome than in a recorded baseline.
+// The simulator's checkers tolerate ("forgive") some bad outcomes that no protocol can always
+// avoid, such as the loss of a write after every server that held it has died. A bug in the product
+// could hide among these outcomes. So each outcome has a ceiling: a batch of seeds fails if the
+// outcome occurs in clearly more of its runs than in a recorded baseline.
 #pragma once
 
 #include <map>
@@ -13,7 +14,8 @@ namespace azimuth::sim {
 
 class Ceilings {
  public:
-  // Ignores scenarios and runs with --nodes, because the baseline has no such runs.
+  // Adds the forgiven outcomes of one run to the tallies. Scenarios and runs with --nodes are
+  // ignored, because the baseline was measured without them.
   void count(const RunOptions& options, const RunResult& result);
   // Prints each count with its ceiling. Returns false if a ceiling is exceeded.
   bool report() const;
@@ -24,8 +26,9 @@ class Ceilings {
     std::vector<unsigned> runs_with;  // for each forgiven outcome, how many runs had it
   };
 
-  // The key is the mode and RunOptions::stateful. The tallies are kept apart because all runs of
-  // one seed share a plan, and so are not statistically independent.
+  // There is one tally for each combination of mode and RunOptions::stateful. The tallies must not
+  // be added up: the statistical test needs independent runs, and the runs of one seed share a
+  // plan.
   std::map<std::pair<Mode, bool>, Tally> tallies_;
 };
 

@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""A ceiling can fail: the simulator forgives a needless notice of loss in one run, but not in every run of a batch.
+"""Checks that the simulator fails a batch of runs that exceeds a ceiling (see ceilings.h).
+
+The simulator tolerates a single run in which a client is told of lost data although it has lost none. This test finds
+a seed with that outcome and runs it 20 times in one batch, which must fail.
 
 usage: ceilings_test.py --sim BINARY
 """

@@ -15,7 +15,9 @@
 namespace azimuth::sim {
 namespace {
 
-// A connection that asks for errors instead of being disconnected. Time passes in its methods.
+// A client connection that a scenario drives step by step. It sends AZIMUTH ERRORS on, so that
+// azimuth reports trouble with an error reply instead of disconnecting. Its methods advance the
+// simulated time while they wait.
 class ScriptedClient {
  public:
   using Command = std::vector<std::string>;
@@ -41,7 +43,8 @@ class ScriptedClient {
     simulation_.wait_for(seconds_of(1), is_sent, us(10));
   }
 
-  // Waits for all outstanding replies, and returns the bytes of those that have come.
+  // Waits up to `within` for all outstanding replies. Returns the bytes of the replies that have
+  // arrived by then.
   std::string receive(Time within = seconds_of(5)) {
     std::string replies;
     const auto has_all = [&] {
@@ -114,8 +117,9 @@ void three_and_a_near_reader(Plan& plan, Random& random) {
   plan.machines.back().node.bootstrap_expect = 0;
 }
 
-// Restarts the reader, cut off and without its disk, and connects a client to it. From then on the
-// replicas lag, and only scripted clients write.
+// Returns a client of a node that knows of no epoch yet. To get that node, the non-voting member
+// (the reader) is isolated and restarted with an empty disk. This also stops the background writes,
+// and delays replication to all replicas by 5 s.
 std::unique_ptr<ScriptedClient> client_before_first_epoch(Stage& stage, const Stage::Cast& cast) {
   const std::size_t reader = cast.others.back();
   stage.set_writing(false);
@@ -241,8 +245,8 @@ void expect_replies(Simulation& simulation, ScriptedClient& client, std::string_
     simulation.fail(0, "I7", "a client gets " + got + " instead of " + std::string(expected));
 }
 
-// Returns twelve clients, so that some share a worker. Each has already run a transaction, so its
-// next transaction may use a shared connection.
+// Returns twelve clients, so that several are served by the same worker. Each has already run one
+// transaction, so azimuth may send the next one over a Redis connection that clients share.
 std::deque<ScriptedClient> transacting_clients(FrontWorld& world) {
   world.tcp.whole_bytes = 4096;
   world.pass(seconds_of(1));
@@ -320,12 +324,14 @@ void shared_transaction_is_refused(FrontWorld& world) {
   }
 }
 
-// Redis runs both transactions, and their replies are lost. Only the one that reads is repeated.
+// Redis runs a writing and a read-only transaction, and the connections break before the replies
+// arrive. Azimuth must retry the read-only transaction, and answer the writing one with -UNCERTAIN.
 void shared_transaction_is_lost(FrontWorld& world) {
   std::deque<ScriptedClient> clients = transacting_clients(world);
   const std::size_t primary = world.shards[0].primary();
   const ScriptedClient::Command get_missing = {"GET", std::string(kKeyNames[1])};
-  clients[1].ask({get_missing});  // opens the connection for reads
+  // This read makes azimuth open its Redis connection for reads before the network is cut.
+  clients[1].ask({get_missing});
   world.network.cut(primary, 0, true);
   pause_primary(world);
   const ScriptedTransaction transaction(world);
@@ -339,7 +345,8 @@ void shared_transaction_is_lost(FrontWorld& world) {
   expect_replies(world, clients[1], "+OK +QUEUED *1 $-1");
 }
 
-// Redis restarts without EXEC, after azimuth has seen that command succeed.
+// Azimuth has seen EXEC succeed, but then Redis restarts with that command renamed. The next
+// transaction therefore stays open at Redis. No other client's write may be queued in it.
 void exec_is_renamed(FrontWorld& world) {
   std::deque<ScriptedClient> clients = transacting_clients(world);
   const std::size_t primary = world.shards[0].primary();
@@ -354,8 +361,9 @@ void exec_is_renamed(FrontWorld& world) {
 
 // --- over shards ---------------------------------------------------------------------------------
 
-// A read and a later write follow their key to another shard, which runs both. The replies are
-// lost. If azimuth repeated the read, it would show the later write.
+// A pipelined read and a later write of the same key are redirected to another shard, which runs
+// both. The replies are lost. Azimuth must not retry the read, because the read would then show the
+// later write.
 void read_is_lost_while_slot_moves(FrontWorld& world) {
   world.tcp.whole_bytes = 512;
   world.pass(seconds_of(1));
@@ -364,13 +372,15 @@ void read_is_lost_while_slot_moves(FrontWorld& world) {
   const std::size_t target = world.shards[shard].primary();
   world.sharding->begin_move(0, shard);
   world.sharding->move_key(0);
-  // This opens the connection to the target, whose handshake needs replies.
+  // Make azimuth connect to the target shard now. The handshake could not complete later, when the
+  // target's replies are blocked.
   client.ask({ScriptedWrite(world).set(), ScriptedWrite::get(), ScriptedWrite(world).set()});
   world.server(target).pause(world.scheduler.now() + ms(60));
   const ScriptedWrite write(world);
   client.send({ScriptedWrite(world).set(), ScriptedWrite::get(), write.set()});
-  // Azimuth sends the first command to the target alone. Let its reply through, but hold the other
-  // two commands in the network.
+  // Azimuth sends only the first command to the target, and waits for its reply before sending the
+  // other two. Let that reply through, and hold the two commands in the network. Then reverse the
+  // cut, so that they run but their replies are blocked.
   world.pass(ms(50));
   world.network.cut(0, target, true);
   world.pass(ms(50));
@@ -420,8 +430,9 @@ void run_failing_script(FrontWorld& world, ScriptedClient& client, std::size_t k
   expect_staged(world, world.wait_for(ms(500), has_run), "the script runs");
 }
 
-// A script writes and then returns a made-up MOVED or ASK. While that reply is in flight, the slot
-// really moves, but not to the shard that the reply names. The client must get -UNCERTAIN.
+// A script writes and then returns a made-up MOVED or ASK error. While that reply is in flight, the
+// slot really moves, but not to the shard that the reply names. Azimuth must not follow the
+// redirect, which would run the write twice. The client must get -UNCERTAIN.
 void script_redirects_while_slot_moves(FrontWorld& world) {
   constexpr std::size_t kKey = 2;
   world.tcp.whole_bytes = 512;
@@ -442,8 +453,9 @@ void script_redirects_while_slot_moves(FrontWorld& world) {
   }
 }
 
-// A script returns a made-up -TRYAGAIN soon after a failover. A failover could cause -CLUSTERDOWN,
-// but not this error about a moving slot, so the error must reach the client.
+// A script returns a made-up -TRYAGAIN soon after a failover. Redis itself gives that error only
+// while a slot moves, so the failover cannot explain it (unlike -CLUSTERDOWN). Azimuth must pass
+// the error to the client instead of running the script again.
 void script_refuses_after_a_failover(FrontWorld& world) {
   world.pass(seconds_of(1));
   ScriptedClient client(world, 0);

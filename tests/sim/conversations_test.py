@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""The simulator's Redis answers as redis-server does: the same conversations are played against both.
+"""Checks that the simulated Redis answers like redis-server, by sending the same commands to both.
 
-modes/conversation.h explains the lines. Servers have the numbers of the simulator's machines, from 2 on.
+modes/conversation.h explains the syntax of the conversations below. A server is named by its machine number in the
+simulator, so the first server is 2.
 """
 import argparse
 import hashlib
@@ -35,7 +36,7 @@ obstacles {names}; 2 MULTI; 2 SET s{{b}}0 #{800 + 8 * index}; 2 EXEC; 2 MULTI; 2
 2 MULTI; 2 SET s{{b}}0 #{801 + 8 * index}; obstacles; 2 EXEC
 2 MULTI; 2 SET s{{b}}0 #{802 + 8 * index}; obstacles {names}; 2 EXEC; obstacles; 2 GET s{{b}}0
 """ for index, names in enumerate(("multi", "exec", "multi exec", "keys", "memory", "fence", "busy")))
-# The third server has no EXEC.
+# The third server (number 4) is started with EXEC renamed, so it does not know that command.
 OBSTACLES += "obstacles renamed; 4 MULTI; 4 GET {b}0; 4 EXEC; 4 GET {b}0; 4 MULTI; 4 DISCARD; 4 GET {b}0"
 
 SHARDS = """
@@ -57,7 +58,7 @@ USERS = ("ann on >a ~*[012] &*[012] +@all", "bob on >b ~*[123] &*[123] +@all -ro
 
 
 def with_scripts(text: str) -> str:
-    """Replaces $GET by that script, and %GET by its name."""
+    """Replaces $GET, $SET and $FAIL by the scripts' bodies, and %GET, %SET and %FAIL by their SHA-1 hashes."""
     for name, body in (("GET", GET), ("SET", SET), ("FAIL", FAIL)):
         text = text.replace("$" + name, body).replace("%" + name, hashlib.sha1(body.encode()).hexdigest())
     return text
@@ -100,9 +101,9 @@ STATEFUL_SHARDS = with_scripts("""
 
 
 def gist(words: list[str], reply: Any, addresses: list[str]) -> Any:
-    """A reply without what differs from one server to the next: ids, offsets and addresses."""
+    """Returns the reply without the parts that differ between servers, such as ids, offsets and addresses."""
     if isinstance(reply, resp.RespError) and (found := re.match(".*?(NOPERM|BUSY|unknown command)", reply)):
-        return found[0]  # the further words differ between releases
+        return found[0]  # The rest of the error text differs between Redis releases.
     if isinstance(reply, str):
         return type(reply), re.sub(r"\d[\d.]+:\d+", lambda found: str(addresses.index(found[0])), reply)
     if words[0] == "INFO":
@@ -178,7 +179,7 @@ class RealServers:
             harness.wait_until(lambda: str(primary.ask("PING")).startswith("BUSY"), 60, "the script runs")
 
     def play(self, verb: str, *words: str) -> list[Any]:
-        """The frame that the line reads, if any."""
+        """Runs one line of a conversation. Returns a list with the RESP frame that it reads, or an empty list."""
         for shard in self.shards if self.replicates else ():
             shard.wait_in_sync()
         # After CLUSTER MEET, Redis lists an already known node twice until the handshake has ended.
@@ -207,7 +208,7 @@ class RealServers:
 
 
 class Standalone(redis_cluster.ClusterNode):
-    """A server outside any Redis Cluster that can be asked as a node of one can."""
+    """A redis-server without cluster mode that has the interface of a ClusterNode."""
 
     def ask(self, *command: Any) -> Any:
         return b"" if command == ("CLUSTER", "MYID") else super().ask(*command)

@@ -74,9 +74,11 @@ void Faults::take_images() {
     images_[machine] = image_of(machine);
 }
 
-// Injects a random disk-related fault. No consensus protocol survives a voter that forgets its
-// promises or the set of voters. So the whole disk is rolled back only if the saved election state
-// is unchanged, or if this is the only fault (`alone`) and the same two or more voters remain.
+// Injects a random disk-related fault at `machine`. `alone` means that no other fault is under way.
+// One of the faults rolls the whole disk back to an earlier image. No consensus protocol survives a
+// voter that forgets its promises or the set of voters, so that fault is limited to two safe cases.
+// In the first, the image has the current election state. In the second, `alone` is set, and the
+// image lists the current voters, of which there are at least two.
 void Faults::any_of_disk(std::size_t machine, Time how_long, bool alone) {
   Node& node = world_.node(machine);
   const auto image = images_.find(machine);

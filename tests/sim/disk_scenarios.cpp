@@ -11,7 +11,8 @@ namespace {
 using RedisEnd = Faults::RedisEnd;
 
 constexpr Time kUntilTheEnd = seconds_of(200);
-// A write has reached the disks after this time.
+// The time that a scenario waits to be sure that earlier writes are on disk. Redis syncs its AOF
+// once a second.
 constexpr Time kFlushedAfter = seconds_of(2);
 
 void give_disks(Plan& plan, Random& random, Persistence persistence) {
@@ -58,7 +59,8 @@ void all_return_unaided(Stage& stage) {
 }
 
 // Crashes all processes so that only the second replica's file has the last writes. The leader
-// loses its files. The first replica, which would win a tie, has missed those writes.
+// loses its files, and the first replica is made to lag. The first replica is chosen for this
+// because it would win an election in which both files looked equally recent.
 void leave_one_file_with_all(Stage& stage, const Stage::Cast& cast) {
   stage.origin = cast.leader;
   stage.pass(ms(50));
@@ -120,8 +122,9 @@ void one_and_a_reader_without_disks(Plan& plan, Random& random) {
   make_last_a_reader(plan);
 }
 
-// There are no sessions, so that none writes to the founder while it believes that it is the whole
-// cluster.
+// Plans a cluster that the first machine (the founder) starts alone, and that two others join
+// later. There are no client sessions, because they could write to the founder after its disk is
+// rolled back, while it believes that it is the whole cluster.
 void founder_and_two_that_join(Plan& plan, Random& random) {
   append_only(plan, random);
   plan.sessions = 0;
@@ -137,8 +140,8 @@ void long_leases(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.node.lease = seconds(4);
 }
 
-// One member stops while keys still exist. The other members stop after all keys have been deleted,
-// so their empty data is the newer.
+// One member stops while keys still exist. The other members stop after all keys have been deleted.
+// When all restart, the empty data set must win, because it is the newer one.
 void emptied_and_stopped(Stage& stage) {
   const auto cast = cast_led_by(stage, 2);
   if (!cast) return;
@@ -152,8 +155,9 @@ void emptied_and_stopped(Stage& stage) {
   recovers_unaided(stage, epoch);
 }
 
-// A member returns, does a full resync and is elected. The power fails before its AOF rewrite ends,
-// so its file still dates from before its absence.
+// A member returns after a crash, does a full resync and is elected. The power fails before its AOF
+// rewrite ends, so its file still dates from before the crash. That file must not win the next
+// election, although it is the last leader's.
 void leader_has_not_rewritten(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -174,6 +178,7 @@ void leader_has_not_rewritten(Stage& stage) {
 }
 
 // The leader's azimuth stops cleanly, but its Redis is killed and leaves only an old snapshot.
+// After the restart, that snapshot must not overwrite the replicas' newer data.
 void leader_is_killed_before_it_saves(Stage& stage) {
   const auto cast = cast_led_by(stage, 0);
   if (!cast) return;
@@ -184,7 +189,8 @@ void leader_is_killed_before_it_saves(Stage& stage) {
 }
 
 // An isolated replica keeps running and falls far behind. The other two members crash, leaving an
-// old snapshot at one and an AOF at the other.
+// old snapshot at one and a recent AOF at the other. The replica must not overwrite the AOF's data,
+// although it is the only member that has not restarted.
 void cut_off_one_outlives_the_others(Stage& stage) {
   const auto cast = cast_led_by(stage, 0);
   if (!cast) return;
@@ -207,9 +213,10 @@ void leader_gets_an_older_file(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// The founder's disk is rolled back to when it was the only voter. The isolated founder restarts
-// until it has the highest epoch. It is then reconnected to the replica first, and to the primary
-// later.
+// The disk of the founder (the cluster's first node) is rolled back to when it was the only voter.
+// While isolated, the founder is restarted and elects itself until it has the highest epoch. It is
+// then reconnected to the replica first, and to the primary later. Neither may follow the founder,
+// whose data is old.
 void founder_is_put_back(Stage& stage) {
   World& world = stage.world;
   if (!stage.cast()) return;
@@ -237,7 +244,8 @@ void founder_is_put_back(Stage& stage) {
 }
 
 // All voters crash and return while the reader (the last machine, which has no vote) is cut off.
-// The reader still has the data that the voters have lost.
+// The reader still has the data that the voters have lost, so the voters must not elect a leader
+// that would overwrite it.
 void voters_return_before_the_reader(Stage& stage) {
   if (!stage.cast()) return;
   const std::size_t reader = stage.world.size() - 1;
@@ -249,8 +257,10 @@ void voters_return_before_the_reader(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
-// Voter A's datagrams are lost, so the leader gives up on A, although A still replicates. Voter B
-// is briefly cut off from the leader. Then A and the leader crash, and B is elected without A.
+// Voter A's datagrams are lost, so the leader stops counting A's copies, although A still
+// replicates. Voter B is briefly cut off from the leader. Then A and the leader crash, and B is
+// elected without A. This is safe only if no `quorum` write was acknowledged on the strength of A's
+// copy.
 void silent_one_has_the_only_copy(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -266,8 +276,9 @@ void silent_one_has_the_only_copy(Stage& stage) {
   recovers_unaided(stage, world.epoch_at(cast->others[1]));
 }
 
-// As in silent_one_has_the_only_copy(), but the silent voter's datagrams arrive again while the
-// other voter is cut off. At the first `quorum` reply, both nodes that have the write crash.
+// As in silent_one_has_the_only_copy(), but voter A's datagrams arrive again while voter B is still
+// cut off. As soon as a `quorum` write is acknowledged, A and the leader crash. They are the only
+// nodes that have the write, and the next leader must not lack it.
 void silent_one_is_heard_again(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -288,9 +299,10 @@ void silent_one_is_heard_again(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
-// One member crashes, and the leader loses power before it has given up on that member. The third
-// member still has the writes that the leader's AOF has lost. If no leader emerges, the forced
-// election that status advises must work.
+// One member crashes, and the leader loses power while it still counts that member for `quorum`
+// writes. The third member has the writes that the leader's AOF has lost. The cluster may be unable
+// to elect a leader. In that case `azimuth status` must advise a forced election, and that election
+// must succeed.
 void advice_is_followed(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -330,7 +342,8 @@ void removed_one_gets_other_data(Stage& stage) {
     world.fail(reused, "I5", "has joined, and lost data of its own");
 }
 
-// The replicas have the shorter lease already when the leader is cut off.
+// A rolling restart lowers the lease from 4 s to 1 s. The leader is cut off when only the replicas
+// have the new setting. Its lease must still end before the replicas elect a successor.
 void lease_is_lowered(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -339,13 +352,15 @@ void lease_is_lowered(Stage& stage) {
     stage.faults.stop_in_order({replica}, ms(10), RedisEnd::kStays);
     stage.pass(seconds_of(1));
   }
-  stage.pass(seconds_of(4));  // a voter that has restarted waits out its former lease
+  // Wait for the length of the old lease, because a restarted voter takes part in no election for
+  // that long.
+  stage.pass(seconds_of(4));
   stage.isolate(cast->leader);
   stage.pass(seconds_of(5));
 }
 
-// After all processes crash, the leader's AOF is shorter than the others, as a power cut may leave
-// it.
+// After all processes crash, the leader's AOF is shorter than the replicas' AOFs, as can happen in
+// a power cut. The cluster must recover from a longer file, without an operator.
 void leaders_file_is_shorter(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -376,8 +391,9 @@ void readers_file_is_longest(Stage& stage) {
     world.fail(reader, "liveness", "does not hand over to a voter");
 }
 
-// The leader's AOF is rewritten while the data set is empty, and is lost just after the next
-// writes.
+// The leader's AOF is rewritten while the data set is empty. After a few more writes, all processes
+// crash and that AOF is lost. The leader restarts empty, which must not be mistaken for the newest
+// state of the data.
 void emptied_leader_loses_its_file(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -392,7 +408,9 @@ void emptied_leader_loses_its_file(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// Redis accepts the clients' writes, but answers -BUSY to each checkpoint that azimuth writes.
+// Redis accepts the clients' writes, but answers -BUSY to each checkpoint (the replication position
+// that azimuth stores in the data). Then all processes crash. Azimuth must not have acknowledged a
+// `quorum` write that no checkpoint covers, because the election could lose that write.
 void checkpoint_is_late(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -406,7 +424,8 @@ void checkpoint_is_late(Stage& stage) {
 }
 
 // The power fails after both replicas have done a full resync, but before their AOF rewrites end.
-// So their files lack the recent writes. The leader's file is lost.
+// So their files lack the recent writes, and the leader's file is lost. With `appendfsync always`,
+// azimuth must not have acknowledged those writes as `quorum` writes.
 void power_cut_in_a_rolling_restart(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -422,8 +441,9 @@ void power_cut_in_a_rolling_restart(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// Redis refuses checkpoints, and then all processes crash. All files have the same stale
-// checkpoint, so only an operator may choose the leader.
+// Redis refuses azimuth's checkpoints (replication positions stored in the data), and then all
+// processes crash. All files have the same stale checkpoint, so azimuth cannot tell which file is
+// the newest. It must leave the choice of a leader to an operator.
 void crash_without_checkpoints(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -448,8 +468,8 @@ void stop_without_checkpoints(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// All members stop together, before the leader has given up on any of them. Two return, and must
-// recover without the third.
+// All three members stop cleanly at the same time, so the leader never sees any of them as failed.
+// Two return, and must recover without the third.
 void one_stays_away_after_a_stop(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -482,8 +502,8 @@ void idle_cluster_writes_nothing(Stage& stage) {
   }
 }
 
-// All nodes go down together under load: by a crash, a power cut, an orderly stop and another
-// crash.
+// All nodes go down together under load, four times: by a crash, a power cut, an orderly stop and
+// another crash. Each time, the cluster must recover without an operator.
 void all_end_again_and_again(Stage& stage) {
   using End = Faults::End;
   for (const End how : {End::kProcesses, End::kPowerCut, End::kInOrder, End::kProcesses}) {

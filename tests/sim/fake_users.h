@@ -1,7 +1,8 @@
-// The users and shared settings of a redis-server, and the files that it starts from.
-//
-// Invariant: a value is the number of the change that made it, so its age can be read from it. A
-// user's rules are `on ~NUMBER`. Owned by its RedisServer.
+// Simulates the ACL users of a redis-server, the settings that azimuth replicates, and the files
+// from which Redis loads both.
+// Invariant: the value of a user or a setting is the number of the change that set it, so a checker
+// can tell how recent the value is. For example, change 7 gives a user the rules `on ~7`.
+// Owned by its RedisServer.
 #pragma once
 
 #include <cstdint>
@@ -18,12 +19,14 @@ namespace azimuth::sim {
 using ChangeId = std::uint32_t;
 using UserTable = std::map<config::Name, ChangeId>;
 
-// The command that gives a user or a setting this value, or deletes the user.
+// Returns the Redis command that gives the user or setting `name` this value. If `value` is
+// nullopt, the command deletes the user.
 config::Command command_that_sets(const config::Name& name, std::optional<ChangeId> value);
 
 class FakeUsers {
  public:
-  // Without an ACL file, CONFIG REWRITE saves the users, too.
+  // If `has_acl_file` is true, ACL SAVE saves the users. Otherwise CONFIG REWRITE saves them along
+  // with the settings.
   explicit FakeUsers(bool has_acl_file) : has_acl_file_(has_acl_file) { lose_files(); }
 
   // Simulates the start of a Redis process, which loads users and settings from its files.
@@ -46,7 +49,8 @@ class FakeUsers {
 
   bool has_acl_file_;
   UserTable table_, files_;
-  std::uint64_t acl_saves_ = 0, rewrites_ = 0;  // calls since this Redis process started
+  // The number of ACL SAVE and CONFIG REWRITE calls since this Redis process started.
+  std::uint64_t acl_saves_ = 0, rewrites_ = 0;
 };
 
 }  // namespace azimuth::sim

@@ -35,8 +35,9 @@ bool too_few_are_fit(const World& world, const Electorate& electorate) {
     const std::size_t i = world.index_of(voter);
     if (!remembers_group(world.node(i))) continue;
     const GroupState& state = *world.node(i).state();
-    // After an operator has given up the old voters (a new era), the new voters may be former
-    // readers that had never caught up.
+    // When an operator declares the old voters lost, the survivors go on with new voters (a new
+    // era). A new voter may be a former non-voting replica that has never caught up, and then it
+    // does not count as fit.
     const bool behind = state.accepted < era_of(electorate.version) &&
                         state.intact_run_id != world.node(i).facts().run_id;
     if (!world.member(i) || (!world.server(i).forgot && !behind)) ++fit;
@@ -44,8 +45,8 @@ bool too_few_are_fit(const World& world, const Electorate& electorate) {
   return fit < electorate.majority();
 }
 
-// Whether a member without a vote has data. The cluster must not overwrite that member (I5), and
-// cannot elect it.
+// Returns whether a member without a vote has data. This can block recovery, because the cluster
+// must not overwrite that member's data (invariant I5), and cannot elect the member either.
 bool one_without_a_vote_has_data(const World& world, const Electorate& electorate) {
   for (std::size_t i = 0; i < world.size(); ++i) {
     const std::string& id = world.node(i).setup().id;

@@ -8,15 +8,17 @@
 
 namespace azimuth::sim {
 
-// Whether the run is in one of the cases that README.md leaves to an operator. Call only while all
-// nodes are running.
+// Returns whether the cluster has lost so much that it is allowed to stay without a leader until an
+// operator forces an election. README.md lists the cases under "When an operator may be needed".
+// Call only while all nodes are running.
 bool may_need_force(const World& world);
 
-// Returns the member whose forced election is advised in a leaderless node's status, if any.
+// The status of a node without a leader may advise the operator to force the election of a certain
+// member. Returns that member's machine, or nullopt if no node gives this advice.
 std::optional<std::size_t> advised_member(const World& world);
 
-// Forces the election of the advised member. Without advice, tries the members in order of most
-// data. Returns false if the running nodes still do not recover.
+// Forces the election of advised_member(). If there is none, tries each member in turn, starting
+// with the one that holds the most writes. Returns false if the running nodes still do not recover.
 bool force_an_election(World& world);
 
 }  // namespace azimuth::sim

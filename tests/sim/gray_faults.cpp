@@ -49,7 +49,8 @@ void Faults::sicken(const std::set<std::size_t>& machines, Sickness sickness, Ti
              [this, number = world_.network.sicken(line)] { world_.network.cure(number); });
 }
 
-// Azimuth runs for a ninth of the time.
+// Simulates a shortage of CPU until the time `until`. Azimuth is paused again and again, so that it
+// runs for only a ninth of the time.
 void Faults::starve(std::size_t machine, Time until) {
   const Time runs = world_.random.between(ms(15), ms(35));
   if (world_.scheduler.now() + 9 * runs > std::min(until, end_)) return;

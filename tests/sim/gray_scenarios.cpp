@@ -16,7 +16,8 @@ constexpr Time kSlowestSync = ms(600);
 
 // --- plans ---------------------------------------------------------------------------------------
 
-// These scenarios last for minutes, so they have little traffic.
+// Plans a cluster with little traffic. These scenarios last for minutes of simulated time, so more
+// traffic would make them slow to run.
 void quiet_zones(Plan& plan, Random& random) {
   plan.weather.delay = random.between(us(50), ms(1));
   plan.write_every = ms(100);
@@ -35,13 +36,15 @@ void quiet_and_first_zone_preferred(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.node.prefer = {plan.machines[0].node.zone};
 }
 
-// With an even seed, the distant voter is a witness.
+// Plans a cluster whose last voter is 40 ms away from the others from the start. With an even seed,
+// that voter is a witness, which has no Redis.
 void quiet_and_last_is_distant(Plan& plan, Random& random) {
   plan.seed % 2 == 0 ? quiet_with_a_witness(plan, random) : quiet_zones(plan, random);
   plan.lines.push_back({.inside = {2}, .delay = ms(40), .jitter = ms(2)});
 }
 
-// With `partition = "merge"`, a new primary has one more file to save.
+// Plans a cluster with `partition = "merge"`. That setting makes a new primary save one more file,
+// which matters when disks are slow.
 void quiet_with_splits(Plan& plan, Random& random) {
   quiet_zones(plan, random);
   plan.splits = true;
@@ -70,7 +73,8 @@ bool expect_primary_outside(Stage& stage, const std::set<std::size_t>& zone, Tim
   return false;
 }
 
-// For `how_long` there is no election, and only the machines of `sick` may count as impaired.
+// Lets `how_long` pass. Fails the run if there is an election in that time, or if azimuth judges a
+// machine outside `sick` to be impaired.
 void expect_no_move(Stage& stage, Time how_long, const std::set<std::size_t>& sick) {
   World& world = stage.world;
   const std::uint64_t elections = world.checker.elections();
@@ -161,8 +165,9 @@ void all_are_starved(Stage& stage) {
 
 void one_was_always_distant(Stage& stage) { expect_no_move(stage, seconds_of(60), {}); }
 
-// The preferred zone is slow every other minute. `prefer` waits for a full healthy minute, so the
-// primary must not move back in between.
+// The zone that the setting `prefer` names is slow every other minute. Azimuth moves the primary
+// back only after the zone has been healthy for a full minute. The healthy periods here are just
+// shorter, so the primary must stay away.
 void sick_every_other_minute(Stage& stage) {
   if (!settled_cast(stage) || !expect_primary_outside(stage, {1, 2}, kMovesWithin)) return;
   stage.world.checker.expect_no_loss({});
@@ -175,12 +180,13 @@ void sick_every_other_minute(Stage& stage) {
   expect_primary_outside(stage, {1, 2}, seconds_of(120));
 }
 
-// If the preferred zone turns slow again after the primary has moved back, `prefer` waits for two
-// healthy minutes instead of one.
+// The preferred zone turns slow again after the primary has moved back to it. Before the next move
+// back, azimuth must wait until the zone has been healthy for two minutes instead of one.
 void preferred_zone_relapses(Stage& stage) {
   if (!settled_cast(stage) || !expect_primary_outside(stage, {1, 2}, kMovesWithin)) return;
   stage.world.checker.expect_no_loss({});
-  // The times are just under one and two minutes, to allow for clock drift.
+  // `well_for` is how long the primary must stay away after the zone has recovered. The values are
+  // just under one and two minutes, to allow for clock drift.
   for (const Time well_for : {seconds_of(58), seconds_of(116)}) {
     stage.pass(seconds_of(5));
     const Time end = stage.now() + kMovesWithin + well_for;
@@ -191,7 +197,8 @@ void preferred_zone_relapses(Stage& stage) {
   }
 }
 
-// The replicas are megabytes behind when the operator asks for a switchover.
+// The leader's link has so little bandwidth that the replicas are 2 MB behind when the operator
+// asks for a switchover. The switchover must still succeed.
 void switchover_over_a_thin_line(Stage& stage) {
   const auto cast = settled_cast(stage);
   if (!cast) return;
@@ -266,7 +273,8 @@ void slow_saves_cost_no_lease(Stage& stage) {
   expect_no_blocking_sync(stage);
 }
 
-// The leader's disk hangs. A replica then crashes, so that the leader has something to save.
+// The leader's disk hangs. A replica then crashes, which makes the leader try to save its state.
+// Another member must take over as the primary.
 void primary_disk_hangs(Stage& stage) {
   const auto cast = settled_cast(stage);
   if (!cast) return;

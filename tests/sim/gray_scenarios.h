@@ -1,4 +1,5 @@
-// Scenarios with sick zones (I17) and slow disks.
+// Scenarios with gray failures, in which machines work badly but do not stop. They cover zones with
+// a bad network or too little CPU (invariant I17), and slow disks.
 #pragma once
 
 #include <vector>

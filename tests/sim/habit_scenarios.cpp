@@ -100,7 +100,9 @@ void subscribers_are_late(Stage& stage) {
   }
 }
 
-// The sessions send nothing while the primary dies, so none has a write that may have run.
+// Checks that clients which block in XREAD, have a transaction open, track keys or scan stay
+// connected through a failover. They send nothing while the primary dies, because a write in flight
+// would have an unknown outcome, which azimuth could not hide.
 void habits_outlive_a_failover(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();

@@ -28,16 +28,19 @@ class TrueHoldings {
   void on_safe(WriteId id);
 
   bool is_lineage(const std::string& replid) const { return lineages_.contains(replid); }
-  // Whether the machine's Redis is running, and its current or previous replication id was a
-  // leader's.
+  // Returns whether the machine's Redis is running, and its current or previous replication id has
+  // belonged to a leader. If so, its replication offset tells where its data stands in the
+  // cluster's history.
   bool is_placed(std::size_t machine) const;
   // Whether the machine's Redis has the write, or would load it at its next start.
   bool keeps(std::size_t machine, WriteId id) const;
-  // Whether keeps() is true, and a replication offset or a checkpoint in the data proves it.
+  // Returns whether the machine has the write (see keeps()), and could prove that with a
+  // replication offset or a checkpoint. A checkpoint is a replication position that azimuth stores
+  // in Redis's data.
   bool shows(std::size_t machine, WriteId id) const;
-  // Whether the machine keeps the write, but no protocol could know that. Either its file ends
-  // between the write and the checkpoint that the acknowledgement waited for, or the file looks new
-  // and empty.
+  // Returns whether the machine has the write, although no election protocol could find that out.
+  // There are two cases. In the first, Redis's file has the write, but ends before the checkpoint
+  // that covers it. In the second, the file cannot be told from a new, empty one.
   bool hides(std::size_t machine, WriteId id) const;
 
  private:

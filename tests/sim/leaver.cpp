@@ -94,7 +94,8 @@ bool Leaver::judge(Stage& stage) {
   return true;
 }
 
-// Checks that a Redis has the primary's data, and the settings that azimuth first found (I13).
+// Checks that the Redis on `machine` has the primary's data, and has got back the settings that it
+// had before azimuth managed it (invariant I13).
 void Leaver::judge_redis(std::size_t machine) {
   const FakeRedis& redis = *world_.server(machine).redis();
   const FakeRedis& primary = *world_.server(world_.index_of(primary_)).redis();

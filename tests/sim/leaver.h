@@ -1,5 +1,7 @@
-// Simulates an operator who runs `azimuth leave`, and checks the outcome. The nodes' part, and
-// their jobs at Redis, are the product's code. Owned by one simulation.
+// Simulates an operator who runs `azimuth leave`, which dissolves the cluster into a plain Redis
+// primary with replicas, and checks the outcome. Only the operator is simulated. The nodes run the
+// product's code, including the jobs that reconfigure Redis.
+// Owned by one simulation.
 #pragma once
 
 #include <cstdint>
@@ -18,19 +20,22 @@ class Leaver {
  public:
   explicit Leaver(World& world) : world_(world) {}
 
-  // Call at most once in a run. After a refusal, the operator tries a few more times.
+  // Runs `azimuth leave` at the node on `machine`. If the cluster refuses, the operator tries
+  // again, up to three attempts in all. Call at most once in a run.
   void begin(std::size_t machine);
   bool under_way() const { return attempts_left_ > 0; }
 
-  // A node has saved these bytes as its leave.state.
+  // Call when a node has saved its file leave.state. `bytes` is the file's content.
   void on_state(const std::string& bytes);
   void on_redis_gone();
-  // Notes that this machine may have lost the key that encrypts the operator's masterauth.
+  // Records that this machine may have lost the key with which azimuth encrypted Redis's original
+  // `masterauth`. judge() then accepts that this Redis ends up without a login for its primary.
   void excuse_login(std::size_t machine) { keyless_.insert(machine); }
   // Whether some node has saved the decision to leave, which dissolves the cluster.
   bool has_left() const { return !primary_.empty(); }
-  // Whether the cluster is stuck without a leader because `machine` is down, and a node has pledged
-  // to wait for that machine's decision on leaving.
+  // Returns whether the cluster has no leader because it is waiting for `machine`, which is down.
+  // This happens if `machine` was the primary during `azimuth leave`, and another node has promised
+  // to wait for its decision.
   bool awaits(std::size_t machine) const;
 
   // Checks the outcome, once the faults have ended. Returns true if the cluster is dissolved.
@@ -46,7 +51,9 @@ class Leaver {
   std::uint64_t attempt_ = 0;
   Time give_up_ = 0;
   bool begun_ = false, all_refused_ = true;
-  bool redis_died_ = false;  // a Redis died after begin(), so an operator may have to finish
+  // Whether a Redis has died since begin(). If so, `leave` is not required to complete, because an
+  // operator may have to finish it by hand.
+  bool redis_died_ = false;
   std::string primary_;
   std::vector<std::string> replicas_;
   std::set<std::size_t> keyless_;

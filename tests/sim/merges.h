@@ -38,7 +38,8 @@ class Merges {
 
   void on_executed(std::size_t machine, WriteId id);
   void on_acked(WriteId id) { acked_.push_back(id); }
-  // Checks I6 and I10. Call once the cluster has recovered and is idle.
+  // Checks that no write was merged twice (I6), and that no acknowledged write has disappeared
+  // (I10). Call once the cluster has recovered and is idle.
   void audit(std::size_t leader);
 
  private:
@@ -51,7 +52,8 @@ class Merges {
     std::uint64_t generation = 0;  // identifies the Redis process that ran the write
   };
 
-  // These three throw merge::Failure.
+  // Each of the next three functions simulates one step of a job, and throws merge::Failure if the
+  // step fails.
   void step();
   const FakeRedis& read_loser(std::size_t machine, const merge::FormerPrimary& loser);
   std::size_t reach_primary(std::size_t machine, const merge::Primary& primary);
@@ -64,8 +66,9 @@ class Merges {
   std::vector<Tail> tails_;  // A simulated tail file holds only an index into this vector.
   std::map<WriteId, Origin> origins_;
   std::map<WriteId, WriteId> original_of_;  // maps each copy to the write that it repeats
-  // The copies made so far, keyed by merge id and original write. They stand in for the markers
-  // that a real merge puts into the primary's replication stream.
+  // The copies made so far, keyed by merge id and original write. A retried merge uses this map to
+  // skip the writes that the primary already has. A real merge puts markers into the primary's
+  // replication stream instead.
   std::map<std::pair<std::string, WriteId>, std::vector<WriteId>> copies_;
   std::vector<WriteId> acked_;
   std::set<WriteId> filed_;

@@ -12,12 +12,14 @@ namespace {
 using config::Verdict;
 using ConfigStep = config::Request::Step;
 
-constexpr Duration kVerdictWithin = seconds(5);  // hold.timeout_ms
+// Stands in for the product's setting hold.timeout_ms.
+constexpr Duration kVerdictWithin = seconds(5);
 constexpr Time kCommandWithin = seconds_of(5);
 constexpr std::size_t kOperatorsMost = 8;
 constexpr Time kForever = seconds_of(3600);
 
-// `take` is not called if the process ends.
+// Passes `request` to the node's ConfigKeeper, and calls `take` with the verdict. If the node's
+// process ends first, `take` is never called.
 void ask_config(Node& node, const config::Request& request, const ConfigKeeper::TakeVerdict& take) {
   node.tell([&node, request, take](Group& group) {
     group.config().request(request, kVerdictWithin, [&node, take](const Verdict& verdict) {
@@ -140,7 +142,8 @@ void Operators::send(std::uint64_t number, const Attempt& attempt) {
           });
 }
 
-// The command runs even if its operator has given up while Redis stood still.
+// Runs the command at the primary's Redis. If that Redis is paused, the command runs when it
+// resumes, even if the operator has stopped waiting by then.
 void Operators::run(std::uint64_t number, const Attempt& attempt, std::size_t primary) {
   const auto execute = [this, number, attempt, primary,
                         boot = world_.node(primary).boot()](FakeRedis&) {

@@ -1,8 +1,8 @@
-// Operators who change users and settings. A command goes the way of
-// proxy/command/config_commands.cpp: the leader is asked, the command runs at the primary's Redis,
-// and the leader spreads the result.
-//
-// Invariant: an operator who is not told OK repeats the command at some node, as the manual says.
+// Simulates operators who change ACL users and Redis settings. Each command takes the same three
+// steps as in proxy/command/config_commands.cpp: the leader prepares the change, the command runs
+// at the primary's Redis, and the leader replicates the result.
+// Invariant: an operator who does not get OK repeats the command at some node, as the manual
+// advises.
 // Owned by one simulation.
 #pragma once
 
@@ -26,19 +26,21 @@ class Operators {
   // Changes a user or a setting through the azimuth on `machine`.
   void set(std::size_t machine, const config::Name& name) { begin({machine, name}); }
   void remove(std::size_t machine, const config::Name& user) { begin({machine, user, true}); }
-  // ACL SAVE or CONFIG REWRITE, whichever saves the users.
+  // Sends ACL SAVE through the azimuth on `machine`, or CONFIG REWRITE if Redis has no ACL file.
   void save(std::size_t machine);
   // Runs `azimuth align`, and does not retry if that fails.
   void align(std::size_t machine);
   // Sends a random command to a random node: it changes a user or a setting, or saves the users.
   void any();
-  // Every command has been answered OK.
+  // Returns whether every command so far has been answered with OK.
   bool idle() const { return open_.empty(); }
 
   // Makes a change directly at each running Redis, bypassing azimuth. Returns the change's id.
   ChangeId change_directly(const config::Name& name, bool deletes, bool saves);
-  // Whether a command has run without its operator being told OK, or a change has bypassed azimuth.
-  // The members are then allowed to differ, provided that azimuth reports the difference.
+  // Returns whether some Redis may have a change that azimuth has not replicated. That is so if a
+  // command has run without its operator getting OK, or if a change has bypassed azimuth. The
+  // members' users and settings are then allowed to differ, provided that azimuth reports the
+  // difference.
   bool left_traces() const { return unanswered_ > 0; }
 
  private:
@@ -58,8 +60,9 @@ class Operators {
   void send(std::uint64_t number, const Attempt& attempt);
   void run(std::uint64_t number, const Attempt& attempt, std::size_t primary);
   void commit(std::uint64_t number, const Attempt& attempt, ChangeId id);
-  // Simulates a message between nodes by running `happen` at `to` after a network delay. The
-  // message is lost if the network is cut, or if the process `boot` has ended.
+  // Simulates a message between nodes by running `happen` at the machine `to` after a network
+  // delay. `boot` identifies the receiving azimuth process (see Node::boot()). The message is lost
+  // if that process has ended, or if the network is cut.
   void pass_on(std::size_t from, std::size_t to, std::uint64_t boot, std::function<void()> happen);
 
   World& world_;

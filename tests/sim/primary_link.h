@@ -1,5 +1,6 @@
-// A simulated replica's TCP connection to its primary, or to the tunnel port that stands for one.
-// The other end is a RedisConnection. Owned by its FakeRedis.
+// A simulated replica's TCP connection to its primary. It is either direct, or goes through the
+// local port of azimuth's replication tunnel. At the primary, a RedisConnection serves it.
+// Owned by the replica's FakeRedis.
 #pragma once
 
 #include <memory>

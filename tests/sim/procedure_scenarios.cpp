@@ -33,7 +33,8 @@ std::optional<std::size_t> await_leader_after(Stage& stage, std::uint64_t epoch)
   return found;
 }
 
-// The first primary dies before any node has recorded the source's users.
+// In a takeover, the cluster's first primary dies before any node has recorded the ACL users of the
+// source Redis. Those users must still be replicated afterwards.
 void first_primary_dies(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
     if (const auto first = await_leader_after(stage, 0))
@@ -41,8 +42,9 @@ void first_primary_dies(Stage& stage) {
   });
 }
 
-// The first primary restarts, and so copies the source's users to its Redis once more. An operator
-// changes one of them just before, and the request to record that change is delayed.
+// In a takeover, the cluster's first primary restarts, and so copies the users of the source Redis
+// to its own Redis a second time. Just before that, an operator changes one of those users, and the
+// request to record the change is delayed. The copy must not undo an acknowledged change.
 void users_change_at_takeover(Stage& stage) {
   World& world = stage.world;
   world.procedures.play(stage, [&] {
@@ -62,8 +64,8 @@ void users_change_at_takeover(Stage& stage) {
   });
 }
 
-// The last pod misses the message that commits the takeover. It goes back to the source Redis, and
-// is then removed by a scale-down.
+// The last pod misses the message that commits the takeover, so it resumes replicating from the
+// source Redis. A scale-down then removes that pod.
 void pod_leaves_during_takeover(Stage& stage) {
   World& world = stage.world;
   world.procedures.play(stage, [&] {
@@ -76,9 +78,9 @@ void pod_leaves_during_takeover(Stage& stage) {
   });
 }
 
-// The primary moves to the first member that has copied the restored data, while three others have
-// not. Clients pause until then. Otherwise the switchover would wait for their `quorum` writes, and
-// so for more copies.
+// A switchover moves the primary to the first member that has copied the restored data, while three
+// other members still lack it. The clients are paused until then. Otherwise the switchover would
+// wait for their `quorum` writes, which complete only once more members have the data.
 void primary_moves_during_restore(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
     stage.set_writing(false);
@@ -95,7 +97,8 @@ void primary_moves_during_restore(Stage& stage) {
   });
 }
 
-// Clients only read, so that nothing but a `strong` read can show the backup too early.
+// Checks that no `strong` read shows the restored data before enough members have a copy of it. The
+// clients send no writes, so that the reads alone are tested.
 void backup_is_read_at_once(Stage& stage) {
   stage.world.procedures.play(stage, [&] { stage.set_writing(false); });
 }

@@ -133,7 +133,9 @@ void Procedures::begin(Procedure procedure, Stage& stage) {
       without_source_ = random.chance(0.5);
       if (without_source_) {
         world_.server(world_.source()).pause(stage.now() + seconds_of(3600));
-        world_.history.give_up();  // the operator has given up the source's last writes
+        // Stop checking the consistency of reads, because with --without-source the operator
+        // accepts the loss of the source's last writes.
+        world_.history.give_up();
       } else {
         world_.checker.expect_all_of_source();
       }
@@ -178,7 +180,8 @@ void Procedures::break_something(Stage& stage) {
 
 // --- the procedures that need no class of their own ----------------------------------------------
 
-// The operator tries again until there is a cluster.
+// Asks a random member to take over from the source Redis. The request is repeated every second
+// until the cluster has elected its first leader.
 void Procedures::take_over() {
   if (world_.checker.elections() > 0) return;
   const std::size_t asked = any_member();
@@ -191,7 +194,8 @@ void Procedures::take_over() {
   world_.scheduler.after(seconds_of(1), [this] { take_over(); });
 }
 
-// The nodes get the new key file one after the other, while they run.
+// Gives the new key file to the node on `machine`, and then to each later node after a random
+// delay. The nodes are not restarted.
 void Procedures::change_key(std::size_t machine) {
   keys_changed_ = machine == world_.size();
   if (keys_changed_) return;
@@ -237,8 +241,9 @@ void Procedures::scale_up_again(Stage& stage) {
                         !world_.node(*leader).view().electorate.has(world_.name_of(pod))
                   : may_need_force(world_);
   };
-  // Members that have agreed to `azimuth leave` may be unable to elect a leader without this pod.
-  // The operator then scales up again, as the log advises.
+  // The pod must lose its vote, with one exception. Members that have agreed to `azimuth leave` may
+  // be unable to elect a leader without this pod. That is no failure: azimuth's log advises the
+  // operator to scale up again, which is done below.
   if (!stage.wait_for(kProcedureEndsWithin, is_removed) && stage.going() && !leaver_.awaits(pod))
     world_.fail(0, "liveness", "a pod beyond `replicas` keeps its vote: " + world_.why_not_whole());
   away_.reset();
@@ -266,7 +271,8 @@ void Procedures::judge(Stage& stage) {
   if (world_.plan.has_source && stage.going()) judge_takeover(stage);
 }
 
-// Checks that a restarted Redis regains the source's users, like every user that the primary has.
+// Checks that the users copied from the source Redis are replicated like any others. A replica's
+// Redis is restarted, and azimuth must give it the source's user again.
 void Procedures::judge_takeover(Stage& stage) {
   const auto has_user = [&](std::size_t machine) {
     return world_.server(machine).users.table().contains(source_user());

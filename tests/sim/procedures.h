@@ -1,5 +1,7 @@
-// Runs operators' procedures two at a time, with a crash, a cut or a pause at any step, and checks
-// the outcome of each procedure. Owned by one simulation.
+// A procedure is an operator's task with several steps, such as a switchover, a restore or a key
+// change. This file runs two procedures at a time, injects a crash, a network cut or a pause at any
+// step, and checks the outcome of each procedure.
+// Owned by one simulation.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +22,8 @@ constexpr const char* kStatefulSet = "p";
 
 // Picks a random procedure. If `first` is given, the result is one that may follow `first`.
 Procedure any_procedure(Random& random, std::optional<Procedure> first);
-// Plans a cluster in which both procedures can run. Its size is random, unless `five` is set.
+// Plans a cluster in which both procedures can run. It has five members if `five` is set, and
+// otherwise three to five.
 void plan_procedures(Plan& plan, Random& random, Procedure first, Procedure second,
                      bool five = false);
 void any_two_procedures(Plan& plan, Random& random);
@@ -30,25 +33,29 @@ class Procedures {
  public:
   explicit Procedures(World& world) : world_(world), restorer_(world), leaver_(world) {}
 
-  // Begins the plan's first procedure, runs `course`, and waits for all procedures to end. Without
-  // a course, the faults and the start of the second procedure are random.
+  // Begins the plan's first procedure, calls `course`, and waits for all procedures to end.
+  // `course` is a scenario's script for what happens in between. If it is empty, faults and the
+  // second procedure start at random moments.
   void play(Stage& stage, const std::function<void()>& course = {});
   void begin(Procedure procedure, Stage& stage);
   // Checks the outcome. Call once the cluster has recovered.
   void judge(Stage& stage);
 
-  // Counts a step. Each event that a node logs is one step.
+  // Call for each event that a node logs. Each event counts as one step, and random faults are
+  // timed by counting steps.
   void on_step(std::size_t machine, std::string_view line) {
     ++steps_;
     stepped_ = machine;
     if (!caught_up_ && line.find("stage=\"caught up\"") != line.npos) caught_up_ = machine;
   }
-  // The first member that has caught up with the source in a takeover.
+  // Returns the first member that has caught up with the source Redis during a takeover, or nullopt
+  // if none has yet.
   std::optional<std::size_t> caught_up() const { return caught_up_; }
   Leaver& leaver() { return leaver_; }
   // The StatefulSet's `replicas`, as the Kubernetes API reports it.
   std::uint32_t replicas() const;
-  // Whether this machine's pod was scaled away, and so must not be started.
+  // Returns whether a scale-down has removed this machine's pod. The machine must not be started
+  // then.
   bool is_away(std::size_t machine) const { return away_ == machine; }
 
  private:

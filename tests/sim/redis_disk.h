@@ -14,8 +14,10 @@ namespace azimuth::sim {
 
 struct AppendOnlyFile {
   DataSet data;
-  // These two fields describe the base that the last rewrite put at the start of the file.
-  std::uint32_t base_keys = 0;  // A checkpoint counts as one key.
+  // `base_keys` and `base_bytes` describe the AOF's base, which is the snapshot that the last
+  // rewrite put at the start of the file.
+  // Azimuth's checkpoint (a replication position stored in the data) counts as one of these keys.
+  std::uint32_t base_keys = 0;
   std::uint64_t base_bytes = 0;
 
   // Whether INFO can tell this file from the empty AOF that Redis creates when it finds none.

@@ -6,7 +6,8 @@ namespace azimuth::sim {
 
 namespace {
 
-// The first `first_count` machines are in `first`, the others in `second`.
+// Puts the first `first_count` machines into the region `first`, and the others into the region
+// `second`.
 void place_in_regions(Plan& plan, Random& random, const char* first, std::size_t first_count,
                       const char* second) {
   plan.changes_members = false;
@@ -128,8 +129,8 @@ void far_readers(Stage& stage) {
     stage.world.fail(0, "calm", "an election, because of far readers");
 }
 
-// Moving the primary region must lose no acknowledged write. A restart with the old settings must
-// not move the votes back.
+// Moving the primary region to "us" must lose no acknowledged write. All nodes then restart with
+// settings that still name the "eu" nodes as voters. The voters and the primary must stay in "us".
 void region_moves(Stage& stage) {
   if (!stage.cast()) return;
   stage.world.checker.expect_no_loss({});
@@ -166,8 +167,8 @@ void voters_in_two_regions(Plan& plan, Random& random) {
   plan.machines[5].node.votes = false;
 }
 
-// A failover must prefer the old primary's region. Writes are sent to a node that is down, so that
-// all replicas have the same data.
+// Checks that a failover prefers the old primary's region among replicas with the same data. To
+// keep their data the same, all writes are sent to a node that is down, so that none runs.
 void primary_stays_in_its_region(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();

@@ -65,8 +65,9 @@ void Restorer::take_step(Group& group) {
   if (is_late) end(group, "a step takes too long");
 }
 
-// Loads a backup in which each key has a value that no client has written. The backup carries a
-// recent checkpoint of this same cluster, because that is the most likely to mislead an election.
+// Loads a backup in which each key has a value that no client has written. On purpose, the backup
+// contains a recent checkpoint (a stored replication position) of this same cluster, because that
+// kind of backup is the most likely to mislead an election.
 void Restorer::load() {
   for (std::size_t key = 0; key < kKeys; ++key) backup_.data.add(world_.new_write(), false, 30);
   backup_.replid = std::string(40, 'b');

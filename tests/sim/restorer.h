@@ -1,6 +1,7 @@
-// Stands in for the thread of `azimuth restore` (proxy/backup/take_restore.cpp): it takes the real
-// Group through the same steps, and puts a backup into the simulated Redis. The load may fail, and
-// the job ends with its node. Owned by one simulation.
+// Simulates the job thread of `azimuth restore` (proxy/backup/take_restore.cpp). It makes the same
+// calls to the real Group as that thread, and loads a backup into the simulated Redis. Loading
+// sometimes fails on purpose. If the node's process ends, the restore is abandoned.
+// Owned by one simulation.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +21,7 @@ class Restorer {
  public:
   explicit Restorer(World& world) : world_(world) {}
 
-  // Call at most once in a run.
+  // Starts a restore at the node on `machine`. Call at most once in a run.
   void begin(std::size_t machine);
   bool under_way() const { return step_ != Step::kIdle; }
 
@@ -36,7 +37,9 @@ class Restorer {
 
   World& world_;
   std::size_t machine_ = 0;
-  std::uint64_t boot_ = 0, redis_ = 0;  // the generations of the restoring node and its Redis
+  // These identify the azimuth process and the Redis process that do the restore, so that a restart
+  // of either is noticed.
+  std::uint64_t boot_ = 0, redis_ = 0;
   Step step_ = Step::kIdle;
   Time since_ = 0;
   Snapshot backup_;

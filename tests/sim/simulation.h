@@ -36,7 +36,8 @@ struct Failure {
   std::string machine, kind, what;
 };
 
-// The forms of checkpoint that azimuth lacks the right to write.
+// Says which checkpoint writes the servers refuse with -NOPERM. A checkpoint is a replication
+// position that azimuth stores in Redis, as a function library or as a key.
 enum class RefusedCheckpoints : std::uint8_t { kNone, kLibrary, kAll };
 
 class Simulation {
@@ -59,10 +60,11 @@ class Simulation {
   // Whether the listeners have the default session scope, in which a read shows every write that
   // its node has acknowledged. If false, each connection is a separate session.
   const bool shares_floors;
-  // Set by a scenario: no failover will lose what was written before this time.
+  // A scenario sets this time to declare that no failover will lose earlier writes. A client that
+  // has been idle since before then must not be told of lost data.
   Time kept_until = 0;
-  // The fraction of SELECTs that get -LOADING at random. If it is above 0, every SELECT also gets
-  // -LOADING while its server loads.
+  // The fraction of SELECT commands that Redis refuses at random with -LOADING. If the fraction is
+  // above 0, a server that is really loading its data refuses every SELECT.
   double refused_selects = 0;
   Obstacles obstacles;                    // decides which commands Redis refuses; may be null
   std::set<std::string> obstacle_errors;  // the errors that obstacles have caused so far
@@ -101,9 +103,11 @@ class Simulation {
   virtual WriteId new_write() = 0;
   // The newest epoch that azimuth on this machine may know of.
   virtual std::uint64_t epoch_at(std::size_t machine) const = 0;
-  // The epoch in which this machine's Redis may be sent writes at this moment; 0: none.
+  // Returns the epoch in which azimuth may send writes to this machine's Redis at this moment, or 0
+  // if it may send none.
   virtual std::uint64_t writable_epoch(std::size_t machine) const = 0;
-  // The server that is open for clients' writes; over shards, one of them.
+  // Returns the machine of the primary that accepts clients' writes, or nullopt if there is none.
+  // In a Redis Cluster, returns the first shard's primary.
   virtual std::optional<std::size_t> open_primary() const = 0;
   // Whether azimuth replicates users in this run. If false, all servers have the same fixed users.
   virtual bool shares_users() const { return false; }
@@ -113,8 +117,9 @@ class Simulation {
   virtual bool has_sides() const { return false; }
   // Whether several sides of a partition have a primary at this moment.
   virtual bool has_rival_primaries() const { return false; }
-  // Returns the maximum staleness of a `causal` read sent to this machine at `asked`: the read must
-  // show every older write, from any node. Returns nullopt if no bound is promised.
+  // Returns the maximum staleness of a `causal` read that is sent to this machine at the time
+  // `asked`. The read must show every write that is older than this bound, whichever node the write
+  // went through. Returns nullopt if no bound is promised.
   virtual std::optional<Time> follows_within(std::size_t /*machine*/, Time /*asked*/) const {
     return std::nullopt;
   }
@@ -122,7 +127,7 @@ class Simulation {
   virtual void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                            const Values& before) = 0;
   virtual void on_acked(std::size_t /*machine*/, WriteId, bool /*quorum*/) {}
-  // A `strong` read has shown this write.
+  // Called when a `strong` read has returned the value of this write.
   virtual void on_shown(std::size_t /*machine*/, WriteId) {}
 
   // --- callbacks from the Redis servers
@@ -134,7 +139,7 @@ class Simulation {
   // Called when a command from a connection has changed this Redis's users. `before` is the
   // previous table.
   virtual void on_users_changed(std::size_t /*machine*/, const UserTable& /*before*/) {}
-  // A line of azimuth's log.
+  // Called for each line that the azimuth on `machine` logs.
   virtual void on_log(std::size_t machine, std::string_view line) {
     say(machine, line.substr(line.find("event=")));
   }

@@ -20,8 +20,8 @@ void part_into(Stage& stage, const std::vector<Side>& sides) {
   }
 }
 
-// Waits until all nodes of `side` follow one of them in a split epoch (an epoch without a
-// majority). Returns that leader.
+// Waits until the nodes of `side` have elected their own leader in a split epoch (an epoch without
+// a majority), and all follow it. Returns the leader's machine. Fails the run after 12 s.
 std::size_t expect_split(Stage& stage, const Side& side) {
   std::size_t leader = side.front();
   const auto goes_on = [&] {
@@ -55,7 +55,9 @@ void chaos_with_splits(Plan& plan, Random& /*random*/) {
   plan.write_bytes_most = 200;
 }
 
-// The leader's side acknowledges `quorum` writes until its lease ends. The other side writes more.
+// Four nodes are partitioned into two pairs. The leader's pair acknowledges `quorum` writes until
+// the lease ends. The other pair writes more data, but the `quorum` writes must survive when the
+// partition heals.
 void two_against_two(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -68,7 +70,7 @@ void two_against_two(Stage& stage) {
 }
 
 // All three nodes are isolated in turn. The first one misses some `quorum` writes, and later forms
-// a majority with a node that has them.
+// a majority with a node that has them. The leader of that majority must have those writes.
 void three_sides(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -83,7 +85,8 @@ void three_sides(Stage& stage) {
   stage.other_leads(cast->leader, seconds_of(10));
 }
 
-// A replica with the majority's newest writes joins a side that lacks them.
+// During a partition, a replica moves from the majority to the minority side. It brings along
+// recent writes that the minority's leader lacks, and they must not be lost.
 void one_changes_sides(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -95,7 +98,8 @@ void one_changes_sides(Stage& stage) {
   stage.pass(seconds_of(1));
 }
 
-// A side's leader loses its Redis, or its azimuth for a while, or the side splits once more.
+// The leader of a partition's minority side fails: its Redis dies, its azimuth crashes, or it is
+// isolated. The other node of that side must take over.
 void side_fails_over(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;

@@ -7,8 +7,8 @@
 namespace azimuth::sim {
 
 void with_splits(Plan& plan, Random& random);
-// Plans the machines and network conditions of an ordinary seed, with all faults at once and many
-// long partitions.
+// Plans a run with random machines and network conditions, as for a seed without a scenario. All
+// kinds of fault occur at once, along with many long partitions.
 void chaos_with_splits(Plan& plan, Random& random);
 
 void two_against_two(Stage& stage);

@@ -1,5 +1,6 @@
-// Replacements for the product's functions that cannot run in the simulator; the linker picks these
-// definitions. A merge needs real data types, and a StatefulSet's size needs a Kubernetes API.
+// Replacements for the product's functions that cannot run in the simulator. The linker picks these
+// definitions instead of the real ones. The real merge needs Redis's data types, and the real query
+// for a StatefulSet's size needs the Kubernetes API. The simulator has neither.
 #include "proxy/group/scale/scale_question.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/save.h"
@@ -41,7 +42,8 @@ std::optional<ScaleAnswer> ScaleQuestion::poll(Instant now) {
   return ScaleAnswer{*std::exchange(asked_, std::nullopt), calling_world().procedures.replicas()};
 }
 
-// The real Asker::ask() runs, but gets a port without a listener while the node's links are down.
+// Wraps Asker::ask(), which sends a question to other nodes, to implement Node::links_down. If that
+// flag is set at either end, the question goes to a port on which nothing listens, and so fails.
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
 extern "C" {
 

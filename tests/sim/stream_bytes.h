@@ -1,7 +1,8 @@
-// Encodes a replication stream as bytes for azimuth's tunnels and taps (connections on which
-// azimuth itself reads the stream). A write has its real length and a snapshot its real framing,
-// but their content is only an index into a table. Only pings, checkpoints and the like have their
-// real bytes. Pure.
+// Converts the simulated replication stream to bytes and back, because azimuth's real code forwards
+// and reads that stream. A write is encoded with its real length, and a snapshot with its real
+// framing, but the content of both is only an index into a table in this class. Commands that no
+// client has sent, such as pings and azimuth's checkpoints, are encoded as real RESP.
+// This code does no I/O.
 #pragma once
 
 #include <memory>
@@ -17,7 +18,8 @@ namespace azimuth::sim {
 class StreamBytes {
  public:
   void encode(const StreamMessage& message, std::string& out);
-  // Decodes one message from a primary, and advances `bytes` past it. Consumes no partial message.
+  // Decodes one message from a primary, and advances `bytes` past it. If the message is incomplete,
+  // returns nullopt and leaves the message in `bytes`.
   std::optional<StreamMessage> decode(std::string_view& bytes) const;
 
  private:

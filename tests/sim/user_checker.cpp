@@ -38,7 +38,8 @@ void UserChecker::check(std::size_t machine) {
   if (answered_.empty() || given_up_ || redis == nullptr || !node.running()) return;
   const GroupView& view = node.view();
   if (!view.leader_ready || view.leader.empty() || is_split_epoch(view.epoch)) return;
-  // The data path sends neither a write nor a read to a process that the node does not know yet.
+  // A Redis that has just restarted is exempt, because azimuth sends it no write and no read until
+  // the node has identified the new process.
   const bool writes = node.lease_holds(view.epoch) && node.promoted(*redis);
   const bool reads = view.leader != node.setup().id && node.now() < node.reads_until() &&
                      node.facts().run_id == redis->run_id();

@@ -1,10 +1,9 @@
-// Checks I12 in true time, without relying on azimuth's records or their versions. The checker
-// reads the age of a user or a setting from the value that a Redis holds (fake_users.h).
-//
-//   - A Redis that takes writes has every change that was answered, or a later one.
-//   - So has a replica that may answer a read while its node knows of a primary.
-//   - Azimuth gives no Redis a value that operators have since replaced directly at each Redis.
-//
+// Checks invariant I12: changes of users and settings reach all members. The checker looks directly
+// at each Redis, and does not rely on azimuth's records. Each value is the number of the change
+// that set it (see fake_users.h). The rules are:
+// - A Redis that accepts writes has every acknowledged change, or a later value.
+// - The same holds for a replica that may answer reads while its node knows of a primary.
+// - Once operators have replaced a value directly at each Redis, azimuth never restores it.
 // Owned by one simulation.
 #pragma once
 
@@ -28,7 +27,8 @@ class UserChecker {
   // Call once a change was made directly at each Redis and azimuth has had the chance to notice it.
   void on_made_directly(const config::Name& name, ChangeId id) { direct_[name] = id; }
 
-  // Call whenever the node may have begun to lead or to read, or its Redis has changed.
+  // Checks that the Redis on `machine` has all acknowledged changes if it may serve clients. Call
+  // whenever the node may have begun to lead or to serve reads, and whenever its Redis has changed.
   void check(std::size_t machine);
   // Call when the node itself has changed its Redis's users or settings. `before` is the previous
   // table.
@@ -45,8 +45,8 @@ class UserChecker {
 
   World& world_;
   ChangeId last_ = 0;
-  // For each name, the latest change that was answered, that was made directly, and that deleted
-  // it.
+  // Each table maps a user or setting to its latest change of one kind: acknowledged to the
+  // operator (`answered_`), made directly at each Redis (`direct_`), or a deletion (`deleted_`).
   UserTable answered_, direct_, deleted_;
   bool given_up_ = false;
 };

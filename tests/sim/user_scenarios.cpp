@@ -9,7 +9,8 @@ namespace azimuth::sim {
 namespace {
 
 constexpr Time kAlikeWithin = seconds_of(25);
-// A member reads its Redis's users every two seconds.
+// The time within which azimuth must notice a change that was made directly at Redis. A member
+// reads its Redis's users every two seconds, and the third second is a margin.
 constexpr Time kNoticedWithin = seconds_of(3);
 
 config::Name user_named(const char* name) { return {config::Kind::kUser, name}; }
@@ -58,9 +59,10 @@ void take_away_directly(Stage& stage) {
   expect_alike(stage);
   const bool saves = world.random.chance(0.5), deletes = world.random.chance(0.3);
   const ChangeId id = world.operators.change_directly(user, deletes, saves);
-  // Azimuth normally needs time to notice a direct change. But it must notice at once if Redis
-  // restarts with a version of the user that is new. That excludes deletions, because a file
-  // without the user could be Redis's original file.
+  // Azimuth normally gets kNoticedWithin to notice a direct change. But if Redis restarts from a
+  // file with a version of the user that azimuth has never seen, azimuth must notice at once. A
+  // deletion is exempt from this test, because a file without the user looks just like Redis's
+  // original file.
   if (saves && !deletes && world.random.chance(0.7)) {
     world.user_checker.on_made_directly(user, id);
     stage.faults.kill_redis(world.random.below(world.size()), ms(50));
@@ -139,8 +141,9 @@ void users_and_restarts(Stage& stage) {
   }
 }
 
-// One replica has all the data and cannot fetch a change. Then it is made the primary, sometimes
-// after the other replica has lost its disk.
+// One replica has all the data, but cannot fetch a change of a user from the other nodes. A
+// switchover to that replica follows, sometimes after the other replica has lost its disk. The new
+// primary must not accept writes before it has the change.
 void one_lacks_a_user(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -159,8 +162,9 @@ void one_lacks_a_user(Stage& stage) {
   stage.pass(seconds_of(6));
 }
 
-// The replicas' disks are full, so a change of a user reaches their Redis but is not saved. Then
-// the leader dies and the replicas' azimuths restart. Finally one replica's Redis restarts too.
+// The replicas' disks are full, so a change of a user reaches their Redis but is saved only at the
+// leader. Then the leader dies, the replicas' azimuths restart, and one replica's Redis restarts
+// too. This can lose the change, so azimuth must not have acknowledged it.
 void user_is_on_one_disk(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -191,7 +195,8 @@ void chaos_with_users(Stage& stage) {
   stage.faults.set_end(end);
   while (stage.going() && stage.now() < end) {
     if (world.random.chance(0.8)) world.operators.any();
-    // Most faults fall while a change is under way.
+    // Wait only a few network round trips, so that most faults hit while the change is still under
+    // way.
     stage.pass(world.random.mostly_little(0, 10 * (world.network.weather.delay + ms(1))));
     const std::size_t machine = world.random.below(world.size());
     const std::uint64_t kind = world.random.below(10);

@@ -5,7 +5,8 @@
 
 namespace azimuth::sim {
 
-// The last machine is a sidecar.
+// Plans a cluster in which operators change users. The last machine is a sidecar, a node with no
+// Redis and no vote.
 void with_users(Plan& plan, Random& random);
 // Plans changes of users under an ordinary seed's conditions, which may include witnesses, late
 // members, a bad network and lost disks.

@@ -15,7 +15,8 @@
 
 namespace azimuth::sim {
 
-// Returns the exit code.
+// Runs the lines from standard input against the servers of `mode`. Returns the exit code for the
+// process: 0, or 1 if the simulation has failed.
 int converse(Mode mode);
 
 }  // namespace azimuth::sim

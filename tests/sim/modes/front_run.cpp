@@ -196,8 +196,9 @@ class FrontRun {
   void move_slot(std::size_t to) {
     const std::size_t key = random_.below(kKeys);
     if (world_.sharding->shard_of(key) == to) return;
-    // A shard never imports the same slot twice here. ASKING does not identify the migration, so
-    // the shard would run a delayed command from the first migration even if it lacked the key.
+    // On purpose, no shard imports the same slot twice in a run. ASKING does not say which
+    // migration it belongs to. So a delayed command from the first migration could run during the
+    // second one, at a shard that does not have the key yet.
     if (!imported_.emplace(key % kKeySlots, to).second) return;
     const auto pause = [this] { world_.pass(random_.mostly_little(us(100), ms(400))); };
     world_.sharding->begin_move(key, to);

@@ -1,6 +1,7 @@
-// The course of a run in a FrontWorld. Connections are cut and processes paused all the time.
-// Meanwhile the servers have one trouble after another: restarts, failovers, slots that move. In
-// the end every session must be served again.
+// Runs one seed in a FrontWorld, where azimuth proxies Redis servers that it does not manage.
+// Connections are cut and processes are paused throughout the run. Meanwhile the servers go through
+// restarts, failovers and slot migrations, one at a time. At the end, every client must be served
+// again.
 #pragma once
 
 #include "tests/sim/run.h"

@@ -1,6 +1,6 @@
-// One or two azimuths in front of servers that they do not control: a single Redis, a followed
-// group of three, or a Redis Cluster of three shards with a replica each. The azimuths have the
-// first machines, and are in the zone of the replicas.
+// A simulation of one or two azimuths in front of servers that they do not manage. The servers are
+// a single Redis, a primary with two replicas, or a Redis Cluster of three shards with one replica
+// each. The azimuths run on machines 0 and 1, and are in the same zone as the initial replicas.
 #pragma once
 
 #include <deque>

@@ -12,7 +12,8 @@ namespace azimuth::sim {
 
 class ReplicaSet {
  public:
-  // The first of `machines` is the primary. Each server starts at its first rejoin().
+  // The first of `machines` is the primary. The constructor starts no server, so call rejoin() for
+  // each machine.
   ReplicaSet(Simulation& simulation, std::vector<std::size_t> machines);
 
   const std::vector<std::size_t>& machines() const { return machines_; }
@@ -26,7 +27,8 @@ class ReplicaSet {
   // Makes `machine` the primary. The other replicas follow it at once, and the old primary only
   // after rejoin().
   void promote(std::size_t machine);
-  // Starts that server if it is down, and makes it a replica unless it is the primary.
+  // Starts the Redis on `machine` if it is down. Unless that Redis is the primary, it then becomes
+  // a replica of the primary.
   void rejoin(std::size_t machine);
   // Holds back the replication stream to the replica `machine` until the given time.
   void delay_stream(std::size_t machine, Time until) { delayed_until_[machine] = until; }

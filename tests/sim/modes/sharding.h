@@ -23,13 +23,15 @@ class Sharding {
     bool at_replica = false;  // true for a read on a connection that has sent READONLY
   };
 
-  // The machines of each shard, its primary first. The shards get equal ranges of slots.
+  // `shards` lists the machines of each shard, with the primary first. The shards get equal ranges
+  // of slots.
   Sharding(Simulation& simulation, std::vector<std::vector<std::size_t>> shards);
 
   // --- replies of the server on `machine`
   // Returns the text of an error such as MOVED, or an empty string if the server runs the command.
   std::string redirect(std::size_t machine, const Access& access) const;
-  // The text of a MOVED or an ASK for the slot of `key`.
+  // Returns the text of the error that redirects the slot of `key` to `machine`. `verb` is "MOVED"
+  // or "ASK".
   static std::string redirect_to(const std::string& verb, std::size_t key, std::size_t machine);
   std::string nodes(std::size_t machine) const;  // Returns the text of CLUSTER NODES.
   std::string slots(std::size_t machine) const;  // Returns the CLUSTER SLOTS reply as RESP.

@@ -13,7 +13,9 @@
 
 namespace azimuth::sim {
 
-// Azimuth only checks that its data_dir exists. Every file that it opens there is on the Disk.
+// The data_dir setting of every simulated node. Any directory that really exists will do, because
+// azimuth checks only its existence on the real file system. All files that azimuth opens in it are
+// redirected to the simulated Disk.
 constexpr const char* kDataDir = "/proc";
 
 class Disk {
@@ -24,7 +26,8 @@ class Disk {
     bool has_block = false;  // the file can be overwritten in place
   };
   using Files = std::map<std::string, std::string>;
-  // kInPlace: the disk is full, but overwrites work. kNone: overwrites fail too (copy-on-write).
+  // How much free space the disk has. With kInPlace it is full, but existing bytes can be
+  // overwritten. With kNone even overwrites fail, as on a full copy-on-write file system.
   enum class Room : std::uint8_t { kEnough, kInPlace, kNone };
 
   Files files() const {
@@ -36,7 +39,7 @@ class Disk {
     inodes.clear();
     for (const auto& [name, bytes] : files) put(name, bytes);
   }
-  // Empty if there is no such file.
+  // Returns the file's content, or an empty string if the file does not exist.
   std::string read(const std::string& name) const {
     const auto found = inodes.find(name);
     return found != inodes.end() ? found->second->bytes : "";
@@ -54,9 +57,11 @@ class Disk {
 
   std::map<std::string, std::shared_ptr<Inode>> inodes;
   Room room = Room::kEnough;
-  Time sync_takes = 0;          // the duration of each fsync
-  Time hangs_until = 0;         // no fsync ends before this time
-  unsigned blocking_syncs = 0;  // how many slow fsyncs a control thread has made itself
+  Time sync_takes = 0;   // the duration of each fsync
+  Time hangs_until = 0;  // no fsync ends before this time
+  // Counts the slow fsyncs that have blocked azimuth's control thread, instead of running on a
+  // background thread.
+  unsigned blocking_syncs = 0;
   // Called after a program has renamed a file to `name`, or has deleted `name`.
   std::function<void(const std::string& name)> on_name = [](const std::string&) {};
   // Called after each change to the disk. The hook may kill the program.

@@ -20,7 +20,8 @@ class File {
   // Returns the bytes that are ready to read. They remain until consume() is called.
   virtual std::string_view input() const { return {}; }
   virtual void consume(std::size_t) {}
-  // What reading returns while there is no input: -EAGAIN, 0 at the end, or an error.
+  // Returns the result of a read() while input() is empty: -EAGAIN if more may come, 0 at the end
+  // of the file, or another -errno.
   virtual ssize_t why_no_input() { return -EAGAIN; }
   // Returns the number of bytes accepted, or -errno.
   virtual ssize_t write(std::string_view) { return -EINVAL; }

@@ -1,4 +1,5 @@
-// The system calls for files, answered by the running Program's Disk, as in system_calls.cpp.
+// Simulated system calls for files. They operate on the Disk of the Program that is currently
+// running. The linker redirects the product's calls here, as described in system_calls.cpp.
 #include <fcntl.h>
 
 #include <algorithm>
@@ -46,7 +47,8 @@ class DiskFile final : public File {
   std::size_t at_;
 };
 
-// Makes a call that changes the disk. `change` returns 0 or an errno.
+// Applies `change`, which returns 0 or an errno, to the running program's disk. Like a libc call,
+// this returns 0 on success, and otherwise sets errno and returns -1.
 int change_disk(const std::function<int(Disk&)>& change) {
   Disk* const disk = Program::current->disk;
   errno = disk != nullptr ? change(*disk) : EIO;
@@ -55,7 +57,8 @@ int change_disk(const std::function<int(Disk&)>& change) {
   return 0;
 }
 
-// Spends the time of one fsync. The program may crash meanwhile, and then has no disk.
+// Blocks the calling thread for the simulated duration of one fsync. The program may crash during
+// the wait, so `program.disk` can be null afterwards.
 void await_disk(Program& program) {
   const auto hang_left = [&]() -> Time {
     if (program.disk == nullptr) return 0;

@@ -44,8 +44,9 @@ int uv_loop_close(uv_loop_t* loop) {
   return 0;
 }
 
-// Returns after one loop iteration in every mode, because the scheduler runs the later iterations.
-// With UV_RUN_ONCE, the calling thread waits until the scheduler has run the next one.
+// Unlike the real uv_run(), this returns after one loop iteration in every mode, because the
+// simulator's scheduler runs the later iterations. With UV_RUN_ONCE, the caller does not run the
+// iteration itself, but blocks until the scheduler has run it.
 int uv_run(uv_loop_t* loop, uv_run_mode mode) {
   mode == UV_RUN_ONCE ? Loop::of(loop).await_turn(*Thread::current) : Loop::of(loop).turn();
   return 0;

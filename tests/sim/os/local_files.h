@@ -9,7 +9,7 @@
 
 namespace azimuth::sim {
 
-// Both descriptors of a pipe are this one file.
+// A pipe. The descriptors of its read end and its write end refer to the same Pipe object.
 class Pipe final : public File {
  public:
   std::string_view input() const override { return bytes_; }
@@ -30,7 +30,7 @@ class Backlog final : public File {
     waiting_.push_back(std::move(socket));
     changed();
   }
-  // Null if none waits.
+  // Removes and returns the oldest waiting connection. Returns null if there is none.
   std::shared_ptr<Socket> take() {
     if (waiting_.empty()) return nullptr;
     std::shared_ptr<Socket> first = std::move(waiting_.front());
@@ -44,7 +44,8 @@ class Backlog final : public File {
     if (on_close) std::exchange(on_close, nullptr)();
   }
 
-  // The local address. It is set only if the program has opened the socket itself.
+  // The local address. It is set only if the product's code has called listen() on the socket, and
+  // not for the listeners that the simulator opens in advance.
   Address address;
   std::function<void()> on_close;
 

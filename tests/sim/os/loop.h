@@ -37,7 +37,8 @@ class Loop : public std::enable_shared_from_this<Loop> {
 
   // If this many timers fire within a second, the loop is reported as spinning.
   unsigned timers_per_second_max = UINT_MAX;
-  // The loop takes no turn before this time, while the process's other threads run.
+  // The loop runs no iteration before this time. This simulates one blocked thread, while the
+  // process's other threads keep running.
   Time busy_until = 0;
 
  private:

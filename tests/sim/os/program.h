@@ -1,7 +1,8 @@
-// A process on a simulated machine that runs the product's own code: its descriptors, its clock,
-// its event loops and its threads. The product reaches it through the other files of this folder.
-//
-// Invariant: the product's code runs only while a `Running` exists.
+// A simulated process that runs the product's own code. It holds the process's descriptors, clock,
+// event loops and threads. The simulated system calls and libuv functions in this folder operate on
+// Program::current.
+// Invariant: the product's code runs only within the scope of a Program::Running, which sets
+// Program::current.
 #pragma once
 
 #include <map>
@@ -39,9 +40,10 @@ class Program {
   Program(Tcp& its_tcp, std::size_t its_machine, NodeClock its_clock, Standstill& its_standstill)
       : tcp(its_tcp), machine(its_machine), clock(its_clock), standstill(its_standstill) {}
 
-  // Returns the lowest free descriptor, so numbers are used again as soon as they can be.
+  // Gives `file` the lowest free descriptor, and returns that descriptor. As on Linux, the number
+  // of a closed descriptor is therefore reused at once.
   int open(std::shared_ptr<File> file);
-  // Null if `fd` is not open, or is another kind of file.
+  // Returns the file behind `fd`, or null if `fd` is not open or the file is not a `Kind`.
   template <class Kind = File>
   Kind* file(int fd) const {
     const auto index = static_cast<std::size_t>(fd - kFirstDescriptor);
@@ -51,13 +53,15 @@ class Program {
   // Opens `count` listening sockets that share a port, as with SO_REUSEPORT.
   std::vector<int> listen(std::uint16_t port, std::size_t count);
 
-  // The TCP socket `fd` becomes a listening one, at the port that it was given.
+  // Turns the TCP socket `fd` into a listening socket, on the port that the socket got at its
+  // creation.
   void listen(int fd);
   // Sends a datagram from the socket `fd`.
   void send(int fd, Address to, std::string_view bytes);
 
-  // Ends all of the program's connections. Its code may still run to free memory, but can no longer
-  // send anything.
+  // Simulates a crash by ending all of the program's connections. With `machine_too`, the machine
+  // crashes as well, so data in flight is lost. The program's code may still run to free memory,
+  // but can no longer send anything.
   void kill(bool machine_too);
   bool killed() const { return killed_; }
 
@@ -79,7 +83,8 @@ class Program {
   std::function<void(Time how_long)> block_control;
 
  private:
-  // No real descriptor is so high, so a call that is not simulated fails with EBADF.
+  // Simulated descriptors start far above all real ones. If the product passes one to a system call
+  // that is not simulated, the call fails with EBADF instead of touching a real file.
   static constexpr int kFirstDescriptor = 1 << 30;
 
   std::vector<std::shared_ptr<File>> files_;

@@ -181,8 +181,9 @@ void Socket::receive() {
   changed();
 }
 
-// Accepts arriving bytes up to the limit set by cut_after(). Each end learns of the cut after its
-// own delay, by a reset or by a FIN as from a middlebox.
+// Makes arriving bytes readable, and breaks the connection if the limit set by cut_after() is
+// reached. Each end learns of the break after its own random delay. It gets either a reset or a
+// FIN, since a middlebox may send either.
 void Socket::receive_data(std::size_t bytes) {
   const std::size_t passed = std::min(bytes, bytes_until_cut_.value_or(bytes));
   arrived_ += passed;

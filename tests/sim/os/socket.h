@@ -31,7 +31,7 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
 
   // Begins to connect. The socket later becomes writable, or fails with ECONNREFUSED.
   void connect(Address remote);
-  // Returns the pending errno, once, or 0.
+  // Returns the pending errno and clears it, like SO_ERROR. Returns 0 if there is none.
   int take_error();
   Address local() const { return local_; }
   Address remote() const { return remote_; }
@@ -59,7 +59,7 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   void cut_after(std::size_t bytes) {
     if (!spared_) bytes_until_cut_ = bytes;
   }
-  // cut_after() has no effect on either end any more.
+  // Exempts both ends of this connection from cut_after(), and cancels any pending cut.
   void spare();
 
   // Called with the byte count at the moment when the peer writes, before the bytes arrive.
@@ -71,7 +71,9 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
     enum class Kind : std::uint8_t { kAccept, kData, kEnd, kReset } kind;
     std::size_t bytes = 0;
     Time due = 0;
-    bool queued = false;  // see Network::queue()
+    // Whether `due` already includes the wait on a link with limited bandwidth (see
+    // Network::queue()).
+    bool queued = false;
   };
 
   void knock();
@@ -82,8 +84,8 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   void await_front();
   void receive();
   void receive_data(std::size_t bytes);
-  // Drops all segments in flight to this end. Only a final segment of the kind `last` still
-  // arrives.
+  // Drops all segments in flight to this end, and all future ones. Instead, one final segment of
+  // the kind `last` (a FIN or a reset) arrives, with the extra delay `after`.
   void break_off(Segment::Kind last, Time after);
 
   Tcp& tcp_;
@@ -91,14 +93,15 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   std::weak_ptr<Socket> peer_;
   State state_ = State::kConnecting;
   int error_ = 0;
-  bool ended_ = false;   // the other end's FIN has come
-  bool broken_ = false;  // see break_off()
+  bool ended_ = false;  // the other end's FIN has come
+  // Whether break_off() was called, so that no further segment is queued.
+  bool broken_ = false;
   bool spared_ = false;
   std::size_t window_ = 0;
   std::size_t wake_bytes_ = 1;
   double choppiness_ = 0;  // the chance that a write is short, or that it arrives in two pieces
-  // Holds the consumed bytes up to `read_`, the readable bytes up to `arrived_`, and then the bytes
-  // in flight.
+  // The bytes that the peer has written, in three parts. Those before the offset `read_` are
+  // consumed, those from `read_` to `arrived_` are readable, and the remainder is still in flight.
   std::string buffer_;
   std::size_t read_ = 0, arrived_ = 0;
   std::uint64_t received_ = 0;  // the total number of bytes that have arrived

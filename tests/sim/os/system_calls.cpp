@@ -1,6 +1,6 @@
-// The system calls for sockets and clocks, answered by the running Program. The linker sends the
-// product's calls here (--wrap; tests/CMakeLists.txt finds the names in this file). Shared
-// libraries keep the real ones.
+// Simulated system calls for sockets and clocks. They operate on the Program that is currently
+// running. The linker's option --wrap redirects the product's calls here, and tests/CMakeLists.txt
+// takes the names to wrap from this file. Shared libraries still make the real system calls.
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
 #include <sys/ioctl.h>
@@ -20,7 +20,8 @@ constexpr std::uint32_t kSimulatedNet = 0x0a000000;  // 10.0.0.0
 
 Program& caller() { return *Program::current; }
 
-// Turns -errno into -1 and errno.
+// Converts a kernel-style result to libc's convention: for a negative result (-errno), sets errno
+// and returns -1.
 template <class Number>
 Number as_libc(Number result) {
   if (result >= 0) return result;
@@ -78,7 +79,8 @@ int __wrap_socket(int, int type, int) {
 
 int __wrap_connect(int fd, const sockaddr_in* to, socklen_t) {
   if (to->sin_family != AF_INET) return as_libc(-EAFNOSUPPORT);
-  // Azimuth connects a UDP socket only to ask for the MTU.
+  // Connecting a UDP socket need not do anything here, because azimuth does so only to ask for the
+  // MTU.
   if (caller().file<DatagramFile>(fd) != nullptr) return 0;
   caller().file<Socket>(fd)->connect(address_in(to));
   return as_libc(-EINPROGRESS);
@@ -166,7 +168,9 @@ ssize_t __wrap_send(int fd, const char* bytes, size_t size, int) {
 }
 
 ssize_t __wrap_sendmsg(int fd, const msghdr* message, int flags) {
-  constexpr std::size_t kEnoughBytes = 262'144;  // a short write is always allowed
+  // Stop gathering buffers at this size. That is safe, because callers must handle a short write
+  // anyway.
+  constexpr std::size_t kEnoughBytes = 262'144;
   std::string joined;
   for (std::size_t i = 0; i < message->msg_iovlen && joined.size() < kEnoughBytes; ++i)
     joined.append(static_cast<char*>(message->msg_iov[i].iov_base), message->msg_iov[i].iov_len);
@@ -183,7 +187,8 @@ ssize_t __wrap_sendto(int fd, const char* bytes, size_t size, int, const sockadd
   return static_cast<ssize_t>(size);
 }
 
-// A simulated machine has one address, so a datagram comes without packet info.
+// Receives one datagram. No IP_PKTINFO is returned to say which local address it was sent to,
+// because a simulated machine has only one address.
 ssize_t __wrap_recvmsg(int fd, msghdr* message, int) {
   auto& waiting = caller().file<DatagramFile>(fd)->waiting;
   if (waiting.empty() || caller().killed()) return as_libc(-EAGAIN);
@@ -233,7 +238,8 @@ ssize_t __wrap_getrandom(char* to, size_t size, unsigned) {
   return static_cast<ssize_t>(size);
 }
 
-// std::random_device::operator() of libstdc++.
+// Replaces the libstdc++ function behind std::random_device::operator(), so that its numbers come
+// from the run's seed.
 unsigned __wrap__ZNSt13random_device9_M_getvalEv(void*) {
   return static_cast<unsigned>(caller().tcp.random.next());
 }

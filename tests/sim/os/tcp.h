@@ -57,7 +57,8 @@ class Tcp {
   Network& network;
   std::map<Address, std::weak_ptr<DatagramFile>> datagram_sockets;
   std::uint64_t cuts = 0;  // how many connections have been cut so far
-  // A write larger than this many bytes may be accepted only in part, even if the window has room.
+  // Sockets make short writes at random, even if the window has room. Writes of up to this many
+  // bytes are exempt from that.
   std::size_t whole_bytes = 0;
 
  private:

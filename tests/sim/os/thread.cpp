@@ -69,7 +69,8 @@ void Thread::resume_after(Time delay) {
   });
 }
 
-// The functions of libstdc++ under std::thread, std::async and std::condition_variable.
+// Replacements for the libstdc++ functions that implement std::thread, std::async and
+// std::condition_variable.
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
 extern "C" {
 
@@ -88,9 +89,10 @@ void __wrap__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_
   thread->resume_after(program.tcp.random.mostly_little(us(20), ms(5)));
 }
 
-// No simulated time passes during a join, so the thread must already have been told to stop. The
-// alignment is needed because std::async calls this through a pointer to member, where an odd
-// address would denote a virtual function.
+// Replaces std::thread::join(). No simulated time passes during the join, so the thread must
+// already have been told to stop.
+// The function must have an even address. std::async calls it through a pointer to member, and the
+// C++ ABI takes an odd value there for a virtual function.
 [[gnu::aligned(2)]] void __wrap__ZNSt6thread4joinEv(std::thread* handle) {
   const auto thread = Program::current->threads.extract(handle->get_id());
   thread.mapped()->joined = true;
@@ -98,13 +100,15 @@ void __wrap__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_
   __real__ZNSt6thread4joinEv(handle);
 }
 
-// std::chrono::steady_clock::now(), from which future::wait_for() computes its deadline.
+// Replaces std::chrono::steady_clock::now(), so that std::future::wait_for() computes its deadline
+// in simulated time.
 std::int64_t __wrap__ZNSt6chrono3_V212steady_clock3nowEv() {
   return Program::current->tcp.scheduler.now() * 1000;
 }
 
-// future::wait_for(), which the product calls only for the thread that it has just started. That
-// thread runs at once. If it has to wait for the disk, the caller loses its whole timeout.
+// Replaces the wait inside std::future::wait_for(). The product waits only for the thread that it
+// has just started, so the newest thread is run at once. If that thread blocks on a slow disk
+// instead of finishing, the calling control thread is stalled for its whole timeout.
 bool __wrap__ZNSt28__atomic_futex_unsigned_base26_M_futex_wait_until_steadyEPjjbNSt6chrono8durationIlSt5ratioILl1ELl1EEEENS2_IlS3_ILl1ELl1000000000EEEE(
     void*, unsigned*, unsigned, bool, std::chrono::seconds whole, std::chrono::nanoseconds rest) {
   Program& program = *Program::current;
@@ -114,7 +118,8 @@ bool __wrap__ZNSt28__atomic_futex_unsigned_base26_M_futex_wait_until_steadyEPjjb
   thread->resume();
   const Time deadline = (whole + rest) / std::chrono::microseconds(1);
   if (!thread->ended()) program.block_control(deadline - program.tcp.scheduler.now());
-  return false;  // This reports a timeout, after which the caller checks for the result again.
+  // Always report a timeout. That is harmless, because the caller then checks for the result again.
+  return false;
 }
 
 void __wrap__ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE(
@@ -126,7 +131,9 @@ void __wrap__ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE(
   Program::current->waiting.erase(condition);
 }
 
-// The only thread that waits on a condition writes files, so the disk's delay is added here.
+// Replaces std::condition_variable::notify_one(). The only product thread that waits on a condition
+// variable is one that writes files. Its wakeup is delayed by up to 200 ms to simulate the disk's
+// latency.
 void __wrap__ZNSt18condition_variable10notify_oneEv(const std::condition_variable* condition) {
   Program& program = *Program::current;
   if (const auto found = program.waiting.find(condition); found != program.waiting.end())

@@ -18,7 +18,7 @@ class Program;
 
 class Thread : public std::enable_shared_from_this<Thread> {
  public:
-  // Null on the scheduler's own thread.
+  // The Thread on which the calling code runs, or null on the scheduler's own thread.
   static inline thread_local Thread* current = nullptr;
 
   explicit Thread(Program& program);
@@ -36,7 +36,8 @@ class Thread : public std::enable_shared_from_this<Thread> {
   void resume_after(Time delay);
   bool ended() const { return ended_; }
 
-  // Whether the control thread has waited for this thread's result, as it does for a save.
+  // Whether azimuth's control thread has waited for this thread's result, as it does for a thread
+  // that saves a file.
   bool awaited = false;
   // Whether join() was called. No simulated time passes from then until the thread ends.
   bool joined = false;

@@ -24,8 +24,8 @@ struct Traffic {
   // How many more times in this run a session may read its replies late (`slow_reads`), or flood
   // azimuth with requests and never read (`floods`).
   unsigned slow_reads = 0, floods = 0;
-  // A session that waits longer than this for a reply reconnects. With `must_answer`, the run also
-  // fails.
+  // The clients' reply timeout. A session that waits longer for a reply reconnects. If
+  // `must_answer` is set, the timeout also fails the run.
   Time patience = seconds_of(8);
   bool must_answer = false;
 };
@@ -38,7 +38,7 @@ class Application {
   Application(const Application&) = delete;
   Application& operator=(const Application&) = delete;
 
-  // Returns when the client last got a successful reply with data.
+  // Returns the time at which the client last got a successful reply with data.
   Time served_at() const { return served_at_; }
 
  protected:
@@ -92,7 +92,7 @@ class Application {
   void take_replies();
 };
 
-// Once all is well, each session must be served within this time.
+// After all faults have ended, each session must get a successful reply within this time.
 constexpr Time kServedWithin = seconds_of(30);
 
 template <class Sessions>

@@ -1,5 +1,6 @@
-// What stateful sessions and the simulated Redis agree on: users, keys, channels and scripts.
-// conversations_test.py gives the same to redis-server. Pure.
+// The users, keys, channels and scripts that both the stateful sessions (stateful_session.h) and
+// the simulated Redis know. conversations_test.py uses the same definitions with a real
+// redis-server. This code does no I/O.
 #pragma once
 
 #include <algorithm>
@@ -12,8 +13,9 @@
 
 namespace azimuth::sim {
 
-// Each slot of keyspace.h has four items: a string, a list, a stream and a channel. An item's slot
-// is `item % kKeySlots`.
+// An item is a key or a channel, identified by its index in kItemNames. Each of the hash slots in
+// keyspace.h has four items: a string, a list, a stream and a channel. An item's slot is `item %
+// kKeySlots`.
 constexpr std::size_t kFirstList = kKeySlots, kFirstStream = 2 * kKeySlots,
                       kFirstChannel = 3 * kKeySlots, kItems = 4 * kKeySlots;
 constexpr std::array<std::string_view, kItems> kItemNames = {

@@ -40,7 +40,8 @@ class ItemStore {
   // BLPOP.
   WriteId pop(Key key, WriteId by);
   WriteId popped_by(WriteId id) { return popped_[id]; }
-  // The id of a stream's first entry is 1-0, and so on. Returns the new entry's number.
+  // Appends an entry to the stream, and returns its position N, counted from 1. The entry's Redis
+  // id is N-0.
   std::size_t add(Key key, WriteId id);
   const std::vector<Version>& entries(Key key) { return streams_[key]; }
   // Publishes at the Redis on `machine`, which must be running. Returns the number of subscribers
@@ -55,7 +56,8 @@ class ItemStore {
   void deliver(std::size_t machine, WriteId message);
   void unblock(std::size_t machine);
 
-  // The connections of all servers, which hear of each change.
+  // The client connections of all servers. The store notifies them of changes, to wake blocked
+  // commands and to deliver messages and invalidations.
   std::vector<RedisSession*> sessions;
 
  private:

@@ -17,8 +17,9 @@ namespace azimuth::sim {
 constexpr std::size_t kKeySlots = 4;
 constexpr std::array<std::string_view, kKeys> kKeyNames = {"{b}0", "{c}1", "{d}2", "{a}3",
                                                            "{b}4", "{c}5", "{d}6", "{a}7"};
-// The values of kMediumKey vary around the size up to which azimuth keeps a copy of a request. The
-// values of kLargeKey vary around the size from which azimuth streams a request.
+// Two keys have larger values, whose sizes fall on both sides of a threshold in azimuth. For
+// kMediumKey, the threshold is the largest request of which azimuth keeps a copy. For kLargeKey, it
+// is the size from which azimuth streams a request.
 constexpr std::size_t kMediumKey = 6, kLargeKey = 7;
 
 inline std::optional<std::size_t> key_named(std::string_view name) {
@@ -28,8 +29,9 @@ inline std::optional<std::size_t> key_named(std::string_view name) {
   return std::nullopt;
 }
 
-// The padding looks like RESP replies, so that a parser that loses its position mistakes it for
-// real ones.
+// Returns the filler that follows the id in a write's value. On purpose, the filler looks like RESP
+// replies. A parser that loses its place in a value then produces extra replies, which the checks
+// notice.
 inline std::string_view padding_of(WriteId id) {
   static const std::string text = [] {
     std::string made;

@@ -34,8 +34,9 @@ void Ledger::check_atomic(WriteId id) {
   const Entry& write = entry(id);
   if (write.run == 0 || write.execution.in_transaction || write.execution.behind_refused_multi)
     return;
-  // Transactions before `first_atomic_` are excused, because the commands that follow a refused
-  // MULTI may reach Redis on any connection.
+  // A transaction with an index below `first_atomic_` may have had its MULTI refused, so its writes
+  // may run on their own. The test of `behind_refused_multi` above does not cover all of those
+  // writes, because azimuth may send them on another connection than the MULTI.
   if (write.said_queued || write.transaction >= first_atomic_)
     fail(write.execution.machine, id, "runs outside of its transaction");
 }

@@ -47,10 +47,12 @@ class Ledger {
   std::size_t machine_of(WriteId id) { return entry(id).execution.machine; }
 
   // --- called by Redis servers
-  // A refused MULTI could belong to any transaction registered so far. So the writes of those
-  // transactions may run singly, unless their client gets +QUEUED.
+  // Call when Redis refuses a MULTI, after which the transaction's commands run one by one. The
+  // ledger cannot tell whose MULTI it was. So it allows the writes of every transaction registered
+  // so far to run outside a transaction, except for writes whose client gets +QUEUED.
   void on_multi_refused() { first_atomic_ = transactions_.size(); }
-  // `queue`: the writes that a connection has been sent since MULTI.
+  // Checks that a newly queued write belongs to the open transaction. `queue` holds the writes that
+  // the Redis connection has received since MULTI, with the new one last.
   void on_queued(std::size_t machine, const std::vector<WriteId>& queue);
   void on_exec(std::size_t machine, const std::vector<WriteId>& queue);
   void on_run(WriteId id, const Execution& execution);

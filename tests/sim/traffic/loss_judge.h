@@ -1,9 +1,8 @@
-// Checks a part of I6 for one connection: if a write's outcome is uncertain, the writes that the
-// client had already pipelined behind it must not run later.
-//
-// A write counts as already pipelined if it had reached azimuth's machine when azimuth wrote
-// -UNCERTAIN. It breaks the rule if it runs and gets no -UNCERTAIN itself. In a Redis Cluster, the
-// rule applies only if both writes have the same key or one is a PUBLISH.
+// Checks a part of invariant I6 for one connection: after a write gets -UNCERTAIN, the writes that
+// the client had already pipelined behind it must not run.
+// A later write counts as already pipelined if it had reached azimuth's machine when azimuth sent
+// the -UNCERTAIN. The check fails if that later write runs without getting -UNCERTAIN too. In a
+// Redis Cluster, the rule applies only if both writes have the same key or one is a PUBLISH.
 #pragma once
 
 #include <deque>
@@ -22,7 +21,8 @@ class LossJudge {
   // Call when azimuth writes `bytes` bytes to the client. `arrived` is how many of the client's
   // bytes have reached azimuth's machine so far.
   void on_written(std::size_t bytes, std::uint64_t arrived);
-  // `end` is the byte offset at which this reply ends in azimuth's output.
+  // Call for each reply, in order. `end` is the byte offset at which the reply ends in azimuth's
+  // output on this connection.
   void on_reply(const Request& request, const resp::Value& reply, std::uint64_t end);
 
  private:
@@ -42,7 +42,8 @@ class LossJudge {
   const bool by_key_;
   std::uint64_t written_bytes_ = 0;
   std::deque<Written> written_;
-  // The uncertain writes behind which the current request was already pipelined.
+  // The earlier writes that got -UNCERTAIN at a time when the current request had already reached
+  // azimuth's machine.
   std::vector<Loss> losses_;
 };
 

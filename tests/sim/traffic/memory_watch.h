@@ -10,8 +10,9 @@ namespace azimuth::sim {
 
 constexpr std::size_t kBufferedBytesMax = 24 * kMiB;  // limits.buffered_bytes_max
 
-// Returns the heap bytes in use, excluding zstd's contexts. All simulated nodes share this heap,
-// and each new compressing link takes some megabytes regardless of the clients.
+// Returns the heap bytes in use, excluding zstd's contexts. They are excluded because they do not
+// depend on the clients: all simulated nodes share this heap, and each new compressed link between
+// nodes takes some megabytes.
 std::size_t heap_bytes();
 
 inline void watch_memory(Simulation& simulation, std::size_t machine, Time until,

@@ -1,5 +1,6 @@
-// Reasons for which the simulated servers refuse a command although their state is in order. Each
-// may begin or end between any two commands, so also inside a transaction that was sent whole.
+// An obstacle is an injected reason for a healthy simulated Redis to refuse a command, such as
+// -BUSY, -OOM or a revoked permission. An obstacle may begin or end between any two commands, even
+// inside a transaction that was sent in one piece.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +21,8 @@ enum class Obstacle : std::uint8_t {
   kMultiRevoked,
   kLoading,
   kFenced,
-  kExecRenamed,  // the only refusal of EXEC that leaves the transaction open
+  // Redis does not know EXEC. Unlike other refusals of EXEC, this leaves the transaction open.
+  kExecRenamed,
 };
 
 // A callback that returns whether the given obstacle makes Redis refuse `command` now.

@@ -1,4 +1,6 @@
-// The commands with which azimuth writes, reads and deletes its checkpoints.
+// The simulated Redis's side of the commands with which azimuth writes, reads and deletes its
+// checkpoints. A checkpoint is a replication position stored in the data, as a function library or
+// as a key.
 #include <algorithm>
 
 #include "session/checkpoint.h"

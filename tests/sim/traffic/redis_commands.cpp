@@ -1,4 +1,5 @@
-// What the commands of a simulated redis-server do, once redis_session.cpp has let them run.
+// Implements the commands of a simulated redis-server. The checks that decide whether a command may
+// run at all are in redis_session.cpp.
 #include <algorithm>
 
 #include "conf/fnv.h"
@@ -213,9 +214,9 @@ std::string RedisSession::try_now(const Words& words) {
   return resp::command({words[1], value_of(element)});
 }
 
-// The order of the keys depends on the Redis process, as it does with a real hash seed. There are
-// only 9 orders, because azimuth's cursor can tell only 9 processes apart after a restart. The
-// manual states that limit.
+// Implements SCAN. The order of the keys differs between Redis processes, as it does with a real
+// hash seed. On purpose there are only 9 orders. After a restart, azimuth's cursors can tell only 9
+// Redis processes apart, and the simulation must stay within that documented limit.
 std::string RedisSession::scan(const Words& words) {
   if (words.size() != 4 || words[2] != "COUNT") return unknown(words);
   Random hash(fnv1a(redis().run_id()) % 16'383 % 9);
@@ -368,14 +369,14 @@ std::string RedisSession::describe(const Words& words) {
     return text(simulation_.server(machine_).users.command_stats());
   if (words[0] == "INFO") return text(redis().execute(words)->text);
   if (words == Words{"COMMAND", "INFO", "?"}) return resp::array_head(1) + nil();
-  // A takeover compares the source's commands with the local Redis's. Empty lists show no
-  // difference.
+  // Before a takeover, azimuth compares the command lists of the source Redis and the local Redis.
+  // An empty list from every server is enough to pass that comparison.
   return simulation_.shares_users() ? resp::array_head(0) : unknown(words);
 }
 
 std::string RedisSession::control(const Words& words) {
-  // If azimuth does not replicate users, all servers have the same ones, and azimuth only compares
-  // them.
+  // In the modes where azimuth does not replicate users, it only compares them between servers with
+  // ACL GETUSER. All servers have the same users, so a fixed reply is enough.
   if (!simulation_.shares_users()) {
     if (words[0] != "ACL" || words.at(1) != "GETUSER") return unknown(words);
     return resp::array_head(2) + resp::bulk("commands") + resp::bulk("+@all");
@@ -393,8 +394,8 @@ std::string RedisSession::control(const Words& words) {
   return (reply->kind == RedisReply::Kind::kError ? "-" : "+") + reply->text + "\r\n";
 }
 
-// Azimuth uses WAIT for a `quorum` write at the source Redis of a takeover, or if the primary has
-// just been demoted.
+// Implements WAIT. Azimuth sends it for a `quorum` write in two cases: the write ran at the source
+// Redis of a takeover, or at a primary that has just been demoted.
 std::string RedisSession::wait(const Words& words) {
   if (!redis().master()) return resp::error(kWaitAtReplica);
   blocked_ = {words, simulation_.scheduler.now() + ms(std::stol(words.at(2))), redis().offset()};

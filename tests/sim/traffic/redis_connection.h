@@ -21,13 +21,15 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   ~RedisConnection();
 
   bool closed() const { return closed_; }
-  // Keeps the socket open for `how_long` after this object is destroyed. This applies only to
-  // connections of azimuth's control thread.
+  // Keeps the socket open for `how_long` after this object is destroyed, as a forked child of a
+  // killed Redis would. This has an effect only on the connections of azimuth's control thread,
+  // which then notices Redis's death late.
   void linger(Time how_long) { linger_ = is_control_ || is_tap_ ? how_long : 0; }
 
  private:
-  // Describes one socket write of the peer: the byte offset of its end, and
-  // Simulation::writable_epoch() at that moment.
+  // Records one write of the peer to the socket: the byte offset at which it ends, and
+  // Simulation::writable_epoch() at that moment. This lets a command be checked against the lease
+  // at the time when it was sent, and not when it runs.
   struct Mark {
     std::uint64_t end = 0, epoch = 0;
   };

@@ -149,7 +149,8 @@ void RedisSession::note_queued(const Words& words) {
   }
 }
 
-// A refused EXEC says -EXECABORT even if no transaction was open.
+// Returns the error reply for a refused command, and makes any open transaction fail. As in Redis,
+// a refused EXEC gets -EXECABORT even if no transaction was open.
 std::string RedisSession::reject(const Words& words, const std::string& error) {
   aborted_ = true;
   if (words[0] == "MULTI") simulation_.ledger.on_multi_refused();
@@ -173,8 +174,10 @@ std::string RedisSession::denial(const Words& words) const {
          ((flags & kChannel) != 0 ? "channels" : "keys") + " used as arguments";
 }
 
-// Returns the Redis Cluster error for the commands, if any. An item of catalog.h migrates together
-// with the first key of its slot. A client that tracks the item then gets an invalidation.
+// Returns the Redis Cluster error for the commands, such as MOVED, or an empty string if they may
+// run here. The keys of catalog.h are not migrated on their own. Each counts as migrated once the
+// first keyspace.h key of its slot has moved. A client that tracks a migrated key gets an
+// invalidation along with the ASK.
 std::string RedisSession::redirect(const std::vector<Words>& commands) {
   const Sharding* const sharding = simulation_.server(machine_).sharding;
   if (sharding == nullptr) return {};

@@ -120,7 +120,8 @@ class RedisSession {
   std::string entries(const std::string& key, std::size_t after);
   ItemStore::Key item(const std::string& key);
   void expect_default_context(const std::string& key);
-  // Tells the Ledger of the write that `value` names, and returns that write.
+  // Reports to the Ledger that a write has run, and returns the write's id. The id is parsed from
+  // `value`, the value that was written.
   WriteId record(const std::string& value);
   void record(WriteId id);
   bool log_in(const std::string& user, const std::string& password);

@@ -12,7 +12,8 @@ constexpr std::string_view kRefusals[] = {
     "CLUSTERDOWN azimuth:", "TRYAGAIN azimuth:", "EXECABORT ", "LOADING ",
     "NOREPLICAS ",          "READONLY "};
 
-// Clocks are up to 1 % off, and count whole milliseconds.
+// Returns the tolerance for checking a staleness bound. It is needed because the simulated clocks
+// drift by up to 1 %, and azimuth measures time in whole milliseconds.
 constexpr Time slack_of(std::uint32_t bound_ms) { return ms(bound_ms) / 50 + ms(3); }
 
 }  // namespace
@@ -33,8 +34,9 @@ void ReplyJudge::on_request(const Request& request, bool alone) {
   for (const Step& step : request.steps) {
     if (step.write == 0 || request.kind == Request::Kind::kExec) continue;
     unanswered_.push_back(step.write);
-    // Skip a pipelined write, because it may run before the client has read an earlier reply that
-    // reports lost data.
+    // History::on_send() requires that the write runs on data with everything that its session has
+    // seen. That cannot be required of a pipelined write, which may run before the client has read
+    // an earlier reply that reports lost data.
     if (alone && promises_.bound_ms == 0 && !promises_.order_by_key)
       simulation_.history.on_send(promises_.session, step.write);
   }
@@ -103,7 +105,9 @@ void ReplyJudge::take_notice() {
 }
 
 bool ReplyJudge::take_step(const Request& request, const Step& step, const resp::Value& reply) {
-  if (reply.is_error()) {  // EXEC checks the rights of each command again
+  if (reply.is_error()) {
+    // A single element of EXEC's reply can be an error, because EXEC checks the ACL permissions of
+    // each command again.
     if (step.write != 0) simulation_.ledger.on_refused(machine_, step.write);
     return request.kind == Request::Kind::kExec && is_from_obstacle(simulation_, reply.text);
   }
@@ -112,7 +116,8 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
     return reply.is_status("OK");
   }
   const std::optional<WriteId> value = reply.type == '_' ? 0 : write_of(step.key, reply.text);
-  // A read must not show a write that was sent behind it.
+  // The value must be intact, and must not come from a write that this client pipelined after the
+  // read.
   if (!value || std::ranges::count(unanswered_, *value) != 0) return false;
   const std::uint32_t bound_ms = promises_.bound_ms;
   if (bound_ms == 0) {

@@ -11,12 +11,13 @@
 
 namespace azimuth::sim {
 
-// What a connection has been promised.
+// The guarantees that azimuth must give one client, against which its replies are checked.
 struct Promises {
   std::size_t session = 0;     // the session's index in the History
   std::uint32_t bound_ms = 0;  // the staleness bound for reads, or 0 for `causal` reads
   bool quorum = false;
-  bool strong = false;        // Reads are `strong` as well as `causal`.
+  // The client asks for `strong` reads. They must also pass all checks for `causal` reads.
+  bool strong = false;
   bool order_by_key = false;  // Writes keep their order only per key.
   // The client is never disconnected, and gets no error that a single Redis would not give (I16).
   bool stays = false;
@@ -46,7 +47,7 @@ class ReplyJudge {
   ReplyJudge(Simulation& simulation, std::size_t machine, const Promises& promises)
       : simulation_(simulation), machine_(machine), promises_(promises) {}
 
-  // `alone` is true if all earlier requests have been answered.
+  // Call before `request` is sent. `alone` is true if all earlier requests have been answered.
   void on_request(const Request& request, bool alone);
   // This and the functions below return false if `reply` is not a possible reply to `request`.
   bool on_reply(const Request& request, const resp::Value& reply);
@@ -63,8 +64,9 @@ class ReplyJudge {
   const Promises promises_;
   std::vector<WriteId> unanswered_;
   WriteOrder order_{promises_};
-  // When the client last got a reply that was successful, or that came while a write was
-  // unanswered.
+  // The time of the last reply that may have involved data: a successful reply, or any reply while
+  // a write was unanswered. If this is before Simulation::kept_until, the client has seen nothing
+  // that a failover could lose.
   Time active_at_ = 0;
 };
 

@@ -70,7 +70,8 @@ void Workload::add_any(std::vector<Request>& batch, bool may_write) {
   }
 }
 
-// Large values take most of a run's time, so they are rarer.
+// Picks a random key. kLargeKey is picked only rarely, because its large values make the simulator
+// slow.
 std::size_t Workload::any_key() {
   Random& random = simulation_.random;
   if (random.chance(0.5)) return last_key_;

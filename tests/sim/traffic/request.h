@@ -1,4 +1,4 @@
-// A client's requests, and the workload that generates them at random. Pure.
+// A client's requests, and the workload that generates them at random. This code does no I/O.
 #pragma once
 
 #include <string>
@@ -10,8 +10,9 @@ namespace azimuth::sim {
 
 class Simulation;
 
-// One key that a request reads (if `write` is 0) or writes. In a stateful session, `key` is an item
-// of catalog.h, and every request with an effect has a `write` id.
+// One access of a request to a key. `write` is the id of the write, or 0 for a read. `key` is an
+// index into kKeyNames (keyspace.h), or into kItemNames (catalog.h) for a stateful session. Every
+// command with a side effect counts as a write, including PUBLISH and BLPOP.
 struct Step {
   std::size_t key = 0;
   WriteId write = 0;
@@ -46,14 +47,15 @@ struct Request {
 // last.
 class Workload {
  public:
-  // `pipelined`: the share of batches that are pipelines.
+  // `pipelined` is the probability, from 0 to 1, that batch() returns a pipeline.
   Workload(Simulation& simulation, double pipelined)
       : simulation_(simulation), pipelined_(pipelined) {}
 
-  // One request or transaction, or a pipeline of up to 16.
+  // Returns the client's next requests: a single command or transaction, or a pipeline of up to 16
+  // of them.
   std::vector<Request> batch(bool may_write);
-  // Returns `count` reads of about 100 kB each. If `may_write` is set, the first is replaced by a
-  // write of that key.
+  // Returns `count` reads of kLargeKey, whose values have about 100 kB. If `may_write` is set, the
+  // first read is replaced by a write of that key.
   std::vector<Request> large_reads(std::size_t count, bool may_write);
 
  private:

@@ -1,5 +1,6 @@
-// As much of RESP as the simulator's clients and servers speak. It shares no code with the product,
-// so it shares none of its mistakes. Pure.
+// Parses and encodes the part of RESP that the simulated clients and servers need. On purpose it
+// shares no code with the product, so that a bug in the product's parser cannot hide itself. This
+// code does no I/O.
 #pragma once
 
 #include <cstdint>

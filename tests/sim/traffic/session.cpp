@@ -6,8 +6,9 @@
 namespace azimuth::sim {
 namespace {
 
-// A sync token is reused only this often, because a token for lost writes would end every new
-// connection.
+// The maximum number of connections on which a session presents the same sync token. A token is
+// refused if a failover has lost its writes, so without this limit the session would reconnect
+// forever.
 constexpr unsigned kTokenUsesMax = 4;
 constexpr std::size_t kFloodReplies = 1500;
 
@@ -45,8 +46,9 @@ std::vector<Request> Session::greet(Request first) {
 
 void Session::act() {
   Random& random = simulation_.random;
-  // A client with `quorum` writes or `strong` reads never reads late, because those guarantees are
-  // checked at the moment when it reads the reply.
+  // A client with `quorum` writes or `strong` reads never delays reading its replies. Those
+  // guarantees are checked when the client reads a reply, so a delay would check them against a
+  // later state of the cluster.
   const bool may_dawdle = !promises_.quorum && !promises_.strong && random.chance(0.01);
   if (may_dawdle && traffic_.floods > 0) {
     --traffic_.floods;

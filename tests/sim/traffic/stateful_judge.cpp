@@ -51,7 +51,9 @@ bool StatefulJudge::is_nil(const resp::Value& reply) const {
   return reply.type == '_' && reply.text == (state_.resp3 ? "" : "-1");
 }
 
-// Azimuth counts the rest of a timeout by a clock that is up to 1 % off, in whole milliseconds.
+// Returns whether a blocking command has waited for its whole timeout, with a small tolerance. When
+// azimuth resends the command, it computes the remaining timeout in whole milliseconds, on a clock
+// that drifts by up to 1 %.
 bool StatefulJudge::has_timed_out(const Request& request) const {
   return simulation_.scheduler.now() - request.asked >=
          timeout_in(request.words) * 98 / 100 - ms(5);
@@ -92,9 +94,9 @@ bool StatefulJudge::on_reply(const Request& request, const resp::Value& reply) {
   return fitting;
 }
 
-// Fails if a tracked key has shown two values without an invalidation. This is checked only at a
-// batch's first reply, because in a Redis Cluster an invalidation may wait for the replies in
-// flight.
+// Fails the run if reads of a tracked key have returned two different values, and no invalidation
+// has come. In a Redis Cluster, azimuth may hold an invalidation back until the replies in flight
+// are delivered. So the check waits for the first reply of the next batch.
 void StatefulJudge::check_cache(const Request& request) {
   for (const auto& [key, values] : cached_) {
     if (values.size() < 2) continue;

@@ -80,21 +80,23 @@ class StatefulJudge {
   WriteOrder order_{promises_};
   State state_;
   WriteId last_message_ = 0;
-  // The index of the next message expected on the channel. The first message after SUBSCRIBE may be
-  // an earlier one.
+  // The index in ItemStore::messages() of the next message that the subscriber must get. Right
+  // after SUBSCRIBE, a message with a lower index may arrive first, which is fine.
   std::size_t next_message_ = 0;
   bool hears_errors_ = false;
   bool has_loaded_ = false;  // whether this connection has loaded kSetScript
   std::vector<Request> queued_;
-  // The writes whose user and database depend on an unanswered login or SELECT. An entry of 0
-  // stands for that login or SELECT.
+  // The writes whose expected user and database are not known yet, because they were pipelined
+  // behind a login or SELECT that may still fail. They are in request order, with an entry of 0 in
+  // the place of each unanswered login or SELECT.
   std::deque<WriteId> unsettled_;
   std::vector<WriteId> unanswered_;
   std::map<ItemStore::Key, WriteId> written_;
   std::map<ItemStore::Key, std::set<WriteId>>
       cached_;  // the values read from each tracked key since its last invalidation
-  // Whether the client has sent WATCH, even if that failed. EXEC may then answer nil, as it does
-  // after azimuth has lost the connection to Redis.
+  // Whether the client has sent WATCH, even if the WATCH failed. Only then is nil a valid reply to
+  // EXEC. The key need not have changed, because EXEC also gets nil after azimuth has lost its
+  // connection to Redis.
   bool sent_watch_ = false;
   bool first_of_batch_ = false;  // whether the next reply is the first of its batch
 };

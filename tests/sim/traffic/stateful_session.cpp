@@ -43,7 +43,8 @@ StatefulSession::Batch StatefulSession::greet(Request first) {
   return greeting;
 }
 
-// A transaction may stay open for several turns.
+// Sends the next batch of requests. A batch is sometimes split inside a transaction, so that the
+// transaction stays open until a later call sends the remainder.
 void StatefulSession::act() {
   Batch batch = unsent_.empty() ? next_batch() : std::exchange(unsent_, {});
   const auto cut = std::find_if(batch.begin() + 1, batch.end(), [this](const Request& each) {
@@ -80,8 +81,8 @@ void StatefulSession::add_habit(Batch& batch) {
   switch (habit_) {
     case Habit::kAll:
       return add_any(batch);
-    // Keys change rarely, so that blocked clients mostly wait and tracked values mostly stay
-    // current.
+    // This writer publishes every time, but changes keys only rarely. That way other sessions'
+    // blocking commands really block, and their tracked values mostly stay valid.
     case Habit::kWrites:
       batch.push_back(write("PUBLISH", kFirstChannel + slot));
       if (random_.chance(0.03)) batch.push_back(write("SET", slot));
@@ -105,9 +106,9 @@ void StatefulSession::add_habit(Batch& batch) {
   }
 }
 
-// Publishes a message directly at Redis, and adds the subscriber's next requests. The session
-// unsubscribes only after receiving a message, so a lost subscription shows up as a session that is
-// never served.
+// Publishes a message directly at Redis, and adds the subscriber's next requests to `batch`. The
+// session unsubscribes only after receiving a message. If azimuth has lost the subscription, the
+// session therefore stays stuck, and fails the final check that every session is served.
 void StatefulSession::listen(Batch& batch) {
   const StatefulJudge::State& state = judge_->state();
   publish_directly(*state.channel);
@@ -189,8 +190,8 @@ Request StatefulSession::login() {
   return plain_words(std::move(words));
 }
 
-// Returns a random command that is not about keys. Database 64 is included because azimuth shares
-// no connections for databases from 64 on.
+// Returns a random command that is not about keys. SELECT sometimes picks database 64, to test a
+// separate path in azimuth: clients of databases from 64 on do not share connections to Redis.
 Request StatefulSession::setting() {
   const std::uint64_t which = random_.below(100);
   if (which < 35) {
@@ -264,17 +265,18 @@ std::int64_t StatefulSession::any_timeout_ms() {
   return habit_ == Habit::kAll ? random_.mostly_little(10, 900) : random_.between(10, 2000);
 }
 
-// Returns a new write id, which also determines the value's size. Large values are made rare
-// because they slow the run. A session that must stay connected gets only small values, because
-// azimuth keeps no copy of a request above 4 KiB to resend to a new primary.
+// Returns a new write id. The id determines the size of the value, and most ids with large values
+// are skipped because they slow the run. A session that must stay connected gets only small values.
+// Azimuth keeps no copy of a request above 4 KiB, and so could not resend it to a new primary.
 WriteId StatefulSession::new_write() {
   const WriteId id = simulation_.new_write();
   if (promises_.stays && key_of(id) >= kMediumKey) return new_write();
   return key_of(id) != kLargeKey || random_.chance(0.05) ? id : new_write();
 }
 
-// Sessions with a single habit use only slots 1 and 2, which all users may access, so that they
-// touch the same keys.
+// Picks the hash slot for the next request. Sessions that repeat a single activity (any Habit but
+// kAll) use only slots 1 and 2. Every ACL user may access those two, so these sessions all work on
+// the same keys.
 std::size_t StatefulSession::any_slot() {
   if (habit_ != Habit::kAll) return 1 + random_.below(2);
   if (random_.chance(0.5)) last_slot_ = random_.below(kKeySlots);

@@ -1,6 +1,7 @@
-// An application whose connection has state in Redis. It logs in with right and wrong passwords,
-// selects databases, watches, tracks, subscribes, blocks, scans and runs scripts. It uses the items
-// of catalog.h, whether its user may or not.
+// A simulated client whose connection has state in Redis. It logs in with right and wrong
+// passwords, selects databases, watches and tracks keys, subscribes, blocks, scans and runs
+// scripts. It uses the keys and channels of catalog.h, on purpose including those that its ACL user
+// may not access.
 #pragma once
 
 #include <bitset>

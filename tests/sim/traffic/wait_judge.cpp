@@ -7,13 +7,15 @@
 namespace azimuth::sim {
 namespace {
 
-// Clocks are up to 1 % off, and count whole milliseconds.
+// How far a resent command's timeout may exceed the time that was really left. The simulated clocks
+// drift by up to 1 %, and azimuth measures time in whole milliseconds.
 constexpr Time kTimeoutSlack = ms(25);
 
 }  // namespace
 
 void WaitJudge::on_command(std::size_t machine, WriteId id, Time timeout) {
-  // I16 is not promised for a Redis Cluster.
+  // Skip the check in a Redis Cluster, where azimuth does not promise to hide a change of the
+  // primary (invariant I16).
   if (simulation_.server(machine).sharding != nullptr) return;
   const std::optional<Time> left = waits_[id].left;
   if (!left || (timeout != 0 && timeout - kTimeoutSlack <= std::max<Time>(*left, 0))) return;

@@ -15,14 +15,17 @@ namespace azimuth::sim {
 
 class Simulation;
 
-// `SET writer0 "ID BYTES"` sets the key of write ID, and takes up BYTES bytes of the stream.
+// A special key that simulates writes of any size with a short command. The simulated Redis runs
+// `SET writer0 "ID BYTES"` as a write to key_of(ID) that takes up BYTES bytes of the replication
+// stream.
 constexpr std::string_view kWritersKey = "writer0";
 
 class Writers {
  public:
   explicit Writers(Simulation& simulation) : simulation_(simulation) {}
 
-  // A write that is refused or lost is not repeated.
+  // Sends one write through the azimuth on `machine`. `bytes` is its size in the replication
+  // stream. A write that is refused or lost is not retried.
   void write(std::size_t machine, bool quorum, std::uint64_t bytes);
 
  private:
@@ -30,7 +33,9 @@ class Writers {
     ~Connection() { socket->close(); }
     std::shared_ptr<Socket> socket;
     std::string input, output;
-    std::deque<WriteId> unanswered;  // 0 stands for AZIMUTH DURABILITY
+    // The writes that await a reply, oldest first. An entry of 0 stands for the AZIMUTH DURABILITY
+    // command that opens the connection.
+    std::deque<WriteId> unanswered;
   };
   using Key = std::pair<std::size_t, bool>;  // the machine, and whether writes are `quorum`
 
