@@ -1,4 +1,4 @@
-// The setting redis.command.
+// Tests the setting redis.command, the command line with which azimuth starts its own redis-server.
 #include <string>
 
 #include "conf/settings.h"

@@ -1,4 +1,4 @@
-// Patterns of keys, and the setting that holds a list of them.
+// Tests glob patterns for keys, and the setting merge.keys, which holds a list of these patterns.
 #include "conf/key_patterns.h"
 
 #include <string>

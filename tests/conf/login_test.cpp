@@ -1,4 +1,5 @@
-// The settings of a listener that logs in for its clients, and fingerprints.
+// Tests the settings of a listener that logs in to Redis on behalf of its clients. Also tests the
+// parsing of TLS certificate fingerprints.
 #include <string>
 
 #include "conf/fingerprint.h"

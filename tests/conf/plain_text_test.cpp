@@ -8,7 +8,8 @@
 namespace azimuth::plain_text_test {
 namespace {
 
-// "é€😀" and some ASCII, as Windows' editors save it.
+// The same sample text ("é€😀" and some ASCII) in UTF-16, which some Windows editors write, and in
+// UTF-8.
 constexpr char16_t kLetters[] = u"a=\u00E9\u20AC\U0001F600\n";
 constexpr std::string_view kUtf8 = "a=\u00E9\u20AC\U0001F600\n";
 
