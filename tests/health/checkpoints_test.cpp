@@ -21,13 +21,15 @@ RedisReply error_reply(std::string text) {
   return {RedisReply::Kind::kError, std::move(text), 0, {}};
 }
 
-// A primary's Redis, whose stream reaches the tap one byte at a time.
+// Models a primary's Redis together with the Checkpoints state machine under test. The state
+// machine is given Redis's replication stream one byte at a time.
 struct Primary {
   Instant now{1000};
   std::uint64_t offset = 100;
   Checkpoints machine{{7, 3, {}, "abc", "run"}, offset};
   std::string run_id = "run";
-  std::map<std::string, std::string> refusals;  // by command
+  // Maps a command's name to the error with which Redis refuses that command.
+  std::map<std::string, std::string> refusals;
   std::string library, key;
   int stored = 0;
 

@@ -1,6 +1,7 @@
 // Tests choose(), which picks an election's winner, over all states of three members. a1 was the
-// last leader. A state says what each member really holds. An election sees only the members'
-// promises (a Sight), so one Sight can result from many states.
+// last leader. A state says which data each member really holds. An election sees only what the
+// members report in their answers (their "promises"). The three reports together are a Sight, and
+// many different states can produce the same Sight.
 #include <algorithm>
 #include <array>
 #include <map>
@@ -13,7 +14,8 @@ namespace azimuth::choice_states_test {
 namespace {
 
 constexpr std::uint64_t kEpoch = 5;
-// The highest offset in a promise. A member's real offset can be one higher.
+// The highest replication offset that a member reports in this model. Its real offset can be one
+// higher.
 constexpr int kShownMax = 2;
 constexpr int kNone = -1;
 const std::array<std::string, 3> kNames{"a1", "b2", "c3"};
@@ -23,8 +25,11 @@ enum class Kind : std::uint8_t { kAway, kRedisDown, kIntact, kLost, kSnapshot, k
 // What an election can see of a member.
 struct Shown {
   Kind kind = Kind::kAway;
-  int known = kNone;  // its position, or its checkpoint
-  // The leader has saved that no `quorum` write beyond this offset relies on this follower.
+  // The offset that the member reports. After a restart from an AOF, this is the offset of the last
+  // checkpoint, a record of the position that azimuth writes into the data.
+  int known = kNone;
+  // Set only for a lagging follower. The leader has recorded on disk that no `quorum` write beyond
+  // this offset relies on that follower's copy.
   int counted_to = kNone;
 
   bool answers() const { return kind > Kind::kRedisDown; }
@@ -36,7 +41,8 @@ struct Shown {
 struct Member {
   Shown shown;
   int had = 0;  // the member's offset before the failure
-  // The member's offset now. Like an acknowledgement, an AOF counts only up to its last checkpoint.
+  // The member's offset after the failure. For an AOF, this is the offset of its last checkpoint,
+  // because `quorum` writes are also acknowledged only up to a checkpoint.
   int has = 0;
 };
 
@@ -91,14 +97,14 @@ Choice choice_among(const Sight& sight, const Holdings& others = {}) {
   return choose({voters, promises, {{kEpoch, "r5", 0}}, {}, {}, false, others});
 }
 
-// The index of the winner.
+// Returns the index in kNames of the election's winner, or kNone if nobody is elected.
 int chosen(const Sight& sight) {
   const std::string winner = choice_among(sight).winner;
   return winner.empty() ? kNone : winner[0] - 'a';
 }
 
-// Returns the index of the first member that the operator is advised to elect by force. Index 3 is
-// d4, which has no vote.
+// If the operator is advised to force an election, returns the index of the first member that the
+// advice names. Otherwise returns kNone. Index 3 is d4, a fourth member without a vote.
 int advised(const Sight& sight, const Shown& d4) {
   const bool is_aof = d4.kind == Kind::kAof;
   const Holding holding{is_aof ? Position{} : at(d4.known), is_aof, d4.kind != Kind::kIntact,

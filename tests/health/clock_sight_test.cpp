@@ -26,7 +26,8 @@ TEST_CASE("a clock is hasty beyond doubt, and until it agrees again") {
   };
   CHECK_FALSE(ahead(100, 0));
   CHECK_FALSE(ahead(150, 60));
-  // A clock that is behind is harmless, because keys still expire when the primary deletes them.
+  // A clock that is behind the primary's is harmless. The replica's keys still expire on time,
+  // because the primary replicates their deletion.
   CHECK_FALSE(ahead(-5000, 0));
   CHECK(ahead(150, 40));
   CHECK(ahead(60, 5));

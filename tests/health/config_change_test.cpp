@@ -1,4 +1,5 @@
-// What a command changes for the cluster, and which commands are refused.
+// Tests which cluster-wide users and settings an ACL or CONFIG command changes, and which of these
+// commands azimuth refuses.
 #include "health/config/change.h"
 #include "tests/catch.h"
 
@@ -108,7 +109,9 @@ TEST_CASE("a setting that azimuth manages is refused under each of its names") {
     CHECK_FALSE(config::is_shared_setting(name));
   }
   CHECK_FALSE(managed("MasterAuth").empty());
-  CHECK_FALSE(managed(std::string_view("masterauth\0x", 12)).empty());  // Redis stops at the NUL
+  // The name is still refused with a NUL and more text appended, because Redis reads it only up to
+  // the NUL.
+  CHECK_FALSE(managed(std::string_view("masterauth\0x", 12)).empty());
   CHECK_THAT(managed("port"), Catch::Contains("redis.address"));
   CHECK_THAT(managed("repl-backlog-size"), Catch::Contains("cluster.backlog_bytes_min"));
 }

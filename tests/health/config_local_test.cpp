@@ -29,7 +29,7 @@ Reply pair_reply(std::string name, Reply value) {
   return reply;
 }
 
-// A LocalConfig, and a Redis with an ACL file.
+// Connects the LocalConfig under test to a fake Redis that keeps its users in an ACL file.
 class Primary {
  public:
   Users file = {{"default", "on"}, {"changed", "on"}, {"dropped", "on"}};
@@ -57,7 +57,8 @@ class Primary {
     reconnect();
   }
 
-  // Only what was written to the disk is kept.
+  // Simulates a restart of azimuth. `memory_` is serialized and read back, so that only its
+  // persistent fields survive.
   void restart_azimuth() {
     WireWriter out;
     memory_.write(out, true);
@@ -95,7 +96,8 @@ class Primary {
     }
   }
 
-  // Returns what the leader reads from Redis before a client's ACL LOAD, or after it if `has_run`.
+  // Returns the users that the leader reads from Redis for a client's ACL LOAD. The leader reads
+  // them twice: before the command runs (`has_run` is false) and afterwards (`has_run` is true).
   Results read(bool has_run) {
     config::Change change;
     change.all_users = true;
@@ -107,7 +109,8 @@ class Primary {
     return results;
   }
 
-  // Makes the leader read a setting after a client's CONFIG SET that Redis's counters do not show.
+  // Makes the leader read a setting, as it does after a client's CONFIG SET. On purpose, the fake
+  // Redis does not count that CONFIG SET in its INFO command statistics.
   void read_setting() {
     config::Change change;
     change.names = {{config::Kind::kSetting, "hz"}};

@@ -1,4 +1,4 @@
-// What nodes say to each other about users and settings.
+// Tests the encoding and decoding of the messages that nodes exchange about users and settings.
 #include <algorithm>
 #include <random>
 
@@ -58,8 +58,9 @@ bool same(const Note& one, const Note& other) {
 }
 
 // Checks that a truncated message is rejected, that appended fields are skipped, and that any
-// message decoded from damaged bytes can be encoded and decoded again. Older releases do not send
-// the last `added_bytes` bytes.
+// message decoded from damaged bytes can be encoded and decoded again. Each number in `added_bytes`
+// is a count of trailing bytes that an older release does not send. A message that is truncated by
+// exactly that count must be accepted.
 template <class Decode>
 void try_bytes(const std::string& bytes, Decode decode,
                const std::set<std::size_t>& added_bytes = {}) {
@@ -75,7 +76,8 @@ void try_bytes(const std::string& bytes, Decode decode,
     for (unsigned left = 1 + random() % 3; left > 0; --left) {
       const std::size_t at = random() % altered.size(), removed = random() % 2;
       const auto byte = static_cast<char>(random());
-      // A run of nine bytes can encode a huge number.
+      // The byte is sometimes inserted nine times, so that the decoder may read the run as a huge
+      // variable-length integer.
       altered.replace(at, removed, random() % 8 == 0 ? 9 : 1, byte);
     }
     const auto decoded = decode(altered);

@@ -1,4 +1,5 @@
-// The record of users and settings, and its file.
+// Tests the cluster's versioned record of users and settings (Record), and how a node saves that
+// record to a file (Store).
 #include <algorithm>
 #include <random>
 
@@ -253,7 +254,8 @@ TEST_CASE("azimuth's passwords are sealed in the file, and left out under anothe
   CHECK(other.passwords.empty());
   CHECK(other.record.find(user("ann")) != nullptr);
   CHECK(other.record.version() == store.record.version());
-  // The different digest makes the node fetch the record again.
+  // Without the password, the record has a different digest. That is intended, because the mismatch
+  // makes the node fetch the record again.
   CHECK(other.record.digest() != store.record.digest());
 
   store.rewrite();

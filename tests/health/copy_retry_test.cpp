@@ -27,7 +27,7 @@ TEST_CASE("copies that come to nothing are repeated once at once, then ever more
   Instant now{1000};
   CHECK(copies_within(retry, now, seconds(20)) <= 5);
   copies_within(retry, now, seconds(600));
-  // A pause lasts at most a minute, of which half is random.
+  // By now each pause is a random time from 30 to 60 s, so at most 20 attempts fit into 600 s.
   CHECK(copies_within(retry, now, seconds(600)) <= 20);
   CHECK(retry.next_at() <= now + seconds(60));
 

@@ -57,7 +57,8 @@ TEST_CASE("a primary with two causes to move has one back-off for both") {
   world.node("a1").redis.disk_trouble = kFull;
   world.node("a1").redis.priority_zero = true;
   world.run(70'000);
-  // The first attempt starts at once, and the others follow after pauses of 5, 10 and 20 s.
+  // Four hand-overs are attempted within the 70 s: one at once, and the others after pauses of 5,
+  // 10 and 20 s.
   CHECK(world.count("hand_over") == 4);
 }
 

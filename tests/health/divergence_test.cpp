@@ -1,4 +1,5 @@
-// What counts as evidence that a replica has diverged, and as evidence that it has copied again.
+// Tests which changes in INFO show that a replica has diverged (has failed to apply a write), and
+// which show that a full resync has repaired it.
 #include "health/redis/divergence.h"
 
 #include <map>
@@ -71,7 +72,8 @@ TEST_CASE("I15: a module's own error is no evidence, and a missing command is") 
   Watched w;
   CHECK_FALSE(w.after({{"module", "name=bf,ver=1"}}));
   CHECK(w.divergence.question().back() == "all");
-  // The error is not judged until INFO includes the command statistics.
+  // The error may be a module's own, which is harmless. Only the command statistics can tell, so
+  // Divergence ignores the error until INFO includes them.
   CHECK_FALSE(w.after_errors(1));
   CHECK_FALSE(w.after({{"cmdstat_info", "calls=1"}, {"cmdstat_bf.add", "calls=1,failed_calls=1"}}));
   CHECK(w.after_errors(2));

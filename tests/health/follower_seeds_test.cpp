@@ -1,6 +1,7 @@
-// Tests follow mode with random sequences of restarts, resets, and new or reused addresses. The
-// checks know what has really happened, and verify that azimuth never moves by itself to older data
-// or to another group's data.
+// Tests follow mode, in which azimuth only finds the primary and others manage the failovers. The
+// tests apply random sequences of restarts, resets, and new or reused addresses. They compare
+// azimuth's choice with the model's true state, and verify that azimuth never switches by itself to
+// older data or to another replication group's data.
 #include <algorithm>
 #include <map>
 #include <random>
@@ -17,7 +18,7 @@ namespace azimuth::follower_seeds_test {
 
 namespace {
 
-// An address is a port of one host.
+// All servers and Sentinels of the model share one host, so a port number stands for an address.
 constexpr int kNone = 0, kServers = 4, kForeignPrimary = 9, kFirstSentinel = 11, kFirstNat = 21;
 
 Endpoint at_port(int port) { return tcp_endpoint("10.0.0.1", port); }
@@ -27,7 +28,8 @@ std::string words_of(const std::vector<std::string>& words) {
   return encode_request(std::vector<std::string_view>(words.begin(), words.end()));
 }
 
-// Sentinel's list of servers with these ports and ids.
+// Returns a reply in the format of SENTINEL REPLICAS and SENTINEL SENTINELS. `ids` maps the port of
+// each listed server to its run id.
 std::string list_of(const std::map<int, int>& ids) {
   std::string reply = "*" + std::to_string(ids.size()) + "\r\n";
   for (const auto& [port, id] : ids) {
@@ -123,7 +125,8 @@ struct Site {
     replies.resize(sentinel_questions("name", true).size());
     follower.sentinels().on_replies(at_port(port), to_string(at_port(port)), replies);
   }
-  // Polls everybody twice in a random order, and calls `judge` after each single answer.
+  // Polls every known server and Sentinel in a random order, advances the clock by `after`, and
+  // polls them all again. Calls `judge` after each single answer.
   void look(Duration after, const std::function<void()>& judge) {
     for (auto& [port, server] : servers) {
       if (!linked(port)) continue;
@@ -160,7 +163,7 @@ struct Site {
   bool outage = false;  // none of our Sentinels answers
 };
 
-// --- a list of servers
+// --- follow mode with a fixed list of servers, without Sentinels
 
 void disturb_a_server(Site& site) {
   const int port = 1 + site.below(kServers),
@@ -190,7 +193,8 @@ bool may_leave(Site& site, const Site::Server& from, int to) {
 
 // --- Sentinels
 
-// Our Sentinels find each other and the replicas. Only a reset makes them forget a dead Sentinel.
+// Lets the Sentinels of our group discover each other and the replicas. They keep listing a dead
+// Sentinel until they are reset, as real Sentinels do.
 void meet(Site& site) {
   for (auto& [port, sentinel] : site.sentinels) {
     if (sentinel.foreign) continue;
@@ -265,8 +269,9 @@ TEST_CASE(
   for (unsigned seed = 1; seed <= cases(1000); ++seed) {
     Site site(seed, settings);
     int last = 1;
-    // The last chosen primary, which azimuth may leave only if may_leave() allows it. The pointer
-    // is null once that server has stopped or been demoted, even if it is chosen again.
+    // The primary that azimuth chose last. Azimuth may switch away from this server only if
+    // may_leave() returns true. Once the server has stopped or been demoted, any switch is allowed,
+    // so the pointer becomes null. It stays null until azimuth chooses a different server.
     const Site::Server* claimant = &site.servers[last];
     for (int step = 0; step < 40; ++step) {
       CAPTURE(seed, step);
@@ -282,7 +287,8 @@ TEST_CASE(
       });
       disturb_a_server(site);
     }
-    // Once the operator follows the advice of `azimuth status`, azimuth must find the primary.
+    // Repair the group as `azimuth status` advises, by making all other servers replicate from one
+    // primary. Azimuth must then find that primary.
     const int right = 1 + site.below(kServers);
     for (int port = 1; port <= kServers; ++port) {
       if (!site.servers[port].up) site.start(port, kNone, true);
@@ -363,7 +369,7 @@ TEST_CASE("follower: a Sentinel that is cut off from the others does not undo th
 TEST_CASE("follower: one listed Sentinel leads to a rebuilt group once the old ones are silent") {
   FollowSettings settings;
   settings.sentinels = {at_port(kFirstSentinel)};
-  // The Sentinels report their ids with one of these seeds, and not with the other.
+  // With seed 3 the Sentinels report their own ids, and with seed 12 they refuse to.
   Site site = watched_site(GENERATE(3U, 12U));
   site.follower = Follower(settings);
   site.look(seconds(1), [] {});
@@ -386,7 +392,8 @@ TEST_CASE("follower: our Sentinels lead to other servers, though most listed add
   Site site = watched_site(3);
   site.follower = Follower(settings);
   site.look(seconds(1), [] {});
-  // SENTINEL REMOVE and MONITOR, at one Sentinel after the other.
+  // An operator points one Sentinel after the other at a different primary, with SENTINEL REMOVE
+  // and SENTINEL MONITOR. Azimuth follows once two of the three have changed.
   for (auto& [port, each] : site.sentinels) {
     each = {each.id, true};
     site.look(seconds(70), [] {});

@@ -15,7 +15,9 @@ namespace azimuth::follower_test {
 namespace {
 
 constexpr int kNobody = -1;
-constexpr int kForeign = 3;  // a server of another group, which no list has
+// The index of a server in another replication group. Neither the settings nor our Sentinels list
+// it.
+constexpr int kForeign = 3;
 
 Endpoint server_at(int index) { return tcp_endpoint("10.0.0.1", 1000 + index); }
 Endpoint sentinel_at(int index) { return tcp_endpoint("10.0.0.2", 1000 + index); }
@@ -24,7 +26,8 @@ std::string bulk_array(const std::vector<std::string>& words) {
   return encode_request(std::vector<std::string_view>(words.begin(), words.end()));
 }
 
-// Three servers that replicate as Redis does, each write one byte long, and three Sentinels.
+// Models three Redis servers with their replication, and three Sentinels. Each write advances the
+// replication offset by one.
 struct ModelGroup {
   struct Server {
     Contact contact = Contact::kAnswers;
@@ -135,10 +138,12 @@ struct ModelGroup {
   int primary() const {
     return follower.primary() != nullptr ? follower.primary()->address.port - 1000 : kNobody;
   }
-  // Polls everybody, and returns the primary.
+  // Advances the clock by `after`, and polls all Sentinels and servers. Returns the index of the
+  // server that azimuth then treats as the primary, or kNobody.
   int look(Duration after = milliseconds(20)) {
     now = now + after;
-    for (int round = 0; round < 2; ++round) {  // the first may only discover the servers
+    // Two rounds are needed, because in the first one azimuth may only learn which servers exist.
+    for (int round = 0; round < 2; ++round) {
       for (int i = 0; i < 3; ++i) poll_sentinel(i);
       for (int i = 0; i <= kForeign; ++i) poll_server(i);
       follower.decide(now);
@@ -519,8 +524,8 @@ TEST_CASE("a server that names no role is the primary only if it is the only one
     Follower lone(follow);
     CHECK(!hear(lone, reply).empty());
   }
-  // Workers read only INFO replication, so they could not check a history that is identified only
-  // by other sections of INFO.
+  // This server answers a full INFO, but refuses `INFO replication`. Worker threads use only the
+  // latter to check the replication id, so the topology must not be `provable`.
   Follower lone(follow);
   const std::string whole = "$1\r\nrole:master\r\nmaster_replid:1\r\nrun_id:";
   hear(lone, whole + "a\r\n");

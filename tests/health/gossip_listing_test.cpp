@@ -1,4 +1,5 @@
-// A node's listing in a cluster with nodes of an older release, which pass records on without it.
+// Tests that gossip keeps a node's listing (the addresses at which it serves clients). Nodes of an
+// older release do not know that field, and drop it from the records that they pass on.
 #include <string>
 
 #include "health/gossip/gossip.h"

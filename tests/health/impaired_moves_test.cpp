@@ -1,4 +1,5 @@
-// I17: where the primary goes when members are impaired, and a successor that must catch up.
+// Tests where the primary moves when members are impaired, which means that their packets are late
+// or lost (invariant I17). Also tests a switchover to a replica that must first catch up.
 #include "tests/catch.h"
 #include "tests/health/leadership_world.h"
 
@@ -12,8 +13,9 @@ bool comes_to_lead(World& world, const std::string& id, std::int64_t within_ms =
   return world.run_until([&] { return world.leader() == id; }, within_ms);
 }
 
-// The World's offsets count written words, not bytes. This function makes the replicas of a1 report
-// a lag of `lag` bytes.
+// Makes the replicas of a1 report a lag of `lag` bytes, by lowering the offsets in their messages.
+// The lag is faked because a simulated write advances the offset only by one. `lag` is kept by
+// reference, so the caller can change it later.
 void report_lag(World& world, const std::uint64_t& lag) {
   for (const char* id : {"a1", "b2", "c3"}) world.node(id).redis.offset_before = 100'000'000;
   world.rewrite = [&lag](GroupMessage& message) {
@@ -92,7 +94,9 @@ TEST_CASE("I17: the primary leaves its zone although only its impaired neighbour
   }
   SECTION("but if it dies, the neighbour keeps those writes") {
     world.filter = [](auto& from, auto&, auto&) { return from != "a1"; };
-    world.run(400);  // so gossip learns of the death only just before the election
+    // a1 is silent for a while before it is killed. That way, gossip reports its death only just
+    // before the election.
+    world.run(400);
     world.kill("a1");
     CHECK(comes_to_lead(world, "a2", 2000));
   }

@@ -1,5 +1,5 @@
-// The two-phase commit of `azimuth leave`, with lost and late questions, failing disks and
-// restarts.
+// Tests the two-phase commit of `azimuth leave`, which dissolves a cluster, with lost and late
+// messages, failing disks and restarts.
 #include "health/operations/leave.h"
 
 #include <algorithm>
@@ -64,7 +64,8 @@ class World {
     Node& node = nodes_[i];
     ++node.boot;
     node.job.reset();
-    // A write that fails may have reached the disk.
+    // The simulated disk sometimes stores the state although it reports a failure, as a real disk
+    // may.
     const auto disk = [this, &node](const State& state) -> Outcome {
       const bool fails = happens(20);
       if (!fails || happens(50)) node.disk = leave::decode_state(encode(state)).value();
@@ -100,7 +101,8 @@ class World {
     }
   }
 
-  // Returns true when the exchange is over.
+  // Delivers the letter's question on the first call, and its answer on the second. Either may be
+  // lost. Returns true once the letter needs no further delivery.
   bool deliver(Letter& letter) {
     const bool lost = happens(10);
     if (!lost && !letter.answer) {

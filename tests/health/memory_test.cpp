@@ -1,4 +1,5 @@
-// What nodes remember of each other, and leases of different lengths.
+// Tests elections that depend on what a node has saved about the other members, such as which
+// voters lag. Also tests nodes whose lease durations differ.
 #include <utility>
 
 #include "leadership_world.h"
@@ -108,8 +109,9 @@ TEST_CASE("I5: a founder that is put back to when it was alone follows the other
       world.run_until([&] { return world.machine("c3").view().electorate.voters.size() == 3; }));
   write_everywhere(world, "late");
   world.run(1000);
-  // Stop all nodes, so that the founder holds the only lease when it restarts from its old disk,
-  // and can begin any number of epochs.
+  // Stop all nodes before the founder, a1, restarts from its old disk. That disk names a1 as the
+  // only voter, so a1 can elect itself any number of times. If the others kept running, two nodes
+  // would hold a lease at once.
   for (const char* id : {"a1", "b2", "c3"}) world.kill(id);
   world.forgive();
   world.node("a1").disk = copy;

@@ -67,8 +67,9 @@ TEST_CASE("merge: only a former primary past the fork has a split") {
   CHECK(id_of(master("restarted", 900, "a", 151), forks[0]) == "a-100");
   CHECK(id_of(master("restarted", 900, "a", 101), forks[0]) == "none");
   CHECK(id_of(master("restarted", 900, "a", 151), {}) == "none");
-  // Epoch 2 is not in the cluster's history. The unreplicated writes that it inherited from epoch 1
-  // are left for epoch 1's primary to merge.
+  // This Redis led epoch 2, which is not in the cluster's history. It merges only its own writes,
+  // from offset 120. The unreplicated writes from 100 to 120 are left for epoch 1's primary to
+  // merge.
   CHECK(id_of(master("b", 900, "a", 121), {2, "b", 120}) == "b-120");
 }
 
@@ -104,9 +105,10 @@ LocalRedis from_snapshot(const char* replid, std::uint64_t checkpoint, std::uint
   return redis;
 }
 
-// Returns which data the member saves before it follows: "nothing", "all" or "tail". If it holds
-// writes copied from another primary, returns three offsets instead: the start and the end of those
-// writes, and the end of its own stream.
+// Returns which data a member saves before it replicates from the new primary: "nothing", "all" (a
+// snapshot) or "tail" (its unreplicated writes). If the member holds writes copied from another
+// primary, returns three offsets instead: the start and the end of those writes, and the end of the
+// member's own replication stream.
 std::string kept(const std::vector<Fork>& forks, const LocalRedis& redis, const Past& past,
                  const Reign& reign = {}, Position checkpoints_from = {1, 0}) {
   GroupState state;
@@ -125,12 +127,14 @@ TEST_CASE("merge: a member keeps what it is known to hold beyond the fork") {
   const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 100}};
   const Past past{{{1, "a", 0}, {2, "b", 90}}, {}, {}};
   CHECK(kept(forks, replica("a", 100), past) == "nothing");
-  // The 14 extra bytes are only a PING.
+  // The replica is 14 bytes past offset 100, where the histories branch. That is just the size of a
+  // PING, so there is no write to save.
   CHECK(kept(forks, replica("a", 114), past) == "nothing");
   CHECK(kept(forks, replica("c", 900), past) == "nothing");
   CHECK(kept(forks, replica("a", 150), past) == "100 150 150");
   CHECK(kept(forks, master("promoted", 150, "a", 151), past) == "100 150 150");
-  // The epoch of history "b" is not in the cluster's history.
+  // The replication id "b" belongs to epoch 2, which the cluster's history lacks. So all its writes
+  // are saved, from its start at offset 90.
   CHECK(kept(forks, replica("b", 150), past) == "90 150 150");
   CHECK(kept(forks, master("restarted", 80, "a", 81), past) == "nothing");
   CHECK(kept(forks, master("written", 200, "a", 81), past) == "80 80 200");
@@ -162,7 +166,8 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   const std::vector<Fork> forks = {{5, "new", 0}};
   Past past{{{1, "a", 0}, {2, "b", 90}}, {}, {}};
   const Reign reign{past.history, 2};
-  // This replica has missed many elections.
+  // The replica may only have missed so many elections that `forks` no longer lists its epoch. That
+  // alone is no reason to save its data.
   CHECK(kept(forks, replica("b", 900), past) == "nothing");
   CHECK(kept(forks, master("b", 900), past, reign) == "all");
 
@@ -180,7 +185,8 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   CHECK(kept(forks, from_aof("b", 100), past, reign) == "nothing");
   CHECK(kept(forks, from_aof("b", 200), past, reign) == "all");
   CHECK(kept(forks, from_aof("", 0), past, reign) == "all");
-  // A stale checkpoint does not limit how much the file may hold, so all data is saved.
+  // Here checkpoints are guaranteed only from epoch 5 on. The file may therefore hold any number of
+  // writes after its checkpoint from epoch 2, so all data is saved.
   CHECK(kept(forks, from_aof("b", 100), past, reign, {5, 0}) == "all");
   CHECK(kept(forks, from_aof("b", 100), past, {}, {5, 0}) == "all");
   CHECK(kept(forks, from_snapshot("b", 200, 900), past, {}, {5, 0}) == "all");
@@ -196,7 +202,8 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   state.members.checkpoints_from = {1, 0};
   past.origin = origin_of(5, past.history, winner, state);
   CHECK(kept(forks, from_aof("", 0), past, {}, {5, 0}) == "nothing");
-  // The winner's file came from an orderly stop, but was older than this file.
+  // The winner's AOF came from an orderly stop, but its checkpoint (200) is older than this
+  // member's (300). So this member still saves all its data.
   CHECK(kept(forks, from_aof("b", 300), past) == "all");
 
   state.restoring = true;
@@ -230,12 +237,15 @@ TEST_CASE("merge: checkpoints show where the writes of a former primary's AOF en
   CHECK(ends(as_library(id, 500).substr(9) + first, 1000, idle));
   CHECK(ends(first + write, 1000, written));
   CHECK_FALSE(ends(first + write, 1000, idle));
-  // Pub/sub messages advance the offset but are not in the AOF, so the write may be a later one.
+  // Pub/sub messages advance the replication offset but are not in the AOF. So the write's real
+  // offset may be higher than the file suggests, and may lie beyond the fork.
   CHECK_FALSE(ends(first + write, 1000, written + 50));
   CHECK(ends(first + write + as_library(id, written), written, written));
-  // The second write has overtaken the checkpoint.
+  // The second write ran after azimuth had read the offset for the checkpoint, but before the
+  // checkpoint was stored. So that write lies beyond the checkpoint's offset.
   CHECK_FALSE(ends(first + write + write + as_library(id, written), written, written));
-  CHECK_FALSE(ends(first, 2000, 9000));  // another file
+  // These bytes lack the expected checkpoint at offset 2000, so they come from another file.
+  CHECK_FALSE(ends(first, 2000, 9000));
   CHECK_FALSE(ends(first + "#TS:1\r\n" + write, 1000, idle));
   CHECK_FALSE(ends("", 1000, idle));
 
@@ -364,7 +374,8 @@ TEST_CASE("merge: a restarted Redis is believed only if its file is known to be 
         .evidence;
   };
   CHECK(evidence(master("new", 0), checkpoint_at("a", 115)) == Evidence::kLog);
-  // The 14 extra bytes are only a PING.
+  // The checkpoint is 14 bytes past the fork at offset 100. That is just the size of a PING, so it
+  // proves no write.
   CHECK(evidence(master("new", 0), checkpoint_at("a", 114)) == Evidence::kNone);
   CHECK(evidence(master("new", 0), checkpoint_at("a", 100)) == Evidence::kNone);
   CHECK(evidence(master("new", 0), checkpoint_at("older", 900)) == Evidence::kNone);

@@ -1,5 +1,6 @@
-// A group whose redis-servers are of several versions, as while they are upgraded one by one: an
-// older one cannot load a full copy of a newer one's.
+// Tests a cluster whose Redis servers have different versions, as during a rolling upgrade. An
+// older Redis cannot load a newer one's RDB in a full resync, so an older one should be the
+// primary.
 
 #include "health/replication/copy_queue.h"
 #include "tests/catch.h"

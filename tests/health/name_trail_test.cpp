@@ -1,5 +1,5 @@
-// Tests how NameTrail tells a host name that has left an address from one that only rotates among
-// its addresses.
+// Tests how NameTrail distinguishes two cases in which a DNS answer lacks an address: the host name
+// has moved away from that address for good, or the name only rotates among several addresses.
 #include "health/base/name_trail.h"
 
 #include <random>

@@ -24,7 +24,8 @@ GroupView led_by(const std::string& leader, std::uint64_t epoch, bool ready = tr
   return view;
 }
 
-// The node that was asked. Its requests go nowhere, and a test gives the replies.
+// Models the node that has received an operator's request. The messages that it sends are only
+// recorded in `sent`, and the test supplies the replies with say().
 struct Asked {
   Operations operations;
   Instant now{1000};

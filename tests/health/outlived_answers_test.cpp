@@ -12,7 +12,8 @@ using namespace azimuth::test;
 
 namespace {
 
-// In a switchover, a1 has decided for b2, and the result has not reached b2 yet.
+// Sets up a switchover that is stopped halfway. The coordinator a1 has chosen b2 as the winner, but
+// its Elected message has not reached b2.
 struct Decided {
   Decided() {
     REQUIRE(three(world).write("x"));
@@ -27,7 +28,8 @@ struct Decided {
     REQUIRE(world.run_until([&] { return elected.winner == "b2"; }));
   }
 
-  // b2 starts again, and answers a late copy of the Prepare.
+  // Restarts b2, and delivers a delayed duplicate of the election's Prepare message, which the new
+  // process answers.
   void restart_winner() {
     world.kill("b2");
     world.start("b2");
@@ -104,7 +106,9 @@ TEST_CASE("a founder whose data_dir is from before the second voter adds that vo
 
 TEST_CASE("a member that has died since its copy does not make a restore durable") {
   World world;
-  three(world).slow_orders["c3"] = 60'000;  // so that the restore stays open
+  // The Redis of c3 takes a minute to obey each order, which keeps the restore from finishing
+  // during the test.
+  three(world).slow_orders["c3"] = 60'000;
   Leadership& loader = *world.node("b2").machine;
   const auto progress = [&] { return loader.restore_progress(Instant{world.now()}); };
   REQUIRE(loader.begin_restore(Instant{world.now()}).ok());

@@ -161,7 +161,8 @@ TEST_CASE("a switchover that keeps failing is tried ever more rarely") {
   all_prefer(world, {"b2"});
   world.run(60'000);
   CHECK(world.leader() == "a1");
-  // The attempts follow waits of 2, 4, 8 and 16 s, and each takes 5 s to fail.
+  // Four attempts fit into the 60 s. They follow waits of 2, 4, 8 and 16 s, and each takes 5 s to
+  // fail.
   CHECK(world.count("hand_over_failed") == 4);
 }
 

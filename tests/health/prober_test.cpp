@@ -1,4 +1,5 @@
-// I17: who is found impaired, on a network in virtual time.
+// Tests which nodes are judged to be impaired because their probes are late or lost (invariant
+// I17). The network and the clock are simulated.
 #include "health/impairment/prober.h"
 
 #include <random>
@@ -21,7 +22,8 @@ struct Line {
   bool drops_large = false;
 };
 
-// A node's zone is the first letter of its id. "w" is a witness, and "r" a member without a vote.
+// Simulates nodes that probe each other. A node's zone is the first letter of its id. The node "w"
+// is a witness (a voter without a Redis), and "r" is a member without a vote.
 class Zones {
  public:
   explicit Zones(const Ids& ids, std::uint64_t seed = 1) : random_(seed) {
@@ -47,7 +49,8 @@ class Zones {
     }
   }
 
-  // Returns the nodes that were impaired at any moment.
+  // Runs the simulation for `ms` milliseconds. Returns the nodes that were impaired at any moment
+  // of that time.
   Ids run(std::int64_t ms) {
     Ids impaired;
     for (const Instant end = now_ + milliseconds(ms); now_ < end; now_.ms += 10) {
@@ -62,7 +65,8 @@ class Zones {
   std::map<std::string, NodeRecord> records;
   std::map<std::string, impairment::Prober> probers;
   std::map<char, Line> lines;
-  std::string stopped;  // the datagrams for this node wait in its socket
+  // The id of a node whose process is paused, if any. Datagrams for that node are queued, not lost.
+  std::string stopped;
   std::size_t sent = 0;
 
  private:
@@ -119,7 +123,8 @@ TEST_CASE("I17: the members of a sick zone are found impaired, and no others") {
   zones.run(22'000);
   zones.sent = 0;
   CHECK(zones.run(5000).empty());
-  CHECK(zones.sent == all.size() * 5 * 4);  // two probes a second, and their answers
+  // In each of the 5 seconds, there are four datagrams per node: two probes and their two answers.
+  CHECK(zones.sent == all.size() * 5 * 4);
 }
 
 TEST_CASE("I17: a member without a vote is judged too, and so is one where no zones are set") {

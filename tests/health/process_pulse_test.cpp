@@ -1,4 +1,5 @@
-// Whether a silent redis-server is busy or stands still.
+// Tests how ProcessPulse tells whether an unresponsive redis-server is only busy, or is stopped or
+// stuck.
 #include "health/redis/process_pulse.h"
 
 #include "tests/catch.h"
@@ -55,7 +56,8 @@ TEST_CASE("only the process that answers is looked at") {
   other.name = "systemd";
   CHECK_FALSE(is_same_process(*claim, other));
   other = asleep();
-  // A different redis-server has the same process id on this machine.
+  // The CPU time does not match the one in INFO. So this is a different redis-server, which only
+  // happens to have the same process id.
   other.cpu_ms += 200;
   CHECK_FALSE(is_same_process(*claim, other));
 

@@ -1,5 +1,6 @@
-// What a voter reports in its Promise about a Redis that has restarted from its files. An election
-// loses data if that report is too low or too high.
+// Tests the replication position that a voter reports in an election (in its Promise message) after
+// its Redis has restarted from an RDB or AOF. If that position is too low or too high, the wrong
+// member may win, and data is lost.
 #include <string>
 #include <vector>
 
@@ -25,7 +26,8 @@ struct Voter {
     redis.run_id = redis.replid = "restarted";
   }
 
-  // The node hears that c3 leads epoch 7 with the table `forks`, sees `facts`, and stops.
+  // Runs the node just long enough to learn that c3 leads epoch 7 with the history `forks`, and
+  // that its own Redis is in the state `facts`. Saves the node's resulting state in `disk`.
   void follow(const std::vector<Fork>& forks, const LocalRedis& facts) {
     const Instant now{1000};
     Leadership node(settings, disk, 1, now);
@@ -39,7 +41,7 @@ struct Voter {
     REQUIRE(disk.forks == forks);
   }
 
-  // The node starts, and a1 asks for its promise.
+  // Starts the node from `disk`, and lets a1 begin an election. Returns the node's answer.
   Promise promise() {
     Leadership node(settings, disk, 2, Instant{1000});
     const Instant now{10'000};

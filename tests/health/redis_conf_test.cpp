@@ -1,4 +1,4 @@
-// The configuration file of a redis-server that azimuth runs.
+// Tests how azimuth builds the configuration file for a redis-server that it starts itself.
 #include "health/config/redis_conf.h"
 
 #include <algorithm>
@@ -186,7 +186,9 @@ TEST_CASE("redis.conf: a line for the default user does not undo redis.password"
   plan.redis.username = "azimuth";
   CHECK(has(planned_conf({open}, plan), closed));
   CHECK(has(planned_conf({own}, plan), own));
-  CHECK_FALSE(has(planned_conf({own}, plan), {"requirepass", "pw"}));  // CONFIG GET would show it
+  // The password is azimuth's own here. It must not be in `requirepass`, where CONFIG GET would
+  // reveal it.
+  CHECK_FALSE(has(planned_conf({own}, plan), {"requirepass", "pw"}));
   CHECK(has(planned_conf({}, plan), {"requirepass", "pw"}));
 }
 

@@ -1,4 +1,5 @@
-// A replica that loads a backup, and is elected with it.
+// Tests restores, in which a replica loads a backup and is then elected as the primary with that
+// data.
 #include <string>
 #include <variant>
 
@@ -13,8 +14,9 @@ using Stage = RestoreProgress::Stage;
 namespace {
 
 struct Restoring {
-  // The lowest id wins a tied election. So the replica that loads the backup gets the lowest id,
-  // and the primary gets the highest.
+  // The replica that loads the backup has the lowest id on purpose, and the primary has the
+  // highest. The lowest id wins a tied election, so a tie cannot hide a bug that lets that replica
+  // win.
   explicit Restoring(bool witness = false) {
     for (const std::string id : {"a1", "b2", "c3"}) {
       world.add(id, !witness || id != "b2", witness ? 2 : 3).settings.force_after = seconds(5);
@@ -171,7 +173,8 @@ TEST_CASE("a restore is durable only once enough voters hold it, also after a sw
   redis.words = {"new"};
   world.run(100);
   loader.commit_restore(Instant{world.now()}, "backup");
-  // Runs the cluster while three members obey every order to block writes, but get no full resync.
+  // Runs the cluster for `ms` milliseconds without letting c3, d4 and e5 receive the restored data.
+  // Their Redis stalls on an order to replicate, but obeys other orders promptly.
   const auto run_without_copies = [&](std::int64_t ms) {
     for (; ms > 0; --ms) {
       for (const char* id : {"c3", "d4", "e5"})

@@ -1,4 +1,5 @@
-// Members that follow the `replicas` of a StatefulSet.
+// Tests how members are added and removed to match the `replicas` field of a Kubernetes
+// StatefulSet.
 #include "health/operations/scaling.h"
 
 #include "conf/pod_name.h"
@@ -71,7 +72,8 @@ TEST_CASE("surplus pods go, the dead first and the primary last") {
   CHECK(due(3, living(5), view_of(6, "o-0")) == Words{"-o-5", "-o-3", "-o-4"});
   CHECK(due(3, living(5), view_of(5, "o-3")) == Words{"-o-4"});
   CHECK(due(3, living(5), view_of(4, "o-3", {"o-4"})) == Words{"-o-3"});
-  // The surplus pod has no vote yet, but is removed because it would soon get one.
+  // The pod o-3 is surplus, because `replicas` is 3. It has no vote yet, but is removed because it
+  // would soon get one.
   CHECK(due(3, living(4), view_of(3, "o-0")) == Words{"-o-3"});
 }
 
@@ -212,7 +214,8 @@ TEST_CASE("two pods hold the budget while dead surplus voters leave no vote to s
   CHECK(holders(3, 4, refusal(50)) == Words{"o-0", "o-2"});
   CHECK(holders(5, 9, refusal(50)) == Words{"o-3", "o-4"});
   CHECK(holders(5, 7, refusal(50)).empty());
-  // The two dead pods are not surplus, so the disruption budget already counts them as missing.
+  // With `replicas` at 5, Kubernetes still expects the two dead pods. The PodDisruptionBudget
+  // already counts them as missing, so no other pod has to appear unready to block evictions.
   CHECK(holders(3, 5, {at(50), 5}).empty());
   CHECK(holders(2, 3, refusal(50)).empty());
 }

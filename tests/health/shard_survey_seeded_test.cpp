@@ -1,6 +1,7 @@
-// Random histories of a Redis Cluster whose servers restart, move, leave and are reset, while other
-// clusters take over their addresses. The survey must never lead to foreign or older data, and must
-// settle on the true map whenever the cluster is whole.
+// Tests ShardSurvey, which builds the slot map of a Redis Cluster, with random sequences of events.
+// Servers restart, move, leave and are reset, while other clusters take over their addresses. The
+// map must never point to another cluster or go back to a former primary. It must become correct
+// whenever all servers are up again.
 #include <cstdint>
 #include <map>
 #include <random>
@@ -123,7 +124,8 @@ class History {
     }
   }
 
-  // The address goes to a cluster of one server, whose epoch is higher than any of ours.
+  // Gives the address of `host` to an unrelated cluster of one server. That server's epoch is
+  // higher than any in the cluster under test.
   void reuse(unsigned host, const std::string& id) {
     strangers_[to_string(address_of(host))] = line_of(id, host, "myself,master -", 999, "0-16383");
   }
@@ -165,7 +167,9 @@ class History {
     survey_.on_replies(asked, name, replies, now_);
   }
 
-  // A round takes a second. Its answers arrive in any order, and each may change the map.
+  // Runs `rounds` rounds of polling, one per second. The servers answer in a random order, and the
+  // map is checked after each answer. If `settled` is true, the map must also match the cluster
+  // exactly.
   void run(unsigned rounds, bool settled = false) {
     for (unsigned round = 0; round < rounds; ++round, now_ = now_ + seconds(1)) {
       std::vector<Endpoint> wanted = survey_.wanted(now_);
@@ -191,7 +195,9 @@ class History {
       const ShardServer& primary = map.shards[n].primary;
       if (is_in(primary.address, strangers_seen_)) FAIL("a shard leads to a known stranger");
       const ModelServer* const real = find_by(servers_, &ModelServer::id, primary.id);
-      if (real == nullptr) continue;  // the cluster has just been rebuilt
+      // Just after the cluster was rebuilt, the map may still name a server that no longer exists.
+      // That is fine.
+      if (real == nullptr) continue;
       const unsigned latest = servers_[n].epoch + partner_of(n).epoch;
       if (real->epoch == latest) {
         believed_epochs_[n] = latest;
@@ -216,7 +222,8 @@ class History {
   std::mt19937 random_;
   ShardSurvey survey_;
   Instant now_{1'000'000};
-  unsigned hosts_ = 0, epochs_ = 0;  // the highest so far
+  // The highest host number and the highest epoch that have been given out so far.
+  unsigned hosts_ = 0, epochs_ = 0;
   std::vector<ModelServer> servers_;
   // The outdated views of the servers that have missed a change, by server id.
   std::map<std::string, std::string> late_views_;
@@ -224,7 +231,8 @@ class History {
   std::map<std::string, std::string> strangers_;
   // The servers of other clusters that were seen in this round.
   std::vector<std::string> strangers_seen_;
-  std::map<unsigned, unsigned> believed_epochs_;  // by shard
+  // For each shard, the epoch of the newest primary that the map has shown.
+  std::map<unsigned, unsigned> believed_epochs_;
 };
 
 void play_seeds(unsigned count, const std::vector<Change>& changes) {

@@ -1,4 +1,5 @@
-// The map of a Redis Cluster, from servers that are late, cut off, foreign or wrong.
+// Tests how ShardSurvey builds the slot map of a Redis Cluster when some servers have outdated
+// views, are cut off, belong to another cluster or give wrong answers.
 #include "health/shards/shard_survey.h"
 
 #include <algorithm>
@@ -13,7 +14,8 @@
 namespace azimuth::shard_survey_test {
 namespace {
 
-// Server N has the id "nN" and the port N.
+// Returns the line of CLUSTER NODES for server number `n`. For example, server 3 has the id "n3"
+// and the port 3.
 std::string nodes_line(int n, const std::string& slots, int epoch = 1,
                        const std::string& flags = "master -") {
   const std::string number = std::to_string(n);
@@ -52,7 +54,7 @@ struct Surveyed {
     if (own != std::string::npos) nodes.insert(nodes.find(' ', own) + 1, "myself,");
     survey.on_replies(asked, to_string(asked), shard_replies(nodes), now);
   }
-  // One round takes a second.
+  // Polls the servers `rounds` times, and advances the clock by a second after each round.
   void run(int rounds) {
     for (int i = 0; i < rounds; ++i, now = now + seconds(1)) {
       const std::vector<Endpoint> wanted = survey.wanted(now);
@@ -66,7 +68,8 @@ struct Surveyed {
 
   ShardSurvey survey;
   std::string common = kBeforeFailover;
-  // Replies that replace `common` for single servers. An empty reply means that the server is down.
+  // CLUSTER NODES replies, by port, for the servers that do not answer with `common`. An empty
+  // reply means that the server is down.
   std::map<int, std::string> odd;
   Instant now{1'000'000};
   std::size_t most_asked = 0;
@@ -163,8 +166,8 @@ TEST_CASE("shards: a new server with the first slot does not become the home ser
   site.common = late.common = nodes_line(5, "0", 7) + nodes_line(1, "1-99", 9) +
                               nodes_line(2, "100-199", 8) + nodes_line(3, "200-16383", 10);
   site.run(10);
-  // The newly joined server 5 does not become the home server, even though it now has the lowest
-  // epoch.
+  // The home server (which answers commands without keys) is normally the primary with the lowest
+  // epoch. Server 5 now has the lowest, but is passed over because it has only just joined.
   CHECK(site.home() == 2);
   site.run(3600);
   late.run(10);

@@ -24,8 +24,9 @@ GroupState accepted(std::uint64_t epoch) {
   return state;
 }
 
-// Sends `message` while the state `next` is being saved over `on_disk`. Returns the message as it
-// passes the SaveBarrier, or nothing if it must wait for the save.
+// Sends `message` while the disk still holds the state `on_disk` and a save of `next` is in
+// progress. Returns the message that SaveBarrier lets out, which it may have altered. Returns
+// nothing if the message must wait for the save.
 template <class Message>
 std::optional<Message> passes(const GroupState& on_disk, const GroupState& next, Message message) {
   SaveBarrier barrier(on_disk);
@@ -167,8 +168,8 @@ TEST_CASE("no force is advised while a living voter's disk hangs") {
   CHECK(advice.with_safest_advice(why).text() == why.text());
 }
 
-// Without this rule, a voter that has lost its disk could be readmitted while its old promise still
-// counts.
+// A promise is a voter's answer in an election. If promises from earlier rounds counted, a voter
+// could lose its disk and be readmitted while a promise that it has forgotten still counts.
 TEST_CASE("I1: a promise counts only in the round in which it was asked for") {
   World world;
   three_with_a_write(world, {"c3"}, 2400);

@@ -16,7 +16,9 @@ namespace {
 constexpr std::uint64_t kOneSide = next_split_epoch(5, 1);
 constexpr std::uint64_t kItsNext = next_split_epoch(kOneSide, 2);
 
-// Returns the promise of a member whose history branched off epoch 5 at the offset `base`.
+// Returns the election answer of a member on one side of a network partition. That side's history
+// branched off epoch 5 at the offset `base`, and has grown by `apart` - 1 bytes since. An `apart`
+// of 0 means that the history has not branched off.
 Promise from_side(std::uint64_t base, std::uint64_t apart) {
   Promise promise;
   promise.has_redis = promise.alive = promise.intact = promise.known = true;
@@ -100,7 +102,8 @@ TEST_CASE("on healing the majority's side wins, else most writes, unless that ri
   CHECK(winner_on_healing({from_side(120, 0), from_side(100, 0), busy}) == "a");
   CHECK(winner_on_healing({from_side(120, 5), from_side(100, 5), busy}) == "c");
   CHECK(winner_on_healing({from_side(100, 5), from_side(100, 5), busy, busy}) == "c");
-  // Two members may hold a `quorum` write that the busy side lacks.
+  // The side with the most writes (`busy`) loses in these cases. Two other members may have reached
+  // offset 120, so they may hold an acknowledged `quorum` write that `busy` lacks.
   CHECK(winner_on_healing({from_side(120, 5), from_side(120, 5), busy, busy}) == "a");
   CHECK(winner_on_healing({from_side(120, 5), busy}, 1) == "a");
 }

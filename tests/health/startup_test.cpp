@@ -20,7 +20,8 @@ Reply list_of(const Words& words) {
   return reply;
 }
 
-// Answers as Redis 7 and later do.
+// A fake server that answers azimuth's queries about its start-up options in the format of Redis 7
+// and later.
 struct Server {
   std::string name = "redis", version = "7.0.15", databases = "16", keyspace;
   Words known = {"config", "del", "flushall", "keys"}, disabled, renamed;
