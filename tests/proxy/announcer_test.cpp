@@ -11,7 +11,8 @@ namespace {
 
 using Offsets = std::vector<std::uint64_t>;
 
-// Node `a` leads epoch 3. Of the others, only `b` lives in its region.
+// An Announcer at node `a`, the leader of epoch 3. Of the other members, only `b` is both alive and
+// in the same region, so only `b` should get announcements.
 struct Leader {
   Leader() {
     view.epoch = 3;
@@ -23,7 +24,8 @@ struct Leader {
     topology.members[3].region = "other";
     topology.local = 0;
   }
-  // The offsets that the next tick announces.
+  // Fires the announcer's timer, and returns the replication offsets that are announced as a
+  // result.
   Offsets tick(bool leased = true) {
     REQUIRE(std::exchange(timer_runs, false));
     announcer.on_tick(topology, leased);
@@ -50,7 +52,8 @@ TEST_CASE("an offset is announced to the region one tick late, and once") {
   leader.announcer.on_written("id", 100);
   leader.announcer.on_written("id", 200);
   CHECK(leader.tick() == Offsets{100});
-  // These 14 bytes are the end of a write, although a PING has the same length.
+  // The offset grows by 14 bytes, the size of a PING. These bytes may also be the end of the
+  // preceding write, so the offset must be announced.
   leader.announcer.on_written("id", 214);
   CHECK(leader.tick() == Offsets{200});
   CHECK(leader.tick() == Offsets{214});
@@ -58,7 +61,8 @@ TEST_CASE("an offset is announced to the region one tick late, and once") {
 
   // The tap, azimuth's own replication connection, has reconnected and repeats the offset.
   leader.announcer.on_written("id", 214);
-  leader.announcer.on_written("id", 228);  // PING
+  // On an idle stream, a step of 14 bytes is Redis's periodic PING, which needs no announcement.
+  leader.announcer.on_written("id", 228);
   leader.announcer.on_written("id", 242);
   CHECK_FALSE(leader.timer_runs);
   leader.announcer.on_written("id", 300);

@@ -1,5 +1,7 @@
-// Client ids in a cluster, and CLIENT LIST, KILL and UNBLOCK as they travel between nodes.
+// Tests how a client id identifies its node, and how CLIENT LIST, KILL and UNBLOCK are encoded for
+// other nodes.
 #include "proxy/command/client_query.h"
+
 #include "tests/catch.h"
 
 namespace azimuth::client_query_test {

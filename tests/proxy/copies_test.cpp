@@ -37,7 +37,9 @@ struct End {
 TEST_CASE("A voter tells of its copy when it is asked, and for a while of each step") {
   End voter;
   voter.copies.on_applied(kNow, "a", {kEpoch, 100});
-  CHECK(voter.sent.empty());  // nobody uses `quorum`
+  // The voter sends nothing yet. The leader asks for offsets only when a client uses `quorum`
+  // durability.
+  CHECK(voter.sent.empty());
   CHECK(voter.copies.on_message(kNow, "a", TellApplied{kEpoch}));
   voter.copies.on_applied(kNow, "a", {kEpoch, 200});
   voter.copies.on_applied(kNow + seconds(60), "a", {kEpoch, 300});

@@ -1,4 +1,4 @@
-// Memory that is free goes back to the system once there is little to do.
+// Tests that freed heap memory is returned to the operating system once the process is nearly idle.
 #include <unistd.h>
 
 #include <cstring>
@@ -39,7 +39,9 @@ TEST_CASE("what small pieces at the end of the heap keep there goes back") {
   const size_t peak = resident_bytes();
   pieces.erase(pieces.begin(), pieces.end() - 1);
   FreeMemory memory;
-  memory.on_tick(1'000'000);  // the first tick still sees the process as busy
+  // Two ticks are needed. The first may skip the trim, because the CPU time used so far makes the
+  // process look busy.
+  memory.on_tick(1'000'000);
   memory.on_tick(2'000'000);
   CHECK(resident_bytes() + 100 * kMiB < peak);
 }

@@ -1,4 +1,5 @@
-// Which addresses a node lists, and the DNS answers that are made of them.
+// Tests which addresses a node advertises to clients, and the DNS answers that are built from those
+// addresses.
 #include "proxy/control/front_door.h"
 
 #include <set>
@@ -56,7 +57,8 @@ TEST_CASE("DNS: the nodes of the asker's zone take turns at the head of the answ
     return found;
   };
   CHECK(heads(door_ip(1, 99)) == std::set{door_ip(1, 0), door_ip(1, 1)});
-  // This client's address is in none of the zones' subnets.
+  // This client's address is in none of the zones' subnets, so the zone of the answering node comes
+  // first.
   CHECK(heads(door_ip(100, 1)) == std::set{door_ip(2, 0), door_ip(2, 1)});
 }
 
@@ -99,7 +101,9 @@ TEST_CASE("a node lists only addresses that other machines can reach") {
   settings.listen[4].tls_cert_file = "c";
   settings.cluster.emplace();
   settings.peer.emplace().advertise = tcp_endpoint("10.0.1.5", 7380);
-  CHECK(listed_addresses(settings, listeners).empty());  // a sidecar
+  // So far the node has neither a Redis nor a vote. That makes it a sidecar, and sidecars are not
+  // advertised.
+  CHECK(listed_addresses(settings, listeners).empty());
 
   settings.redis.emplace();
   const DirectoryEntry entry{"n", "z", true, listed_addresses(settings, listeners)};

@@ -1,5 +1,5 @@
-// The Front interface is enough for another protocol: a toy front on a real Worker, in front of a
-// real redis-server.
+// Tests that a new client protocol can be added through the Front interface alone. A toy protocol
+// runs on a real Worker, which forwards to a real redis-server.
 #include "proxy/data/front.h"
 
 #include <array>
@@ -16,7 +16,8 @@
 namespace azimuth::front_test {
 namespace {
 
-// A request is a line of words. A reply is a line of its values, each in brackets.
+// Implements the toy protocol. A request is a line of words, such as "MGET a b". A reply is a line
+// with each value in brackets, such as "[1][2]".
 class LineFront final : public Front {
  public:
   explicit LineFront(Worker& worker) : worker_(worker) {}
@@ -113,7 +114,7 @@ class LineProxy {
     thread_.join();
   }
   SocketAddress address() const { return *numeric_address(endpoint_); }
-  // Runs `task` on the worker's thread for each client, and waits for that.
+  // Runs `task` on the worker's thread for each client, and blocks until all calls have returned.
   void for_each_client(const std::function<void(Worker&, Client&)>& task) const {
     const auto done = std::make_shared<std::promise<void>>();
     const std::future<void> ended = done->get_future();

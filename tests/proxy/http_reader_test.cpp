@@ -1,4 +1,5 @@
-// What llhttp and http-parser must agree on. Every example is read in pieces of several sizes.
+// Tests HttpReader, which must behave the same whether it is built on llhttp or on http-parser. The
+// examples are fed in pieces of several sizes.
 #include "proxy/rest/http_reader.h"
 
 #include "tests/catch.h"
@@ -8,8 +9,9 @@ namespace {
 
 constexpr size_t kHeadBytes = 200;
 
-// Returns "<TARGET>BODY;" for each request, followed by the HTTP status if parsing fails. Like a
-// real connection, it calls the reader only while there is input.
+// Feeds `bytes` to an HttpReader, `piece` bytes at a time. Returns "<TARGET>BODY;" for each
+// request. If parsing fails, the HTTP error status is appended. Like a real connection, this
+// function calls the reader only while there is input.
 std::string events_in(std::string_view bytes, size_t piece) {
   using Event = HttpReader::Event;
   HttpReader reader(kHeadBytes);

@@ -20,13 +20,16 @@
 namespace azimuth::io_ring_test {
 namespace {
 
-// A wire that reads `bite` bytes for each event, and the other end of its TCP connection.
+// Both ends of a TCP connection. `socket` is the Wire under test, and reads at most `bite` bytes
+// per event. `peer` is a plain socket that the test writes to.
 struct End {
   PolledSocket socket;
   int peer = -1;
   std::string heard;
   size_t bite = 65536;
-  ssize_t end = -EAGAIN;  // what the last read returned, once the input has ended
+  // Stays -EAGAIN until the input ends. Then it holds the last read's result: 0 or a negative
+  // errno.
+  ssize_t end = -EAGAIN;
   int failure = 0;
   static inline std::vector<const End*> events_seen;
 
@@ -60,7 +63,7 @@ struct End {
     end = n;
     set_reading(false);
   }
-  // Returns how many bytes the peer's socket has taken.
+  // Sends `bytes` from the peer without blocking. Returns how many bytes the kernel has accepted.
   size_t say(std::string_view bytes) const {
     const ssize_t n = ::send(peer, bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
     return static_cast<size_t>(std::max<ssize_t>(n, 0));

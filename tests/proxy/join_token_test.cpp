@@ -62,7 +62,8 @@ TEST_CASE("a token that is cut anywhere, or has a wrong character, is refused") 
   for (std::size_t at = 0; at < text.size(); ++at) {
     INFO(at);
     CHECK_FALSE(parse_token(text.substr(0, at)).ok());
-    // The last character has unused bits, so changing it need not change the token.
+    // The last character is not altered. It has unused bits, so another character there may decode
+    // to the same valid token.
     if (at + 1 == text.size()) break;
     for (const char other : {'A', '*', '\xFF'}) {
       std::string wrong = text;

@@ -1,4 +1,5 @@
-// A change of the cluster key: which key is used with whom, and when the old one ends.
+// Tests a rotation of the cluster key: which key a node uses for each peer, and when it stops
+// accepting the old key.
 #include "proxy/peer/key_ring.h"
 
 #include <memory>

@@ -9,8 +9,8 @@ namespace {
 using Due = LinkTimeouts::Due;
 
 // Simulates a link whose peer answers every PING for a minute, and then falls silent on TCP.
-// Returns the milliseconds of silence until the link is given up. The peer still answers gossip's
-// pings for the first `vouched_ms` of them.
+// Returns the milliseconds of silence until the link is closed. During the first `vouched_ms` of
+// the silence, the peer still answers gossip's UDP pings.
 std::uint64_t silence_borne_ms(std::uint64_t round_trip_ms, std::uint64_t vouched_ms) {
   constexpr std::uint64_t kSilentFromMs = 60'000;
   LinkTimeouts timeouts;
@@ -54,7 +54,9 @@ TEST_CASE("a peer is silent 20 ms and three round trips after the first bytes th
 TEST_CASE("a slow command costs one PING, whose answer ends the doubt") {
   SilenceProbe probe;
   probe.on_sent({}, 1000);
-  probe.on_due({}, 5000);  // this process was itself paused
+  // The timer fires seconds late, as if this process had been paused. The peer must still get a
+  // PING before it counts as silent.
+  probe.on_due({}, 5000);
   CHECK(probe.pings());
   CHECK(!probe.on_heard());
   CHECK(probe.on_due({}, 9000) == 0);

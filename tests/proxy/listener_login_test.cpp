@@ -1,4 +1,5 @@
-// Which of a listener's secrets a connection presents, and what is reported of a refusal.
+// Tests a listener that logs in to Redis on behalf of its clients, while its password changes. The
+// tests check which password each connection sends, and what is reported when Redis refuses one.
 #include "proxy/redis/listener_login.h"
 
 #include <string>

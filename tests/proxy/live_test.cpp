@@ -53,7 +53,8 @@ struct TwoNodes {
     other.record({}, at_other);
   }
 
-  // Delivers each datagram as many times as `copies` says.
+  // Lets the viewer poll the other node. `copies()` returns how often each datagram is delivered,
+  // so 0 simulates a loss and 2 a duplicate.
   template <class Copies>
   void exchange(Copies copies) {
     viewer.poll(now, roster, true);
@@ -192,7 +193,8 @@ TEST_CASE("the largest journal fits a datagram, and a cut one is refused") {
   CHECK(excerpt.events.size() == 1);
   CHECK(excerpt.more);
   CHECK(excerpt.vitals.lags.at(0).bytes == kMembersMax);
-  CHECK(decode_excerpt(bytes + "\x63\x03new"));  // a record of a later release
+  // The decoder skips a record of an unknown type, which a later release may append.
+  CHECK(decode_excerpt(bytes + "\x63\x03new"));
   CHECK_FALSE(decode_excerpt(bytes.substr(0, bytes.size() - 10)));
   CHECK_FALSE(decode_query(bytes));
 }
@@ -312,7 +314,8 @@ TEST_CASE("a node that asks only for vitals learns whether Redis refuses writes,
   CHECK(two.viewer.timeline().events().empty());
 
   two.datagrams.clear();
-  two.exchange([] { return 1; });  // a viewer still gets the whole journal
+  // A full poll for the status page still gets the event that the poll for vitals has left out.
+  two.exchange([] { return 1; });
   CHECK(two.viewer.timeline().events().size() == 1);
 }
 

@@ -1,4 +1,5 @@
-// Which bursts of a client belong on a bulk connection.
+// Tests which bursts of a client's requests are large enough for a bulk connection. That is a
+// separate connection to Redis, on which they do not delay other clients' small commands.
 #include "proxy/data/load.h"
 
 #include "tests/catch.h"
@@ -17,7 +18,8 @@ TEST_CASE("a command that began a large burst begins bulk, until a small one fol
   CHECK_FALSE(load.begins_bulk({0, 0, kSet, 1'000}));
   CHECK_FALSE(load.begins_bulk({100, 1'000'000, kIncr, 20}));
   CHECK(load.begins_bulk({101, 1'000'030, kSet, 20}));
-  // The same request is dispatched again after a wait, and gets the same answer.
+  // A request that had to wait is dispatched a second time. begins_bulk() must then return the same
+  // result.
   CHECK(load.begins_bulk({101, 1'000'030, kSet, 20}));
   CHECK_FALSE(load.begins_bulk({102, 1'000'060, kSet, 20}));
 }

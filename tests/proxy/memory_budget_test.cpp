@@ -1,4 +1,5 @@
-// Who is disconnected when the clients of all workers together hold too much.
+// Tests which clients are disconnected when the clients of all workers together exceed the memory
+// limit.
 #include "proxy/base/memory_budget.h"
 
 #include <map>
@@ -12,7 +13,7 @@ namespace azimuth::memory_budget_test {
 
 using Indexes = std::set<uint32_t>;
 
-// One of two workers under a limit of 64 MiB.
+// Simulates the clients of one worker. Two workers share a memory limit of 64 MiB.
 struct Crowd final : MemoryBudget::Holders {
   Crowd(MemoryBoard& board, unsigned worker) : budget(board, worker) {}
 

@@ -1,4 +1,5 @@
-// The files of a merge after crashes and damage, and at their bounds (I10).
+// Tests the files that are used to merge a former primary's unreplicated writes (invariant I10).
+// The cases cover crashes, damaged files and size limits.
 #include <chrono>
 #include <cstdint>
 #include <cstdlib>
@@ -143,7 +144,8 @@ TEST_CASE("merge: files are taken in the order in which they were saved") {
 
 // --- with a fake Redis
 
-// Answers each command with the bytes that `answer` gives, a few at a time.
+// A fake connection to Redis. The callback `answer` supplies the reply to each command, and
+// receive() returns the replies a few bytes at a time.
 class PlayedRedis final : public Channel {
  public:
   using Answer = std::function<std::string(const Words&)>;

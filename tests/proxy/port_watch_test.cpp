@@ -1,5 +1,5 @@
-// Tests which nodes count as unreachable by TCP. It uses real sockets, and also stalls the event
-// loop.
+// Tests which nodes PortWatch reports as unreachable by TCP. The tests use real sockets. They leave
+// the event loop stalled on purpose, since a stall must not make a reachable node look unreachable.
 #include "proxy/group/network/port_watch.h"
 
 #include <poll.h>

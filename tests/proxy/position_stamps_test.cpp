@@ -1,5 +1,7 @@
-// A user who may not run ROLE sends HELLO instead, and azimuth runs ROLE on another connection.
-// These tests check which ROLE reply (a Stamp) may replace which HELLO reply.
+// Azimuth normally learns the replication offset by adding ROLE to a client's requests. If the
+// client's user may not run ROLE, azimuth adds HELLO as a placeholder, and runs ROLE on another
+// connection. These tests check which of those ROLE replies (each a Stamp) may replace which HELLO
+// reply.
 #include "proxy/redis/position_stamps.h"
 
 #include <string>

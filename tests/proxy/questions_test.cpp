@@ -1,4 +1,5 @@
-// Questions between nodes, over real links on loopback.
+// Tests the requests that one node sends to others ("questions"), as for CLIENT LIST. The tests use
+// real links on loopback.
 #include "proxy/peer/questions.h"
 
 #include <deque>
@@ -8,7 +9,8 @@
 namespace azimuth::stage::questions_test {
 namespace {
 
-// Two nodes in different zones, so that their link is compressed. The test gives the answers.
+// Two nodes in different zones, so that their link is compressed. `near` asks the questions, and
+// the test answers for `far` by calling respond().
 struct Interview : Pair {
   std::deque<std::pair<std::string, Answerer::Respond>> asked;
   std::vector<NodeAnswers> results;
@@ -25,7 +27,7 @@ struct Interview : Pair {
     near.links.asker().ask(std::vector(times, node), question,
                            [this](NodeAnswers answers) { results.push_back(std::move(answers)); });
   }
-  // Answers the next question, and returns it.
+  // Waits for the next question, and answers it with `answer`. Returns the text of the question.
   std::string respond(const std::string& answer) {
     REQUIRE(loop.until([&] { return !asked.empty(); }));
     CHECK(asked.size() == 1);

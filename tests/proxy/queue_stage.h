@@ -1,4 +1,5 @@
-// For tests of the parts in proxy/redis: typical entries, and a queue whose socket is a string.
+// Helpers for the tests of proxy/redis. They build typical entries of a RequestQueue, and collect
+// the bytes that the queue sends in a string instead of writing them to a socket.
 #pragma once
 
 #include <algorithm>
@@ -46,14 +47,16 @@ inline std::string bulk(const std::string& text) {
   return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
 }
 
-// The queue never parses requests, so tests write them as "set;".
+// A RequestQueue without a socket. The queue never parses requests, so tests use short texts such
+// as "set;" instead of RESP.
 struct Queued {
   RequestQueue queue;
 
   void push(const Entry& entry, std::string_view bytes, bool keep = true) {
     queue.push(entry, {}, bytes, keep);
   }
-  // Sends up to the place `limit` or the fence, and returns the bytes that left.
+  // Simulates a write to the socket, and returns the bytes written. It stops at the byte offset
+  // `limit`, or earlier at queue.fence(), the offset from which requests are held back.
   std::string send(uint64_t limit = RequestQueue::kNoFence) {
     limit = std::min(limit, queue.fence());
     std::string bytes;
@@ -65,7 +68,7 @@ struct Queued {
     }
     return bytes;
   }
-  // Redis answers the oldest request.
+  // Removes and returns the oldest request, as if Redis had answered it.
   Entry pop() {
     const Entry entry = queue.front();
     queue.pop();

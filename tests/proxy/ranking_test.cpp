@@ -46,7 +46,8 @@ TEST_CASE("samples stay few at any load, and estimate the shares of a load that 
   for (const double each : weights) {
     CHECK(each == Approx(10.0 * static_cast<double>(per_second)).epsilon(0.2));
   }
-  pace.on_second(random());  // a quiet second
+  // After a second without requests, the very next request is sampled.
+  pace.on_second(random());
   CHECK(pace.draws(1));
 }
 
@@ -151,7 +152,8 @@ TEST_CASE("the log of reads is bounded, keeps whole lines, and tells a slow read
 TEST_CASE("a pause lasts from the first stall until another epoch's primary") {
   WritePause pause;
   pause.begin(0);
-  CHECK_FALSE(pause.end(500, 1));  // the first election
+  // The wait for the cluster's first primary does not count as a pause.
+  CHECK_FALSE(pause.end(500, 1));
   pause.begin(1000);
   CHECK_FALSE(pause.end(1100, 1));
   pause.begin(2000);

@@ -1,5 +1,5 @@
-// How a connection to Redis opens (Handshake, Connector) and how its replies are read (plan_reply,
-// ReplyIntake, take_run).
+// Tests how a connection to Redis is opened (Handshake, Connector) and how its replies are read
+// (plan_reply, ReplyIntake, take_run).
 #include <string>
 #include <vector>
 
@@ -239,7 +239,8 @@ bool is_blank(const ReplyIntake& intake) {
          intake.kept_bytes() == 0 && intake.body_left() == 0 && !intake.partly_delivered();
 }
 
-// A subscribed connection that handles all its replies in the same way.
+// Models a connection in pub/sub mode. It handles every ordinary reply as `fate` says (passes it on
+// or withholds it), and records all frames in `seen`.
 struct Subscriber {
   struct Seen {
     Frame frame;

@@ -1,6 +1,7 @@
-// Tests the classes that insert azimuth's own commands ("questions") among a connection's requests,
-// or stop sending at a byte offset (a "fence"): QuorumHold, HandOverHold, PositionTags, ReadGates
-// and ClientWait.
+// Tests QuorumHold, HandOverHold, PositionTags, ReadGates and ClientWait. These classes insert
+// azimuth's own commands, such as ROLE, among a connection's requests, or hold requests back. An
+// inserted command is called a "question". The byte offset at which sending stops is called a
+// "fence".
 #include <string>
 #include <vector>
 
@@ -37,7 +38,8 @@ struct Holds : Queued {
   HandOverHold hand_over{queue};
   bool transaction = false;
 
-  // Queues "set;get;" and so on, for a client whose durability is `quorum`.
+  // Queues the requests in a text such as "set;get;", as if a client with `quorum` durability had
+  // sent them.
   void client_sends(std::string_view requests) {
     while (!requests.empty()) {
       const std::string_view name = requests.substr(0, requests.find(';') + 1);
@@ -59,7 +61,8 @@ TEST_CASE_METHOD(Holds, "I3: QuorumHold sends nothing behind a batch until the v
   REQUIRE(quorum.due());
   quorum.ask_offset(Line::kShared, 0);
   client_sends("set;");
-  CHECK_FALSE(quorum.due());  // one question at a time
+  // No second ROLE is due while the first is unanswered.
+  CHECK_FALSE(quorum.due());
   CHECK(flush() == "get;set;" + kRole);
   pop();
   pop();
@@ -195,8 +198,9 @@ TEST_CASE_METHOD(Holds, "QuorumHold counts and frees the replies of each client"
 
 TEST_CASE("HandOverHold stops at the next clean place, wherever sending has got to") {
   const size_t role = kRole.size();
-  // The offsets at which sending may stop. After EXEC, it must go on to the ROLE after the next
-  // SET.
+  // The byte offsets at which sending may stop: at the start, after the first GET, after ROLE, and
+  // at the end. Sending may not stop right after EXEC, because the transaction's reply waits for
+  // the ROLE that follows the next SET.
   const size_t clean[] = {0, 4, 23 + role, 27 + role};
   for (size_t sent = 0, next = 0; sent <= clean[3]; ++sent) {
     CAPTURE(sent);
@@ -415,7 +419,9 @@ struct Waiting : Queued {
   const Entry request = command(CommandId::kWait, Topic::kBlocking, 7);
   bool tapped = false;
 
-  // At 1000 ms, a client without the right to PUBLISH sends `args`.
+  // Starts the WAIT or WAITAOF in `args` at the time 1000 ms, against a Redis of the given version.
+  // The client may not publish, so Redis refuses the SPUBLISH that azimuth sends ahead of the
+  // command.
   void begin(const std::vector<std::string_view>& args, const std::string& version = "7.2.4") {
     wait.prepare(args, 3, 1000, tapped, true);
     wait.on_version("%2\r\n" + bulk("server") + bulk("redis") + bulk("version") + bulk(version));

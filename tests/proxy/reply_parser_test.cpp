@@ -1,4 +1,4 @@
-// What hiredis 0.14 and 1.x must agree on.
+// Tests ReplyParser, which must behave the same whether it is built on hiredis 0.14 or 1.x.
 #include "proxy/base/reply_parser.h"
 
 #include "tests/catch.h"

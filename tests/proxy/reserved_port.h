@@ -1,5 +1,6 @@
-// A port of 127.0.0.1 that the kernel gives to no other test. Nobody listens there, but a server
-// that is told the number can.
+// Reserves a port of 127.0.0.1, so that the kernel gives it to no other test. The socket is bound
+// with SO_REUSEADDR but does not listen, so a server that the test starts can still listen on that
+// port.
 #pragma once
 
 #include <sys/socket.h>

@@ -16,8 +16,9 @@ using Words = std::vector<std::string_view>;
 
 std::string resp(const Words& words) { return encode_request(words); }
 
-// Returns the request's commands, or the HTTP status if it fails. The commands are moved out of
-// memory after each `piece` bytes, as for a large request.
+// Translates an HTTP request, `piece` bytes at a time. Returns its commands as RESP, or the HTTP
+// error status if the translation fails. After each piece, the commands are moved out of the Call's
+// buffer, as happens when a large request is written to a temporary file.
 std::string translate_in(std::string_view request, size_t piece) {
   using Event = HttpReader::Event;
   Scripts scripts;
@@ -212,7 +213,8 @@ TEST_CASE("REST: 10,000 guesses a second cost 100 logins, and accepted tokens go
     logins.forget_unused(i / 10);
     ++asked;
   }
-  CHECK(asked == 1100);  // the budget of ten seconds, plus the initial burst
+  // The rate limit allows 100 logins in each of the ten seconds, plus an initial burst of 100.
+  CHECK(asked == 1100);
   CHECK(logins.check("new", 9999, 0, false) == Logins::Verdict::kOverBudget);
   CHECK(logins.check("good", 9999, 0, false) == Logins::Verdict::kAsk);
 }

@@ -1,4 +1,5 @@
-// Which requests are sent a second time: salvage, first_to_resend and TransactionLog.
+// Tests which requests are sent again after a connection is lost or Redis has refused them. It
+// covers salvage(), first_to_resend() and TransactionLog.
 #include "proxy/redis/salvage.h"
 
 #include <random>
@@ -37,7 +38,8 @@ TEST_CASE("I6: a write is sent again only if it has not run, and nothing is in i
 
 // --- salvage
 
-// The bytes that are sent again, or the error that the client gets.
+// Returns the request's bytes if it will be sent again. Otherwise returns a label for the reply
+// that the client gets.
 std::string outcome(const Salvaged& request) {
   if (!request.entry.answered()) return request.bytes;
   if (!request.lost) return "ANSWERED;";
@@ -120,7 +122,8 @@ TEST_CASE_METHOD(Losing, "salvage repeats a part of a shared transaction only be
   const Salvaged again = salvage(queue, {}).at(0);
   REQUIRE(outcome(again) == bytes);
   push(again.entry, again.bytes);
-  send(10);  // nothing can have run before MULTI is whole
+  // Only a part of MULTI is sent, so no command of the transaction can have run.
+  send(10);
   CHECK(lose() == bytes);
   push(again.entry, again.bytes);
   send(20);
@@ -130,7 +133,8 @@ TEST_CASE_METHOD(Losing, "salvage repeats a part of a shared transaction only be
 TEST_CASE_METHOD(Losing, "salvage does not pass an endless script from Redis to Redis") {
   Entry script = command(CommandId::kEvalRo);
   script.repeatable = true;
-  script.start_us = UINT32_MAX - 5;  // the clock wraps meanwhile
+  // The 32-bit microsecond clock wraps around while the script runs.
+  script.start_us = UINT32_MAX - 5;
   push(script, "eval;");
   send();
 
@@ -159,7 +163,8 @@ struct Stalling : Losing {
     push(entry, bytes);
     send();
   }
-  // The requests that survive the loss are sent to the next primary, at time 0.
+  // Simulates the loss of the primary, and returns the outcomes of all requests. The requests that
+  // may be repeated are sent again, with their start time reset to 0.
   std::string fail_over() {
     std::string all;
     for (Salvaged& each : salvage(queue, rules)) {
@@ -233,7 +238,8 @@ struct Pipeline : Queued {
     requests.push_back({entry, "<" + std::to_string(requests.size()) + ">"});
     push(entry, requests.back().bytes, below(4) != 0);
   }
-  // The indexes of the writes and EXECs that Redis runs when it gets `received`.
+  // Returns the indexes in `requests` of the writes and EXECs that Redis runs if the bytes
+  // `received` reach it.
   std::set<size_t> run(const std::string& received, bool refuses_multi) const {
     std::set<size_t> ran, queued;
     for (size_t i = 0; i < requests.size(); ++i) {
@@ -252,7 +258,8 @@ TEST_CASE("I6: salvage neither repeats nor denies a write that may have run") {
   for (unsigned seed = 1; seed <= 2000; ++seed) {
     Pipeline line(seed);
     std::string received = line.send(line.below(line.queue.end() + 1));
-    // A remote node has passed only a part of the sent bytes on to Redis.
+    // Sometimes the requests go through another node, which has passed only a part of the bytes on
+    // to its Redis.
     if (line.below(3) == 0) {
       received.resize(line.below(received.size() + 1));
       line.queue.sent_only_to(received.size());
@@ -306,7 +313,8 @@ TEST_CASE("first_to_resend repeats refused requests in order, and no write that 
   CHECK(resent({refused, multi, queued, executed}) == 0);
   CHECK(resent({unqueued, aborted}) == 0);
   CHECK(resent({multi, queued_uncopied, unqueued, aborted}) == 0);
-  CHECK(resent({multi_refused, {queued.entry, "+OK\r\n", "set;"}}) == 0);  // the SET has run
+  // MULTI was refused, so the SET has run outside a transaction and must not be repeated.
+  CHECK(resent({multi_refused, {queued.entry, "+OK\r\n", "set;"}}) == 0);
 }
 
 // --- TransactionLog

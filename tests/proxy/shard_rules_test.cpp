@@ -1,5 +1,6 @@
-// The parts of proxy/shards that need no socket: joins, searches, SCAN's cursor, the slot table
-// and proofs.
+// Tests the parts of proxy/shards (Redis Cluster mode) that need no socket. They combine the
+// replies of several shards ("joins"), split commands such as BLPOP by key ("searches"), encode
+// SCAN's cursor, map slots to servers, and check that a replica has caught up ("proofs").
 #include <array>
 #include <memory>
 #include <string>
@@ -109,7 +110,8 @@ TEST_CASE("a search is restated for one key, without blocking") {
   }
 }
 
-// A view is one server's reply to CLUSTER NODES, whose lines have id, flags, epoch and slots.
+// Builds a ScanRoute from several servers' replies to CLUSTER NODES. Each element of `views` is one
+// reply, and each of its lines is given as {id, flags, epoch, slots}.
 ScanRoute route_of(const std::vector<std::vector<std::array<std::string, 4>>>& views) {
   std::string replies;
   for (const auto& view : views) {

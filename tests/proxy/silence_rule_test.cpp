@@ -1,4 +1,4 @@
-// Which connections count as dead, by what the kernel says of them.
+// Tests which connections count as dead, based on the kernel's TCP statistics for them.
 #include "proxy/net/silence_watch.h"
 #include "tests/catch.h"
 
@@ -9,7 +9,8 @@ TEST_CASE("a connection is dead only after the limit, and after several unanswer
   CHECK(rule.is_dead({.heard_ms = 4900, .probes = 9}));
   CHECK(rule.is_dead({.heard_ms = 4900, .sent_ms = 700, .retransmits = 8}));
   CHECK_FALSE(rule.is_dead({.heard_ms = 4000, .probes = 9}));
-  // TCP probes a full receive window at growing intervals, so a long silence is normal then.
+  // While the peer's receive window is full, TCP probes it at growing intervals. So a long silence
+  // with only one unanswered probe does not mean that the peer is dead.
   CHECK_FALSE(rule.is_dead({.heard_ms = 100'000, .sent_ms = 200'000, .probes = 1}));
 }
 

@@ -9,7 +9,8 @@ namespace azimuth::stream_window_test {
 
 namespace {
 
-// A sender, a line and a receiver. Rates are bytes a millisecond, so 1,000 is a megabyte a second.
+// Simulates a sender, a receiver and the network link between them. Rates are in bytes per
+// millisecond, so 1,000 means one megabyte per second.
 struct Flow {
   struct Piece {
     std::int64_t due_ms;

@@ -1,4 +1,6 @@
-// TLS under a Wire: the backlog, input that epoll does not see, and a relay whose lease ends.
+// Tests TLS on a Wire (azimuth's socket wrapper). The cases include encrypted output that the
+// socket has not yet taken (the "backlog"), input that is buffered in the TLS session where epoll
+// cannot see it, and a primary that loses its lease while it relays another node's requests.
 #include <openssl/ssl.h>
 #include <sys/socket.h>
 
@@ -35,7 +37,8 @@ TlsContexts self_signed_contexts() {
   return contexts;
 }
 
-// Reads `bite` bytes for each event.
+// One end of a TLS connection. On each event, it reads at most `bite` bytes and appends them to
+// `heard`.
 struct TlsEnd {
   PolledSocket socket;
   std::string heard;
@@ -123,7 +126,8 @@ TEST_CASE("a session does not resume once its client certificate has expired") {
   const Signed client = sign({.until_s = until_s});
   SSL_CTX_use_certificate(contexts.redis->contents().openssl.get(), client.certificate.get());
   SSL_CTX_use_PrivateKey(contexts.redis->contents().openssl.get(), client.key.get());
-  // Accept the certificate in every full handshake, as if it were still valid at that time.
+  // Make full handshakes accept even an expired certificate. This simulates a certificate that was
+  // valid at the first handshake, and has expired before the session is resumed.
   SSL_CTX_set_verify(contexts.listener(0)->contents().openssl.get(), SSL_VERIFY_PEER,
                      [](int, X509_STORE_CTX*) { return 1; });
   CHECK_FALSE(resumes(contexts));
@@ -160,7 +164,9 @@ TEST_CASE("input inside a TLS session is reported, but only while it is watched"
   pair.server.bite = 1;
   pair.server.set_reading(false);
   REQUIRE(pair.client.socket->write("abcdef") == 6);
-  CHECK(pair.server.socket->has_input());  // this call drains the kernel's socket buffer
+  // has_input() moves the bytes from the kernel into the TLS session, where epoll no longer sees
+  // them.
+  CHECK(pair.server.socket->has_input());
   pair.loop.turn();
   CHECK(pair.server.heard.empty());
   pair.server.set_reading(true);

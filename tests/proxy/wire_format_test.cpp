@@ -1,7 +1,8 @@
-// The bytes of messages and binary files, which all releases must agree on. wire_formats.txt has
-// a line for each format: its name, a sample in hexadecimal, the lengths at which a cut sample
-// still decodes, and a digest of what the decoder makes of many damaged and lengthened samples.
-// A line changes only when a field is appended.
+// Tests that the encodings of messages and binary files do not change, because all releases must
+// agree on them. wire_formats.txt has a line for each format. The line holds the format's name, a
+// sample in hexadecimal, the lengths at which a truncated sample still decodes, and a hash of the
+// decoder's results for many damaged or lengthened samples. A line may change only when a field is
+// appended to its format.
 #include <algorithm>
 #include <fstream>
 #include <functional>
@@ -28,7 +29,9 @@
 namespace azimuth::wire_format_test {
 namespace {
 
-// Gives each field of a sample a value of its own. Any two flags differ in one of the variants.
+// Generates a distinct value for each field of a sample, so that swapped fields are noticed.
+// Booleans have only two values, so each sample is built in kVariants variants, and any two
+// booleans differ in at least one variant.
 struct Values {
   static constexpr unsigned kVariants = 5;
   unsigned variant = 0;
@@ -56,8 +59,9 @@ std::string hex(std::string_view bytes) {
   return text;
 }
 
-// Records how the decoder treats damaged samples. Each byte in turn is replaced by boundary
-// numbers, and each text is lengthened to boundary sizes.
+// Returns the decoder's results for many damaged copies of `bytes`, joined into one string. Each
+// byte in turn is replaced by small numbers and by numbers around powers of two. Each text is
+// lengthened to the usual size limits, and to one byte more.
 std::string answers_to_damage(const std::string& bytes, const Recode& recode) {
   std::string answers;
   const auto note = [&](const std::string& input) {
@@ -106,7 +110,8 @@ void pin(const std::string& name, const std::function<std::string(Values)>& samp
   CHECK(line == pinned);
 }
 
-// For a type that has an encode() of its own.
+// Like pin(), checks a format against its line in wire_formats.txt. `make` returns the sample as an
+// object, for which an overload of encode() must exist.
 template <class Make, class Decode>
 void pin_value(const std::string& name, Make make, Decode decode) {
   pin(
@@ -198,7 +203,9 @@ std::string saved(config::Store& store) {
 
 std::string store_file(Values v) {
   config::Store store;
-  const config::Name first = v.name();  // compilers evaluate arguments in different orders
+  // This is a separate statement because each call on `v` advances a counter, and compilers
+  // evaluate function arguments in different orders.
+  const config::Name first = v.name();
   store.record.put(first, {v.text(), v.record_version(), v.record_version()});
   store.record.put({config::Kind::kPassword, ""},
                    {v.text(), v.record_version(), v.record_version()});
@@ -219,7 +226,8 @@ std::string first_payload(std::string_view file) {
   return std::string(WireReader(file.substr(kStoreHeader.size())).text(file.size()));
 }
 
-// The casts are needed because only a running node can normally fill a journal.
+// Encodes `excerpt` by way of a Journal. Normally only a running node fills a Journal, so the test
+// writes through its const accessors with const_cast.
 std::string bytes_of(const live::Excerpt& excerpt) {
   live::Journal journal;
   const_cast<live::Vitals&>(journal.vitals()) = excerpt.vitals;
@@ -283,7 +291,8 @@ TEST_CASE("gossip keeps its bytes") {
                                  {{node_record(v), {v.text(), v.text()}}}});
   };
   pin("gossip", packet, recode_gossip);
-  // Only the record is damaged, so that the length of the enclosing block can be kept correct.
+  // Test the node record on its own, too. Each damaged record is wrapped in a packet with a correct
+  // length prefix, so that the damage reaches the record's decoder.
   const std::string head("\x01\x01\x03\x01\x00\x00", 6);
   const auto record_in = [](std::string_view bytes) {
     WireReader in(bytes.substr(2));
@@ -320,7 +329,8 @@ TEST_CASE("a gossip record arrives with its impairment and its slow disk") {
     record.offset = record.begin = INT64_MAX;  // Redis's offsets are signed
     record.bootstrap_expect = kMembersMax;
     record.needs.format = UINT16_MAX;  // an RDB version
-    record.release = 0x0FFFFF;         // a kind, a major and a minor number
+    // The number packs the kind of server with its major and minor version.
+    record.release = 0x0FFFFF;
     record.lossless_from = GENERATE(as<std::uint64_t>{}, 0, UINT64_MAX);
     if (record.lossless_from != 0) record.zone.resize(kNameBytesMax - 10);
     record.answers_probes = true;
@@ -331,7 +341,8 @@ TEST_CASE("a gossip record arrives with its impairment and its slow disk") {
   CHECK(packet.sender == record);
   CHECK(packet.items.at(0).record == record);
   WireReader in(std::string_view(bytes).substr(2));
-  in.text(bytes.size());  // the head
+  // Skip the packet's header. The next block is the sender's record.
+  in.text(bytes.size());
   CHECK(in.text(bytes.size()).size() <= kGossipRecordBytesMax);
 }
 
@@ -404,7 +415,8 @@ TEST_CASE("the messages about users and settings keep their bytes") {
 
 TEST_CASE("the file cluster.config keeps its bytes") {
   pin("config.file", store_file, recode_store);
-  // Only the payload is damaged, so that the hash of the enclosing frame can be kept correct.
+  // Test a frame's payload on its own, too. Each damaged payload gets a correct hash, because the
+  // file would otherwise be rejected before the payload is decoded.
   pin(
       "config.frame", [](Values v) { return first_payload(store_file(v)); },
       [](std::string_view payload) {

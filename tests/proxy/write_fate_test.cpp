@@ -1,4 +1,5 @@
-// Which writes at a shard may be lost, after failovers, restarts and broken connections.
+// Tests how WriteFate decides whether writes to a Redis Cluster shard may have been lost in a
+// failover, a restart or a broken connection.
 #include "proxy/shards/write_fate.h"
 
 #include <string>
