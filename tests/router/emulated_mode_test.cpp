@@ -1,5 +1,5 @@
-// Tests which kind of server a listener claims to be. tests/e2e/shard_map_test.py does the same
-// with real Redis Cluster clients.
+// Tests how a listener presents itself as either a standalone Redis or a Redis Cluster.
+// tests/e2e/shard_map_test.py checks the same with real Redis Cluster clients.
 #include "router/emulated_mode.h"
 
 #include <string>

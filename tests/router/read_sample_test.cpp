@@ -43,7 +43,9 @@ TEST_CASE("the keys that a read names") {
   }
 }
 
-// Simulates clients' reads, and counts how often the sample sends each key to the primary.
+// Simulates clients' reads at a replica. ReadSample repeats some of them at the primary as TOUCH,
+// so that the primary does not evict keys that are in use. `counted` says how often each key was
+// touched.
 struct Reading {
   explicit Reading(std::uint64_t seed = 7) : sample(seed) {}
 
@@ -107,7 +109,8 @@ TEST_CASE(
   const std::string long_key(1000, 'k');
   constexpr std::uint64_t kSeconds = 60;
   for (std::uint64_t ms = 0; ms < kSeconds * 1000; ms += 5) {
-    // The keys are read in the same order each time.
+    // The keys are read in a fixed order on purpose, because a periodic load must not bias the
+    // sample.
     for (int i = 0; i < 160; ++i) reading.read({"GET", i % 8 != 0 ? "hot" : "warm"});
     reading.read({"GET", "cold"});
     reading.read({"GET", long_key});
@@ -142,8 +145,8 @@ TEST_CASE("all parts of a pipeline are counted alike, within the share") {
     int spread_percent = 15;
     bool mget = false;
   };
-  // The start of a long burst is sampled more often, because some sampling periods pass before the
-  // burst's end arrives.
+  // The load "bursts over several periods" is allowed a spread of 75 %. The start of a long burst
+  // is sampled more often, because some sampling periods end before the rest of the burst arrives.
   const Load load =
       GENERATE(Load{"a page", 400, 400, 500}, Load{"rare bursts", 20'000, 20'000, 5000},
                Load{"bursts over several periods", 12'000, 100, 3000, 75},

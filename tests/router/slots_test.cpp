@@ -1,4 +1,5 @@
-// Slots, keys and redirects of a Redis Cluster. tests/e2e/shard_map_test.py asks real servers too.
+// Tests Redis Cluster's hash slots, how a request's keys are found, and how redirects are parsed.
+// tests/e2e/shard_map_test.py also checks against real servers.
 #include "router/slots.h"
 
 #include <iterator>
@@ -14,7 +15,8 @@
 namespace azimuth::slots_test {
 namespace {
 
-// The keys of a request, each followed by a blank. '' is an empty argument.
+// Returns the keys of `request`, each followed by a space. In `request`, two single quotes ('')
+// stand for an empty argument.
 std::string keys_in(const std::string& request, const CommandRow* row = nullptr) {
   std::istringstream stream(request);
   const std::vector<std::string> words{std::istream_iterator<std::string>(stream), {}};

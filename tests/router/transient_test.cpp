@@ -1,4 +1,5 @@
-// Which refusals are waited out, and for how long.
+// Tests which of Redis's errors, such as -LOADING, azimuth treats as temporary, and how long it
+// waits for them to end.
 #include "router/transient.h"
 
 #include <cstdint>
@@ -39,7 +40,8 @@ TEST_CASE("I14: the hold counts from the first refusal of an outage") {
     CHECK_FALSE(outage.outlasts(kHoldMs, now));
   }
   CHECK(outage.outlasts(kHoldMs, 15'000));
-  // It is still the same outage if a client asks only after a long pause.
+  // The next refusal comes 4 s later, because no client has asked meanwhile. It still belongs to
+  // the same outage, so the hold timeout does not restart.
   CHECK(outage.outlasts(kHoldMs, 19'000));
   for (std::uint64_t now = 24'000; now < 60'000; now += 2000) {
     // Separate short refusals do not add up to one outage.
