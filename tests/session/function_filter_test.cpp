@@ -20,8 +20,8 @@ std::string plain(const std::string& code) {
   return std::string{'\xf5', static_cast<char>(code.size())} + code;
 }
 
-// Returns LZF data: the first line as a literal run, and then a back reference that repeats nine
-// bytes of that line.
+// Returns the entry of azimuth's checkpoint library in a FUNCTION DUMP, compressed with LZF. It has
+// the first line as a literal run, and then a back reference that repeats nine bytes of that line.
 std::string packed() {
   return "\xf5\xc3\x22\x27\x1d#!lua name=azimuth_checkpoint\n\xe0" + std::string{'\0', '\x1d'};
 }

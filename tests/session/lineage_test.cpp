@@ -83,7 +83,8 @@ TEST_CASE("INFO replication of a primary") {
   CHECK(primary_offset(info) == 60U);
   CHECK(acknowledged_offsets(info).size() == 2);
   CHECK(copies_at(info, 41) == 1);
-  // While nothing is written, a replica at offset 0 has everything.
+  // A replica at offset 0 normally does not count as a copy. It does count while the primary is at
+  // offset 0 too, because nothing has been written yet.
   CHECK(copies_at("$1\r\nrole:master\r\nslave0:ip=a,port=1,state=online,offset=0,lag=0\r\n"
                   "master_repl_offset:0\r\n",
                   0) == 1);

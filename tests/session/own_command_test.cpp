@@ -11,7 +11,8 @@ using azimuth::MonitorFilter;
 
 namespace {
 
-// Returns what a client sees of Redis's output `said`, if that arrives in pieces of `size` bytes.
+// Feeds Redis's MONITOR output `said` through a MonitorFilter, `size` bytes at a time. Returns the
+// part that the client sees.
 std::string seen(const std::string& said, size_t size) {
   MonitorFilter filter;
   std::string kept, out;

@@ -24,7 +24,8 @@ TEST_CASE("only the answer of one who may is a yes") {
   const std::vector<std::tuple<Args, std::string, std::string>> cases = {
       {{"CLIENT", "ID"}, "CLIENT ID", ":7\r\n"},
       {{"client", "getname"}, "client GETNAME", "$-1\r\n"},
-      {{"kunde", "id"}, "kunde ID", ":7\r\n"},  // rename-command CLIENT kunde
+      // This Redis was configured with `rename-command CLIENT kunde`.
+      {{"kunde", "id"}, "kunde ID", ":7\r\n"},
       {{"CLIENT", "LIST"}, "CLIENT LIST TYPE master", "$0\r\n\r\n"},
       {{"CLIENT", "LIST", "TYPE", "normal"}, "CLIENT LIST TYPE normal", "$0\r\n\r\n"},
       {{"CLIENT", "SETNAME", "x"},
@@ -58,8 +59,9 @@ TEST_CASE("only the answer of one who may is a yes") {
   CHECK(asked({"AZIMUTH", "STATUS"}) == "INFO");
   CHECK(says_yes(Args{"AZIMUTH", "STATUS"}, "-NOPERM this user has no permissions\r\n"));
   CHECK_FALSE(says_yes(Args{"AZIMUTH", "STATUS"}, "-NOAUTH Authentication required.\r\n"));
-  // The check must never be an empty command. Redis would not answer it, so the next reply would be
-  // mistaken for its answer.
+  // Even for an unknown subcommand, the command that azimuth sends to check the permission must not
+  // be empty. Redis does not answer an empty command, so the next reply would be mistaken for the
+  // answer.
   CHECK(asked({"AZIMUTH", "NOSUCH"}) == "AZIMUTH");
   CHECK_FALSE(says_yes(Args{"AZIMUTH", "NOSUCH"}, "+OK\r\n"));
 }

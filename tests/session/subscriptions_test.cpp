@@ -1,4 +1,5 @@
-// A client's subscriptions, followed through Redis's confirmations.
+// Tests how Subscriptions tracks a client's subscriptions from Redis's replies to SUBSCRIBE,
+// UNSUBSCRIBE and their variants.
 #include <string>
 
 #include "session/pubsub.h"
@@ -10,7 +11,8 @@ namespace {
 using enum PubsubFamily;
 using Names = Subscriptions::Names;
 
-// `total` is the count in Redis's confirmation.
+// Adds helpers that simulate Redis's confirmations. `total` is the number of subscriptions that
+// Redis reports in the confirmation.
 struct Confirmed : Subscriptions {
   void subscribe(PubsubFamily family, std::string_view name, int total) {
     apply({PubsubKind::kConfirmation, family, true, name, total});
