@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""Redis's address as a URL, and passwords from a URL, the environment or a file: they log in, and show nowhere."""
+"""Tests Redis addresses that are given as URLs, and passwords from a URL, the environment or a file.
+
+Azimuth must log in with each password, and never reveal it in its log, status pages or process arguments.
+"""
 import os
 import pathlib
 import subprocess
@@ -44,7 +47,8 @@ def every_way_to_give_a_password_logs_in_and_hides_it(stage):
         node = Node(stage, redis, '[log]\nlevel = "debug"', extra=extra.get(way, ["--redis=" + url]))
         wait_logged_in(redis)
         node.reload()
-        assert not node.events("setting_changed")  # a reload does not read the masked arguments
+        # Azimuth has masked the password in its process arguments. A reload must not take the mask for a new password.
+        assert not node.events("setting_changed")
         assert_shown_nowhere(node)
         node.stop()
 

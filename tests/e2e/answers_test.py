@@ -18,7 +18,9 @@ from resp import encode, parse
 
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 1 end)"
 NEWER = "redis-8.0"  # a newer server than the one installed on the machine
-READS = 100  # Reads per pipeline. After an error, the primary answers the rest of the pipeline.
+# The number of reads in each pipeline. After an error at the replica, the primary answers the rest of the pipeline, so
+# longer pipelines would test the replica less.
+READS = 100
 
 
 class Comparison:
@@ -41,13 +43,14 @@ class Comparison:
         self.reason = "read-local"
 
     def reads(self, template):
-        if template[0] == "SORT_RO":  # SORT_RO turns a sorted set into a skip list, which later commands can observe.
+        # SORT_RO counts as a write here. It converts a sorted set to a skip list, which later commands can observe.
+        if template[0] == "SORT_RO":
             return False
         container = template[0] in ("XINFO", "OBJECT") and len(template) > 2
         return container or template[0].encode() in self.only_read
 
     def drawn(self, rows, count):
-        """Commands made of these templates."""
+        """Returns at least `count` random commands, generated from the templates in `rows`."""
         self.make.data = self.make.control = self.make.everywhere = rows
         commands = []
         while len(commands) < count:
@@ -68,14 +71,16 @@ class Comparison:
         return [row for row, command in zip(self.rows, commands) if route(client, *command)[1] == self.reason]
 
     def run(self, count, login=()):
-        """Compares reads until a replica has answered most of a round. On a busy machine, a slow replica is avoided for
-        a while."""
+        """Compares rounds of `count` reads, until a replica has answered more than half of the reads in a round.
+
+        A busy machine may need several rounds, because azimuth avoids a slow replica for a while.
+        """
         wait_until(lambda: self.share_of_replica(count, login) > 0.5, 60, f"most reads are {self.reason}")
 
     def share_of_replica(self, count, login):
         """Compares `count` reads. Returns the fraction that a replica answered."""
-        # Primary-only commands use separate connections. A client that mixes them with other reads is served by the
-        # primary for a while.
+        # Reads that only the primary may answer use separate connections, `apart`. If one client sent both kinds,
+        # azimuth would route all its reads to the primary for a while.
         sides, apart = self.sides(login), self.sides(login)
         local = self.local_rows(sides[1].client)
         others = [row for row in self.rows if row not in local]
@@ -107,7 +112,7 @@ class Comparison:
             return
         starts = [[0] + end for end in ends]
         for index, command in enumerate(commands):
-            # Redis sometimes replicates a score of -0 as 0.
+            # Treat -0 and 0 as equal, because Redis sometimes replicates a score of -0 as 0.
             one, two = (replies[start[index]:start[index + 1]].replace(b"$2\r\n-0\r\n", b"$1\r\n0\r\n")
                         for replies, start in zip((theirs, ours), starts))
             if one != two and not same(command, parse(one)[0], parse(two)[0], ()):
@@ -124,7 +129,8 @@ def i4_random_reads_are_answered_as_by_the_primary(stage):
     with Cluster(stage, redis=("--replica-ignore-maxmemory", "no")) as cluster:
         comparison = Comparison(stage, cluster)
         comparison.run(count // 5)
-        # The replica's users have fewer rights than the primary's, and its memory is full.
+        # The replies must still match when the user has fewer rights at the replica than at the primary, and when
+        # memory is full.
         with comparison.near.redis.connect() as there, comparison.primary.redis.connect() as leader:
             for each in (there, leader):
                 each.cmd("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all")
@@ -138,8 +144,8 @@ def i4_random_reads_are_answered_as_by_the_primary(stage):
             leader.cmd("CONFIG", "SET", "maxmemory", "0")
         if harness.server_version()[0] != "redis" or harness.server_has((7, 4)):
             return
-        # The local replica is upgraded first and words its replies differently. Reads must go to the replica that still
-        # has the primary's version.
+        # Upgrade only the local replica. A newer Redis words some replies differently, so azimuth must now send reads
+        # to the other replica, which still has the primary's version.
         comparison.near.redis.kill()
         comparison.near.redis.program = os.path.join(harness.server_folder(NEWER), "redis-server")
         comparison.near.redis.restart()
@@ -150,8 +156,11 @@ def i4_random_reads_are_answered_as_by_the_primary(stage):
 
 @only_azimuth
 def scripts_run_where_their_like_will_look_for_them(stage):
-    """A script may call any command, is cached only by the server that runs it, and fails with that server's error
-    text."""
+    """By default, even read-only scripts run at the primary.
+
+    A replica could answer differently: a script may call any command, is cached only by the server that runs it, and
+    fails with that server's error text.
+    """
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
@@ -197,8 +206,10 @@ def a_cache_is_told_of_what_it_has_asked_to_track(stage):
 
 @only_azimuth
 def whoever_is_told_of_a_change_finds_it(stage):
-    """The change is visible on every connection of the user, because caches get invalidations on one connection and
-    read on others."""
+    """Once an invalidation has arrived on one connection, the user's other connections must read the new value.
+
+    Client-side caches rely on this, because they get invalidations on one connection and read on others.
+    """
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]

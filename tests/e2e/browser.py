@@ -34,7 +34,7 @@ class Browser:
         os.close(its_input)
         os.close(its_output)
         self.unread, self.number, self.session = b"", 0, {}
-        self.faults = []  # uncaught exceptions, and what the content security policy has blocked
+        self.faults = []  # Collects uncaught JavaScript exceptions, and violations of the content security policy.
         tab = self.call("Target.createTarget", url="about:blank")
         self.session = self.call("Target.attachToTarget", flatten=True, **tab)
         self.call("Runtime.enable")
@@ -113,5 +113,6 @@ class Browser:
             file.write(base64.b64decode(picture["data"]))
 
     def close(self):
-        os.killpg(self.process.pid, signal.SIGKILL)  # its own group, with its renderers
+        # Chromium has a process group of its own, so this kills its renderer processes too.
+        os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()

@@ -1,4 +1,8 @@
-"""Applications and operators do not notice checkpoints: FUNCTION, MONITOR, restore and leave. `doctor` checks I18."""
+"""Tests that checkpoints do not show in FUNCTION and MONITOR, and do not disturb `azimuth restore` and `leave`.
+
+A checkpoint is the replication position, which azimuth stores inside Redis's data as a function library or as a key.
+One test checks that `azimuth doctor` warns of settings that defeat `appendfsync always` (invariant I18).
+"""
 # load: 18 s, 30 % of a core
 # full: release --server redis-8.8
 # full: release --server valkey-9
@@ -31,7 +35,7 @@ def ask(node: ClusterNode, *words: Any) -> Any:
 
 
 def stored(node: ClusterNode) -> tuple[Any, Any]:
-    """The library and the key, as the node's Redis has them."""
+    """Returns the two forms of the checkpoint, (library, key), read directly from the node's Redis."""
     with node.redis.connect() as client:
         library, _, key = client.pipeline((*LIST, "LIBRARYNAME", LIBRARY), ("SELECT", 15), ("GET", KEY))
     return library, key
@@ -45,7 +49,7 @@ def quorum_client(node: ClusterNode, resp: int = 2) -> Client:
 
 
 def wait_checkpoints(cluster: Cluster) -> ClusterNode:
-    """The primary, once it writes checkpoints and every node sees all members in sync."""
+    """Waits until the primary has written a checkpoint and every node sees all members in sync. Returns the primary."""
     primary: ClusterNode = cluster.wait_whole()
     wait_until(lambda: any(stored(primary)), what="a checkpoint")
     wait_until(lambda: all(each["ready"] for node in cluster.nodes for each in node.status()["members"]), 30, "in sync")
@@ -53,8 +57,10 @@ def wait_checkpoints(cluster: Cluster) -> ClusterNode:
 
 
 def use_the_key(cluster: Cluster, primary: ClusterNode, *rules: str) -> None:
-    """Denies FUNCTION LOAD, so that checkpoints go to a key. With the rule KEEP_LIBRARY, the checkpoint library remains
-    too."""
+    """Denies FUNCTION LOAD, so that azimuth stores its checkpoints in a key instead of a function library.
+
+    Pass KEEP_LIBRARY in `rules` to also keep azimuth from deleting the library that it has already written.
+    """
     assert ask(primary, "ACL", "SETUSER", "default", "-function|load", *rules) == "OK"
     cluster.write(primary, "k", "v")
     wait_until(lambda: all(stored(node)[1] for node in cluster.members()), what="the key")
@@ -114,7 +120,9 @@ def functions_behave_as_on_one_redis(stage: Stage) -> None:
         assert [each[1] for each in listed] == ["app"], listed
         assert stats[3] == ["LUA", ["libraries_count", 1, "functions_count", 1]], stats
 
-        # Dumps that do hold a checkpoint. Azimuth would stream the second, and cannot filter the third.
+        # Restore three dumps that contain the checkpoint's library. The first two are taken directly from Redis, and
+        # the second is so large that azimuth would normally stream it. The third is taken through azimuth, but is too
+        # large for azimuth to remove the library from it.
         with quorum_client(sidecar) as client, primary.redis.connect() as direct:
             for size, source in ((0, direct), (200_000, direct), (2_500_000, client)):
                 assert client.pipeline(FLUSH, load("app", os.urandom(size).hex())) == ["OK", b"app"]
@@ -139,7 +147,8 @@ def no_form_disturbs_a_client_and_leave_deletes_both(stage: Stage) -> None:
         with quorum_client(primary) as client, primary.client() as monitor, primary.client(resp=3) as watcher:
             assert watcher.pipeline(("CLIENT", "TRACKING", "ON"), ("WATCH", "w"), ("GET", "w")) == ["OK", "OK", None]
             assert monitor.cmd("MONITOR") == "OK"
-            # A client that spells SET as azimuth does must still appear in MONITOR.
+            # Azimuth spells its own commands with a final capital, as in "seT", to filter them out of MONITOR. A
+            # client's command with that spelling must still appear.
             assert client.pipeline(("seT", "a", "1"), STATS)[0] == "OK"
             use_the_key(cluster, primary, KEEP_LIBRARY)
             with primary.redis.connect() as direct:
@@ -159,7 +168,10 @@ def no_form_disturbs_a_client_and_leave_deletes_both(stage: Stage) -> None:
 
 
 def restore_and_crash(stage: Stage, cluster: Cluster, file: str, value: bytes) -> None:
-    """One member misses the restore, and so has a later checkpoint than the file."""
+    """Restores the backup `file`, crashes and restarts all members, and checks that the key "k" has `value`.
+
+    One member is down during the restore. It keeps a later checkpoint than the backup's, but its data must not win.
+    """
     primary = wait_checkpoints(cluster)
     restorer, absent = (node for node in cluster.nodes if node is not primary)
     cluster.write(primary, "k", "replaced")
@@ -185,7 +197,8 @@ def a_restored_checkpoint_misleads_no_election(stage: Stage) -> None:
         cluster.write(primary, "k", "saved")
         assert operate(stage, primary, "backup", file)[0] == 0
         restore_and_crash(stage, cluster, file, b"saved")
-        # This backup has both forms, with a far higher epoch than the next cluster's.
+        # Take a backup that holds a checkpoint both as a library and as a key. Their epoch is far higher than that of
+        # the new cluster into which the backup is restored below.
         primary = wait_checkpoints(cluster)
         use_the_key(cluster, primary, KEEP_LIBRARY)
         assert operate(stage, primary, "backup", file)[0] == 0
@@ -215,7 +228,10 @@ def doctor_names_what_defeats_appendfsync_always(stage: Stage) -> None:
 @only_azimuth
 @needs(redis=(7, 0))
 def functions_are_not_freed_in_the_background_beside_a_checkpoint(stage: Stage) -> None:
-    """Freeing functions in the background can crash Redis. Redis does so only when there are many functions."""
+    """Azimuth must make every FUNCTION FLUSH synchronous, since freeing functions in the background can crash Redis.
+
+    The test loads 99 functions, because Redis uses the background thread only when there are many.
+    """
     with Cluster(stage, redis=(*AOF, "--lazyfree-lazy-user-flush", "yes")) as cluster:
         primary = wait_checkpoints(cluster)
         with quorum_client(primary) as client:

@@ -1,4 +1,4 @@
-"""Machines whose clocks are apart: when keys expire in reads at a replica (I4)."""
+"""Tests that keys do not expire early for the clients of a replica whose clock is ahead (invariant I4)."""
 import harness
 from cluster import Cluster
 from harness import only_azimuth, wait_until
@@ -25,7 +25,8 @@ def i4_no_key_expires_early_where_the_clock_is_ahead(stage):
             for number in range(200):
                 assert client.cmd("SET", "key", number, "PX", AHEAD_MS - 100) == "OK"
                 assert client.cmd("GET", "key") == b"%d" % number
-        # It still counts as a copy, and its neighbour reads on where it did.
+        # The member whose clock is ahead still counts as in sync. The other replica, whose clock is right, must not
+        # report a clock problem.
         assert cluster.wait_whole() is primary
         assert not others[1].events("clock_ahead"), others[1].log()
 

@@ -32,7 +32,10 @@ def connected(client):
 
 @contextlib.contextmanager
 def acquainted(stage, **options):
-    """A cluster and one client at each node, named after the node, once all of them list each other."""
+    """Yields a cluster and a dict with one client per node, once every node's CLIENT LIST shows all these clients.
+
+    The node's id is both the key in the dict and the client's name.
+    """
     with Cluster(stage, **options) as cluster:
         cluster.wait_whole()
         clients = {node.id: named(node, node.id) for node in cluster.nodes}
@@ -50,7 +53,8 @@ def every_node_lists_the_clients_of_all(stage):
         assert [row["name"] for row in listing(at["s1"], "ID", *(ids[name] for name in order))] == order
         at["s2"].cmd("SUBSCRIBE", "news")
         assert names(at["a1"], "TYPE", "pubsub") == ["s2"]
-        # Clients of both workers, and more bytes than a stream's window.
+        # Use enough clients to reach both workers of s2. Their long names make the list larger than the flow-control
+        # window of a stream between nodes.
         crowd = {name: named(cluster.by_id("s2"), name) for name in (f"{i}" + "x" * 20_000 for i in range(30))}
         assert names(at["s1"]) == sorted([*at, *crowd])
 
@@ -67,7 +71,8 @@ def kill_and_unblock_reach_other_nodes(stage):
             assert boss.cmd("CLIENT", "UNBLOCK", number, how) == 1
             assert str(worker.read()).startswith(reply)
 
-        # CLIENT KILL cannot work inside a transaction, and must not report that no client matched.
+        # Inside a transaction, azimuth cannot kill a client of another node. It must abort the transaction, instead of
+        # wrongly answering that no client matched.
         assert boss.cmd("MULTI") == "OK"
         boss.cmd("CLIENT", "KILL", "ID", number)
         assert str(boss.cmd("EXEC")).startswith("EXECABORT") and connected(worker)
@@ -85,7 +90,10 @@ def kill_and_unblock_reach_other_nodes(stage):
 
 
 def client_from(port, node):
-    """A client whose own address is 127.0.0.1:port, as clients on several machines may have at once."""
+    """Returns a client of `node` whose source address is 127.0.0.1:`port`.
+
+    Two such clients imitate local clients on different machines, which can have the same address at the same time.
+    """
     client = node.client()
     client.close()
     client.sock = socket.socket()

@@ -1,4 +1,7 @@
-"""What tests of a cluster's users and settings share: changes at a node, what each Redis has, and Redis's own files."""
+"""Helpers for the tests of a cluster's users and settings.
+
+They make changes through a node, inspect each member's Redis, and start servers with a redis.conf and an ACL file.
+"""
 import contextlib
 import hashlib
 import pathlib
@@ -18,7 +21,9 @@ Login = Sequence[str]  # the arguments of AUTH; empty for none
 FENCE_LINE = "min-replicas-to-write 999999"
 RIGHTS_TO_LEAD = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
 OWN_RIGHTS = RIGHTS_TO_LEAD + " +acl +script ~* +@read +@write +@transaction +select +eval +wait +time"
-SALARY = b"42"  # the value of the key "salary", which users lose the right to read
+# The value of the key "salary". Tests revoke a user's right to read that key, and then check that the user
+# never gets this value.
+SALARY = b"42"
 
 
 def sha256(password: str) -> str:
@@ -41,13 +46,19 @@ def play(client: Client, command: str | Sequence[str], login: Login) -> Any:
 
 
 def ask(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
-    """The reply to one command, a text or a list of words, on a new connection to the node."""
+    """Sends one command on a new connection to the node, and returns the reply.
+
+    `command` is a list of words, or a string that is split at whitespace.
+    """
     return play(node.client(timeout=40), command, login)
 
 
 def served(node: ClusterNode, client: Client, *commands: Sequence[str | bytes]) -> list[Any]:
-    """Returns the replies. If azimuth gives up on a command after the hold time or a lost lease, the failure counts as
-    a missed deadline."""
+    """Sends the commands as a pipeline, and returns the replies.
+
+    Raises Late if azimuth gave up on a command because the hold timeout expired or a primary lost its lease. A stall of
+    the test machine can cause both, so they count as a missed deadline and not as a wrong reply.
+    """
     try:
         replies = within_hold(client, *commands)
     except (Closed, ConnectionError):
@@ -71,15 +82,18 @@ def change(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -
 
 
 def direct(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
-    """A command that must succeed at the node's Redis itself."""
+    """Sends a command straight to the node's Redis, bypassing azimuth. Returns the reply, and fails on an error."""
     reply = play(node.redis.connect(), command, login)
     assert not isinstance(reply, RespError), f"{command} at the Redis of {node.id}: {reply}"
     return reply
 
 
 def users_in(acl_list: list[bytes]) -> dict[str, list[str]]:
-    """Each user's rules, sorted, since two processes list them in different orders. A selector's parentheses are left
-    out, and so is the flag that `reset` adds, which is the default anyway."""
+    """Parses a reply to ACL LIST into a comparable list of rules for each user.
+
+    The rules are sorted, because two Redis processes list them in different orders. Parentheses around selectors are
+    dropped. So is the flag `sanitize-payload`, which the rule `reset` adds although it is the default.
+    """
     lines = [[word.strip("()") for word in line.decode().split()] for line in acl_list]
     return {words[1]: sorted(word for word in words[2:] if word != "sanitize-payload") for words in lines}
 
@@ -93,7 +107,10 @@ def setting_at(node: ClusterNode, name: str) -> str:
 
 
 def user_everywhere(nodes: Sequence[ClusterNode], name: str, login: Login = ()) -> list[str]:
-    """The user's rules, which must be the same at all these members now; empty if none has the user."""
+    """Checks that the user has the same rules at the Redis of each node, and returns those rules.
+
+    Returns an empty list if none of the servers has the user.
+    """
     found = {node.id: users_at(node, login).get(name, []) for node in nodes}
     held(all(rules == found[nodes[0].id] for rules in found.values()), f"I12: the user {name} differs: {found}")
     return found[nodes[0].id]
@@ -106,7 +123,7 @@ def setting_everywhere(nodes: Sequence[ClusterNode], name: str) -> str:
 
 
 def local_reader(node: ClusterNode, login: Login) -> Client:
-    """A client that has read the salary at the node's own replica."""
+    """Returns a logged-in client whose reads go to the node's own replica, once it can read the key "salary" there."""
     client = logged_in(node.client(timeout=40), login)
     reads_next_door(client, "salary")
     wait_until(lambda: client.cmd("GET", "salary") == SALARY, what="the salary at the replica")
@@ -114,8 +131,10 @@ def local_reader(node: ClusterNode, login: Login) -> Client:
 
 
 def never_reads_the_salary(node: ClusterNode, login: Login, until: Callable[[], Any]) -> None:
-    """Checks on new connections that the user cannot read "salary". The last check starts after `until` has become
-    true."""
+    """Checks repeatedly, on new connections, that the user cannot read the key "salary".
+
+    When `until()` returns true, the function makes one last check and returns.
+    """
     def tried() -> bool:
         done = bool(until())
         with contextlib.suppress(Closed, ConnectionError), node.client(timeout=40) as client:
@@ -134,7 +153,7 @@ def reads_locally(node: ClusterNode, login: Login = ()) -> bool:
 
 
 def reported(node: ClusterNode, field: str) -> str:
-    """A list under `cluster.config` in /status, as one text."""
+    """Returns the list `cluster.config.<field>` of the node's /status page as a string, with one item per line."""
     return "\n".join(map(str, (node.status() or {}).get("cluster", {}).get("config", {}).get(field, [])))
 
 
@@ -147,7 +166,7 @@ def wait_alike(cluster: Cluster) -> None:
 
 
 def command_line(node: ClusterNode, *words: str) -> subprocess.CompletedProcess[str]:
-    """`azimuth WORDS` against the node. Errors are in `stdout`, too, in the order in which they were written."""
+    """Runs `azimuth WORDS` against the node's admin port. The result's `stdout` includes the output on stderr."""
     return subprocess.run([node.cluster.stage.binary, *words, "--addr", f"127.0.0.1:{node.admin_port}"],
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
 
@@ -173,7 +192,10 @@ def restart_redis(cluster: Cluster, node: ClusterNode) -> ClusterNode:
 
 
 def wait_serving(cluster: Cluster) -> ClusterNode:
-    """Until every replica answers reads, which it may do only with the cluster's users. Returns the primary."""
+    """Waits until every replica answers reads, and returns the primary.
+
+    A replica may answer reads only once it has the cluster's users, so this also waits for the users to arrive.
+    """
     primary = cluster.wait_whole()
     for node in replicas_of(cluster, primary):
         wait_until(lambda: reads_locally(node), 40, f"local reads at {node.id}")
@@ -212,7 +234,10 @@ def assert_secret(cluster: Cluster, *passwords: str) -> None:
 
 
 class FiledRedis(RedisServer):
-    """A redis-server with a redis.conf, which has the fence, and with an ACL file unless `users` is None."""
+    """A redis-server that starts from a redis.conf. That file contains FENCE_LINE, which makes Redis refuse writes.
+
+    `users` is the content of the server's ACL file. Pass None for a server without an ACL file.
+    """
 
     def __init__(self, users: str | None) -> None:
         super().__init__(start=False)
@@ -227,7 +252,10 @@ class FiledRedis(RedisServer):
 
 
 def cluster_with_files(stage: Stage, users: str | None = "", redis_text: str = "") -> Cluster:
-    """Three members with a FiledRedis each. `users`: the lines of the ACL files; `redis_text`: those of [redis]."""
+    """Starts a cluster of three members, each with a FiledRedis.
+
+    `users` is the content of each ACL file. `redis_text` holds extra lines for each node's [redis] settings.
+    """
     cluster = Cluster(stage, members=0, start=False)
     cluster.bootstrap = 3
     for name in ("a1", "b1", "c1"):
@@ -238,8 +266,11 @@ def cluster_with_files(stage: Stage, users: str | None = "", redis_text: str = "
 
 
 class Reused:
-    """Shares one cluster between tests. Each test uses its own names and leaves the cluster healthy. A failure discards
-    the cluster."""
+    """Shares one cluster between tests.
+
+    Each test must use its own names for users and keys, and leave the cluster healthy. After a test has failed, the
+    next test gets a new cluster.
+    """
 
     def __init__(self, make: Callable[[Stage], Cluster]) -> None:
         self.make = make

@@ -1,4 +1,4 @@
-"""The password that azimuth itself logs in with is changed through azimuth, under clients that notice nothing."""
+"""Changes the password of azimuth's own Redis login, through azimuth. Running clients must notice nothing."""
 # load: 25 s, 40 % of a core
 # checks: release --server redis-6.0 --only subscribers
 import contextlib
@@ -24,7 +24,7 @@ APP = ("app", "password-of-the-app")
 
 
 class Door:
-    """A node for Writers, whose clients have logged in as the application."""
+    """Wraps a node for the load generator Writers, so that each new client logs in as the user APP."""
 
     def __init__(self, node: ClusterNode) -> None:
         self.node = node
@@ -34,7 +34,7 @@ class Door:
 
 
 class Reader(threading.Thread):
-    """Reads the salary at each node in turn: on a connection that stays, and on a new one."""
+    """Keeps reading the key "salary" at each node in turn, both on a long-lived connection and on a new one."""
 
     def __init__(self, nodes: Sequence[ClusterNode]) -> None:
         super().__init__(daemon=True)
@@ -52,7 +52,7 @@ class Reader(threading.Thread):
                         replies = client.cmd("GET", "salary"), ask(node, "GET salary", APP)
                         assert replies == (SALARY, SALARY), (node.id, replies)
                     self.rounds += 1
-        except Exception as error:  # the test's own thread raises it
+        except Exception as error:  # progress() raises the error again in the test's main thread.
             self.trouble = error
 
     def progress(self) -> None:
@@ -64,7 +64,10 @@ class Reader(threading.Thread):
 
 @contextlib.contextmanager
 def undisturbed_clients(stage: Stage, cluster: Cluster) -> Iterator[None]:
-    """Writers and a reader, none of which may see an error, while no member is elected or loses its stream."""
+    """Runs writers and a reader for the duration of the block.
+
+    The test fails if any of them sees an error, an acknowledged write is lost, or the primary or its epoch changes.
+    """
     before = cluster.agreed()
     reader = Reader(cluster.nodes)
     with Writers(stage, [Door(node) for node in cluster.nodes], count=2) as writers:
@@ -88,7 +91,7 @@ def undisturbed_clients(stage: Stage, cluster: Cluster) -> Iterator[None]:
 
 
 def prepare(cluster: Cluster, login: Login = ()) -> ClusterNode:
-    """Makes the application's user and the salary. Returns a member that is not the primary."""
+    """Creates the user APP and the key "salary". Returns a member that is not the primary."""
     primary = cluster.wait_whole()
     change(primary, f"ACL SETUSER {APP[0]} on >{APP[1]} ~* +@all", login)
     change(primary, f"SET salary {SALARY.decode()}", APP)
@@ -98,7 +101,7 @@ def prepare(cluster: Cluster, login: Login = ()) -> ClusterNode:
 
 
 def assert_works(cluster: Cluster, login: Login) -> ClusterNode:
-    """Every node takes the login, replicas get the stream and read locally. Returns the primary."""
+    """Checks that every node accepts `login`, and that the replicas replicate and answer reads. Returns the primary."""
     primary = cluster.wait_whole()
     for node in cluster.nodes:
         with logged_in(node.client(), login) as client:
@@ -110,7 +113,7 @@ def assert_works(cluster: Cluster, login: Login) -> ClusterNode:
 
 
 def fail_over(cluster: Cluster) -> None:
-    """The primary's machine dies, and returns with the files that it had."""
+    """Kills the primary's azimuth and Redis, waits for a new primary, and restarts both with their files intact."""
     dead = cluster.wait_whole()
     dead.kill(redis=True)
     cluster.wait_primary(but=dead)
@@ -149,7 +152,10 @@ def requirepass_is_set_changed_and_removed(stage: Stage) -> None:
 
 @only_azimuth
 def clients_that_are_logged_in_stay_so_when_requirepass_changes(stage: Stage) -> None:
-    """As at one redis-server. Each Redis starts with the old password, also after the change."""
+    """A single redis-server keeps such clients logged in, so the cluster must too.
+
+    The old password stays on each Redis's command line, so azimuth has to apply the change again after a restart.
+    """
     old, new = "the-old-password", "the-new-password"
     with Cluster(stage, sidecars=1, redis=("--requirepass", old), start=False) as cluster:
         for node in cluster.nodes:
@@ -173,7 +179,8 @@ def clients_that_are_logged_in_stay_so_when_requirepass_changes(stage: Stage) ->
         assert f"#{sha256(old)}" not in user_everywhere(cluster.members(), "default", [new])
         assert_secret(cluster, old, new)
 
-        change(node, f"CONFIG SET requirepass {old}", [new])  # The primary's Redis was started with the old password.
+        # Changing back must work too, although this is the password with which the primary's Redis was started.
+        change(node, f"CONFIG SET requirepass {old}", [new])
         assert f"#{sha256(new)}" not in user_everywhere(cluster.members(), "default", [old])
 
 
@@ -193,14 +200,14 @@ def azimuths_own_user_gets_a_new_password(stage: Stage) -> None:
             rules = user_everywhere(cluster.members(), "azimuth")
             assert [each for each in rules if each.startswith("#")] == [f"#{sha256(new)}"]
             assert_works(cluster, APP)
-        fail_over(cluster)  # its Redis returns with the old password
+        fail_over(cluster)  # The former primary's Redis restarts with the old password, which is still in its ACL file.
         node = replicas_of(cluster, assert_works(cluster, APP))[0]
         assert user_everywhere(cluster.members(), "azimuth") == rules
         wait_until(lambda: not any("WRONGPASS" in str(each.status()) for each in cluster.members()), 20,
                    "no node still says that its login is refused")
 
-        # Change the password in two steps while a member is down. Redis's files then hold a password that is in no
-        # azimuth.toml.
+        # While one member is down, add a new password and then remove the previous one. After ACL SAVE, the ACL files
+        # hold a password that is in no azimuth.toml, and the cluster must still survive a full restart.
         node.kill()
         change(cluster.wait_primary(), f"ACL SETUSER azimuth >{newest}")
         change(cluster.wait_primary(), f"ACL SETUSER azimuth <{new}")
@@ -223,7 +230,8 @@ def acl_load_does_not_lock_azimuth_out(stage: Stage) -> None:
             primary = cluster.wait_whole()
             replicas = replicas_of(cluster, primary)
             primary.redis.acl.write_text(users)
-            with contextlib.suppress(Closed):  # newer servers disconnect clients whose user is loaded anew
+            # A disconnect is fine too, because newer servers disconnect the clients of a user that ACL LOAD replaces.
+            with contextlib.suppress(Closed):
                 reply = ask(replicas[0], "ACL LOAD")
                 assert refused(reply, "ERR azimuth: ", "UNCERTAIN"), reply
             assert f"#{sha256('own-password')}" in user_everywhere(replicas, "azimuth")
@@ -234,7 +242,10 @@ def acl_load_does_not_lock_azimuth_out(stage: Stage) -> None:
 
 @only_azimuth
 def subscribers_move_to_a_successor_that_has_never_led(stage: Stage) -> None:
-    """Redis 6.0 has no RESET, so azimuth must not use its own login on their connections."""
+    """Azimuth must not use its own login on the connections that it opens for the subscribers at the new primary.
+
+    Redis 6.0 has no RESET with which to undo that login.
+    """
     password = "the-password"
     with Cluster(stage, redis=("--requirepass", password), start=False) as cluster, contextlib.ExitStack() as stack:
         for node in cluster.nodes:

@@ -1,4 +1,7 @@
-"""Users, settings and scripts that are changed at any node belong to the whole cluster (I12), and what is refused."""
+"""Tests that a change of users, settings or scripts at any node reaches the whole cluster (invariant I12).
+
+It also covers the changes that azimuth must refuse.
+"""
 # load: 36 s, 25 % of a core
 # checks: dev
 # checks: tsan --only any_node two_operators
@@ -89,7 +92,9 @@ def a_password_that_is_taken_away_is_gone_over_rest(stage: Stage) -> None:
         for each in cluster.nodes:
             check(each)
         down.redis.kill()
-        check(down)  # its first change outlasts the permission to read
+        # Check twice. The node's time-limited permission to serve reads expires during the first check, so the second
+        # check covers a node that starts without that permission.
+        check(down)
         check(down)
         down.redis.restart()
         wait_serving(cluster)
@@ -140,7 +145,7 @@ def a_rule_with_a_blank_gives_no_member_more(stage: Stage) -> None:
         assert not user_everywhere(cluster.members(), "blank")
         assert refused(ask(replicas[0], "ACL SETUSER azimuth-trial >reserved"), "ERR azimuth: ")
         if server_has((7, 2)):
-            return  # these servers crash when they describe such a user
+            return  # Skip the rest, because Redis 7.2 and later crash when they list a user with a blank inside a rule.
         direct(primary, ["ACL", "SETUSER", "blank", *rules])
         change(primary, "ACL SETUSER blank on")
         for node in replicas:
@@ -176,7 +181,8 @@ def what_azimuth_manages_is_refused(stage: Stage) -> None:
                 assert setting_at(primary, name.lower()) != value
             assert refused(ask(node, "CONFIG SET hz 77 min-replicas-to-write 7"), "ERR azimuth: ")
             assert setting_everywhere(cluster.members(), "hz") != "77"
-        change(replicas[0], "CONFIG SET replica-priority 77")  # this setting applies to one machine only
+        # replica-priority is specific to one server, so azimuth sets it only at the primary.
+        change(replicas[0], "CONFIG SET replica-priority 77")
         assert [setting_at(node, "replica-priority") for node in (primary, *replicas)] == ["77", "100", "100"]
 
 
@@ -188,7 +194,8 @@ def a_change_that_locks_azimuth_out_is_refused(stage: Stage) -> None:
         for node in (primary, replicas[0], cluster.by_id("s1")):
             for rules in ("off", "reset", "-@all", "-@dangerous", "-info", "resetpass", f"#{sha256('unknown')}"):
                 assert refused(ask(node, f"ACL SETUSER default {rules}"), "ERR azimuth: "), rules
-            # A user who may not run the command learns nothing about azimuth's user and settings.
+            # A user who may not run these commands must get plain NOPERM. Azimuth's own refusal would reveal which user
+            # and settings azimuth depends on.
             for command in ("ACL SETUSER default off", "ACL DELUSER default", "CONFIG SET masterauth x",
                             "ACL SETUSER guest +@all", "CONFIG SET maxmemory 1", "CONFIG REWRITE"):
                 assert refused(ask(node, command, ["guest", "guest"]), "NOPERM"), (node.id, command)
@@ -214,7 +221,8 @@ def i12_a_revoked_select_is_refused_at_once_at_every_node(stage: Stage) -> None:
         change(primary, "ACL SETUSER selects on >pw ~* +@all")
         with node.client() as client:
             assert client.cmd("AUTH", "selects", "pw") == client.cmd("SELECT", 1) == "OK"
-            assert client.cmd("TIME") and client.cmd("SELECT", 0) == "OK"  # TIME connects to the primary
+            # TIME is sent only to make the node open a connection to the primary for this user.
+            assert client.cmd("TIME") and client.cmd("SELECT", 0) == "OK"
             change(primary, "ACL SETUSER selects -select")
             held(refused(client.cmd("SELECT", 1), "NOPERM"), f"{node.id} allows SELECT")
 
@@ -222,7 +230,9 @@ def i12_a_revoked_select_is_refused_at_once_at_every_node(stage: Stage) -> None:
         for each in cluster.nodes:
             check(each)
         down.redis.kill()
-        check(down)  # its first change outlasts the permission to read
+        # Check twice. The node's time-limited permission to serve reads expires during the first check, so the second
+        # check covers a node that starts without that permission.
+        check(down)
         check(down)
         down.redis.restart()
         wait_serving(cluster)
@@ -307,7 +317,7 @@ def differences_are_told_and_align_ends_them(stage: Stage) -> None:
 
 
 def remedies(node: ClusterNode) -> set[str]:
-    """What `doctor` advises against differences between the members."""
+    """Returns the set of remedies that `azimuth doctor` advises for differences between the members."""
     findings = json.loads(command_line(node, "doctor", "--json", "--config", node.file).stdout)
     return {each["advice"] for each in findings if each["name"] == "members_differ"}
 
@@ -331,7 +341,7 @@ def align_strengthens_persistence_and_never_weakens_it(stage: Stage) -> None:
         direct(strong, "CONFIG SET timeout 999")
         wait_reported(primary, "differences", "timeout")
         away.start()
-        # This change arrives after all the changes that `align` has recorded.
+        # Changes arrive in order. Once the restarted member has this one, it also has all changes from `align`.
         change(primary, "CONFIG SET timeout 998")
         wait_until(lambda: setting_at(away, "timeout") == "998", what="the record")
         for node in (strong, away):
@@ -360,7 +370,8 @@ def scripts_are_known_at_every_node_after_a_failover(stage: Stage) -> None:
         hashes = {name: hashlib.sha1(text.encode()).hexdigest() for name, text in scripts.items()}
         for node in cluster.nodes:
             assert change(node, ["SCRIPT", "LOAD", scripts[node.id]]) == hashes[node.id].encode()
-        large = change(sidecar, ["SCRIPT", "LOAD", "return 1 --" + "-" * 100_000]).decode()  # too large to share
+        # This script is too large for azimuth to copy to the other members, but it must still run.
+        large = change(sidecar, ["SCRIPT", "LOAD", "return 1 --" + "-" * 100_000]).decode()
         assert ask(sidecar, f"EVALSHA {large} 0") == 1
 
         restart_redis(cluster, replicas[0])
@@ -381,7 +392,10 @@ def scripts_are_known_at_every_node_after_a_failover(stage: Stage) -> None:
 
 @only_azimuth
 def a_full_store_drops_the_scripts_that_were_least_recently_used(stage: Stage) -> None:
-    """The oldest script stays in use at a node that has never seen its text. Every other script runs twice or never."""
+    """The oldest script must be kept, because it stays in use, although only at a node that never saw its text.
+
+    The other scripts, which fill the store, run twice or never.
+    """
     with reused(stage) as (cluster, primary, replicas), contextlib.ExitStack() as stack:
         clients = [stack.enter_context(cluster.by_id("s1").client()) for _ in range(10)]
         in_use, idle = (change(primary, ["SCRIPT", "LOAD", f"return '{name}'"]) for name in ("in use", "idle"))
@@ -457,7 +471,8 @@ def a_member_whose_redis_is_too_old_for_a_rule(stage: Stage) -> None:
                 node.redis.program = os.path.join(server_folder("redis-8.0"), "redis-server")
                 node.redis.restart()
             node.start()
-        assert cluster.wait_whole() is old  # the others can load its copy
+        # The member with the oldest Redis is elected, because newer servers can load its snapshot in a full resync.
+        assert cluster.wait_whole() is old
         cluster.write(old, "salary", SALARY)
         switch_over(cluster, new)
         login = ["modern", "modern-password"]
@@ -475,7 +490,8 @@ def a_member_whose_redis_is_too_old_for_a_rule(stage: Stage) -> None:
         assert {"on", "~public:*"} <= set(users_at(old)["modern"])
         wait_alike(cluster)
 
-        # A primary does not hand on a closed user.
+        # The old Redis refuses this rule, so azimuth disables the user there. When that member becomes the primary, it
+        # must not copy its disabled version of the user to the others.
         change(old, "ACL SETUSER modern -hexpire")
         for node in (cluster.by_id("c1"), new):
             node.redis.kill()

@@ -28,13 +28,18 @@ NEAR = {b"ttl": 1, b"pttl": 3000}
 
 
 def same(command, ours, theirs, queue):
-    """Whether two different replies are still the same answer to the command."""
+    """Returns whether two replies to `command` are equivalent, given that they are not equal.
+
+    For EXEC, `queue` holds the commands of the transaction.
+    """
     name = command[0].lower()
     if name == b"exec":
         return same_exec(ours, theirs, queue)
     if type(ours) is not type(theirs):
         return False
-    if isinstance(ours, RespError):  # azimuth's own errors use the wording of Redis 7.0
+    # Azimuth words its own errors as Redis 7.0 does. With any other server version, errors may therefore differ for the
+    # commands in OWN_WORDS.
+    if isinstance(ours, RespError):
         return ours == theirs or (name in OWN_WORDS and harness.server_version()[1][:2] != (7, 0))
     if name in UNORDERED or (name == b"sort" and b"nosort" in command):
         return unordered(ours) == unordered(theirs)
@@ -46,7 +51,9 @@ def same(command, ours, theirs, queue):
         return isinstance(ours, int)
     if name == b"hello":
         return isinstance(ours, (list, dict)) and without_id(ours) == without_id(theirs)
-    if name == b"dump":  # a dump depends on hash table order and on delivery times
+    # The bytes of a dump depend on hash table order and on a stream's delivery times, so only the length and the type
+    # byte are compared.
+    if name == b"dump":
         return isinstance(ours, bytes) and len(ours) == len(theirs) and ours[:1] == theirs[:1]
     return False
 
@@ -73,7 +80,7 @@ def without_id(value):
 
 
 class Side:
-    """One end of a twin connection: sends packets, collects a number of replies."""
+    """A connection to one of the two servers that are compared. It sends raw bytes and buffers the raw replies."""
 
     def __init__(self, address):
         self.client = Client(address, timeout=60)
@@ -84,10 +91,14 @@ class Side:
         try:
             self.client.sock.sendall(packet)
         except ConnectionError:
-            self.closed = True  # collect() says how far it came
+            # The error is not raised, because collect() will show how many replies arrived before the close.
+            self.closed = True
 
     def collect(self, count, deadline):
-        """The bytes of exactly `count` replies and the position where each ends."""
+        """Reads until `buf` holds `count` replies, and returns the offset in `buf` at which each reply ends.
+
+        The list is shorter if the connection closes or `deadline`, a value of time.monotonic(), passes first.
+        """
         ends, pos = [], 0
         sock, buf = self.client.sock, self.buf
         sock.setblocking(False)
@@ -106,7 +117,8 @@ class Side:
                     return ends
                 try:
                     data = sock.recv(1 << 16)
-                except BlockingIOError:  # a TLS record that is incomplete, or has no payload
+                except BlockingIOError:
+                    # With TLS, a readable socket may yield no data, because a record is incomplete or has no payload.
                     continue
                 except ConnectionError:
                     data = b""

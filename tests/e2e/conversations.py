@@ -10,7 +10,7 @@ UNLOCK_SHA = hashlib.sha1(UNLOCK.encode()).hexdigest()
 RESERVE = "local job = redis.call('lpop', KEYS[1]) redis.call('zadd', KEYS[2], 90, job) return job"
 LIBRARY = "#!lua name=shop\nredis.register_function('visit', function(keys) return redis.call('incr', keys[1]) end)"
 
-# Behind azimuth, a cluster answers these as a single Redis does.
+# A Redis Cluster behind azimuth must answer these conversations as a single Redis does.
 ANSWERED = {
     "a library's handshake": "CLIENT SETNAME app; CLIENT GETNAME; SELECT 0; PING; ECHO hello; COMMAND GETKEYS GET a",
     "cache aside": "GET page:1; SET page:1 html EX 600; GET page:1; SET page:1 new NX; PERSIST page:1; DEL page:1",
@@ -54,8 +54,8 @@ ANSWERED = {
         BLPOP a b soon; BLPOP a b -1; SET a 1; BLPOP b a c 1; SCAN x; SCAN 0 COUNT 0; FLUSHALL NOW; XREAD STREAMS a''',
 }
 
-# These conversations need two slots atomically. Each has set-up commands, then commands that are refused unless their
-# keys share a hash tag.
+# These conversations use two keys in one atomic step, which a Redis Cluster allows only within one slot. Each value is
+# a pair: the set-up commands, and the commands that are refused unless their keys share a hash tag.
 NEED_A_TAG = {
     "publishing by rename": ("SET @draft 1", "RENAME @draft @live"),
     "claiming several names": ("PING", "MSETNX @user:ann 1 @mail:ann 1"),

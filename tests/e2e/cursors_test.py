@@ -34,7 +34,10 @@ def logged_in(client: Client, *login: str) -> Client:
 
 
 def mark_of(redis: RedisServer) -> int:
-    """Returns which of the 63 cursor tags this Redis process has outside a cluster (session/scan_cursor.h)."""
+    """Returns the mark, from 0 to 62, that azimuth adds to scan cursors to identify this Redis process.
+
+    This repeats the calculation of session/scan_cursor.h for a server that is not a member of a cluster.
+    """
     digest = 0xcbf29ce484222325
     for byte in info(redis, "server")["run_id"].encode():
         digest = (digest ^ byte) * 0x100000001b3 % 2**64
@@ -71,7 +74,7 @@ class Scans:
         return self
 
     def finish(self, clients: Sequence[Client], count: int = 100) -> int:
-        """Returns how many elements came more than once."""
+        """Runs the scans to their end, and checks that they missed no element. Returns the number of duplicates."""
         assert not self.go_on(clients, 200, count).cursors, f"no end: {self.cursors}"
         missed = {scan[0]: len(NAMES - set(found)) for scan, found in self.found.items()}
         assert not any(missed.values()), f"missed: {missed}"
@@ -86,7 +89,10 @@ def scan_across(event: Callable[[], object], clients: Callable[[], Sequence[Clie
 
 @only_azimuth
 def at_any_node_through_a_switchover_and_a_failover(stage: Stage) -> None:
-    """The user may not run INFO. Only a change of primary restarts a scan."""
+    """A scan may start over when the primary changes, but not when a sidecar restarts.
+
+    The clients log in as a user who may not run INFO, which would otherwise identify the Redis process.
+    """
     with Cluster(stage, sidecars=1, redis=NO_INFO) as cluster:
         sidecar = cluster.by_id("s1")
         fill(cluster.wait_whole().client())
@@ -118,7 +124,7 @@ def at_any_node_through_a_switchover_and_a_failover(stage: Stage) -> None:
 
 @only_azimuth
 def at_two_nodes_that_follow_a_failover(stage: Stage) -> None:
-    """One user may ask INFO, and the other may not."""
+    """The scans alternate between two clients. Only one of them may run INFO, which identifies the Redis process."""
     primary, replica = (stage.redis(*QUICK_SYNC, *NO_INFO) for _ in range(2))
     restart_without(mark_of(primary), replica)
     replicate(primary, replica)
@@ -139,7 +145,7 @@ def at_two_nodes_that_follow_a_failover(stage: Stage) -> None:
 
 @only_azimuth
 def after_a_restart_of_a_single_redis_for_which_azimuth_has_no_login(stage: Stage) -> None:
-    """In RESP3, and for a client that tracks keys. The last pages are too large to be read at once."""
+    """Also covers RESP3, a client with CLIENT TRACKING, and pages that are too large to arrive in one socket read."""
     redis = stage.redis("--requirepass", "secret")
     fronts = [stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"]) for _ in range(2)]
     clients = [logged_in(front.connect(), "secret") for front in fronts]
@@ -187,7 +193,7 @@ def when_a_shard_fails_over(stage: Stage) -> None:
 
 @only_azimuth
 def a_cursor_of_any_origin_leads_to_an_end(stage: Stage) -> None:
-    """The cursor is made up, or is passed between a plain command, a script and a transaction."""
+    """A scan must end even if its cursor is invented, or is passed between plain commands, scripts and transactions."""
     client = stage.azimuth(stage.redis()).connect()
     fill(client)
     for made_up in (2**29, 2**31 - 1, 3 * 2**43, 2**45 + 2**40, 11 * 2**43 - 1, 2**52 + 2**45, 2**53, 2**64 - 1):
@@ -219,7 +225,10 @@ def scan_at_two_nodes(stage: Stage, service: MockServer, bits: int = 31) -> None
 
 
 class WideCursors(MockServer):
-    """A service whose own cursors look like azimuth's. It sends the beginning of a page byte by byte."""
+    """A mock service whose scan cursors have high bits set, like the cursors that azimuth has marked.
+
+    It sends the first 30 bytes of each page one by one, so that the cursor arrives in pieces.
+    """
 
     HIGH = 2**45 + 2**40
 
@@ -250,7 +259,7 @@ def a_service_keeps_its_own_large_cursors(stage: Stage) -> None:
 
 
 class Proxies(MockServer):
-    """A service that shows another run_id on each connection."""
+    """A mock service whose INFO reports a different run_id on each connection, although all reach the same Redis."""
 
     def __init__(self, stage: Stage, target: RedisServer) -> None:
         self.target = target

@@ -1,4 +1,7 @@
-"""I14: a shard that stays dead costs only its own keys, and a primary that keeps refusing is not waited for anew."""
+"""Tests that a shard which stays dead affects only the commands for its own keys (invariant I14).
+
+Once a primary has been dead or refusing for the whole hold timeout, further commands for it must fail without waiting.
+"""
 # load: 40 s, 35 % of a core
 import json
 import subprocess
@@ -11,12 +14,12 @@ from redis_cluster import RedisCluster
 from resp import encode
 from sharded import Sharded, expect, expect_error
 
-HOLD_MS = 1500  # the tests wait until the hold time is over
+HOLD_MS = 1500  # A short cluster.hold_timeout_ms, because the tests wait for that timeout to expire.
 COUNT = "return redis.call('incr', KEYS[1])"
 
 
 def resent(site: Any) -> str:
-    """The count of commands that were held and tried again."""
+    """Returns the line of /metrics that counts the commands which azimuth has held and sent again."""
     return next(line for line in site.get("/metrics")[1].splitlines() if line.startswith("azimuth_commands_resent"))
 
 
@@ -46,7 +49,8 @@ def its_commands_fail_at_once_and_the_client_stays(stage: Any) -> None:
     expect(resent(site), before)
     wait_until(lambda: "shard_down" in [each["name"] for each in site.status().get("findings", [])], 60, "a finding")
     cursor = 0
-    while isinstance(page := client.cmd("SCAN", cursor), list):  # the shards in front of the dead one are walked
+    # SCAN must return pages from the live shards, and fail only when it reaches the dead one.
+    while isinstance(page := client.cmd("SCAN", cursor), list):
         cursor = page[0]
         assert cursor != b"0", "SCAN has ended without the dead shard"
     assert cursor != 0, page
@@ -54,8 +58,8 @@ def its_commands_fail_at_once_and_the_client_stays(stage: Any) -> None:
     watcher.send_raw(b"".join(map(encode, [["WATCH", lost], ["MULTI"], ["INCR", good], ["EXEC"]])))
     expect_error(watcher.read(), "CLUSTERDOWN azimuth")
     expect([watcher.read_to_end(), client.cmd("GET", good)], [b"", b"2"])
-    # These clients are disconnected. A job queue would exit on an error, and a client with replies off would never see
-    # one.
+    # Azimuth disconnects these clients instead of sending an error. A job queue's worker would exit if BLPOP failed,
+    # and a client with CLIENT REPLY OFF would never see the error.
     for commands in [["BLPOP", lost, 0]], [["BLPOP", lost, "empty", 0]], [["CLIENT", "REPLY", "OFF"], ["INCR", lost]]:
         other = site.connect()
         other.send_raw(b"".join(map(encode, commands)))

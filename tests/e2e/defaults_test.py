@@ -1,5 +1,9 @@
-"""What an unchanged application may rely on (I4): its pool reads its writes, and a message is not newer than the
-read behind it. Members are in regions of their own where the primary's announcements would hide a fault."""
+"""Tests the consistency that an application gets with the default settings (invariant I4).
+
+All connections to a node see each other's writes, and a read after a pub/sub message sees the writes that preceded the
+message. Some tests put each member in its own region. Within a region the primary announces its replication offset to
+the other nodes, which would keep reads fresh even if the tested mechanism were broken.
+"""
 # load: 25 s, 30 % of a core
 # checks: tsan --only i4_a_read_behind_a_message
 import contextlib
@@ -75,8 +79,10 @@ def a_read_does_not_wait_for_another_clients_write_under_way(stage: Stage) -> No
 @only_azimuth
 @needs((6, 2))
 def a_connection_that_is_never_idle_returns_to_its_replica(stage: Stage) -> None:
-    """A multiplexing library's connection is never idle. Here the primary is paused to keep the first read
-    outstanding."""
+    """Reads must return to the replica even while an earlier read of the connection is outstanding at the primary.
+
+    That is the normal state for a multiplexing client library. The test pauses the primary to produce it.
+    """
     with Cluster(stage, regions=True) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
@@ -130,15 +136,18 @@ def i4_a_read_behind_a_message_sees_what_was_written_before_it(stage: Stage) -> 
                             subscriber.read()
                             reason = route(reader, "GET", "k")[1]
                             held(reader.cmd("GET", "k") == value, f"an old value after {command}")
-                    # The message carried its replication offset, so the read need not ask the primary for the offset.
+                    # The message came with the primary's replication offset. The reason "write-in-flight" would mean
+                    # that the node still had to ask the primary for that offset.
                     harness.promptly(reason != "write-in-flight", reason)
 
 
 @only_azimuth
 @needs((6, 2))
 def i4_the_same_behind_an_invalidation(stage: Stage) -> None:
-    """The client that gets the invalidation has earlier received an ordinary message, whose replication offset is too
-    old."""
+    """A read after an invalidation must see the write that caused the invalidation.
+
+    The client first receives a pub/sub message. Azimuth must not reuse that message's older replication offset.
+    """
     with Cluster(stage, regions=True) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]

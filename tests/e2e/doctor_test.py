@@ -1,4 +1,4 @@
-"""`azimuth doctor` in front of one Redis and in a cluster; `azimuth status` names who is missing."""
+"""Tests `azimuth doctor` with a single Redis and in a cluster, and that `azimuth status` names missing nodes."""
 # load: 48 s, 15 % of a core
 import json
 import os
@@ -15,7 +15,9 @@ from harness import RedisServer, Stage, only_azimuth, wait_until
 from live import document
 
 Findings = list[dict[str, Any]]
-SYSTEM_SERVER = "/usr/bin/redis-server"  # a copy of another one may not find its libraries
+# One test runs a copy of the server's binary. It uses the system's server, because other builds may not find their
+# shared libraries once they are copied.
+SYSTEM_SERVER = "/usr/bin/redis-server"
 
 
 class UnprivilegedRedis(RedisServer):
@@ -191,7 +193,8 @@ def files_are_seen_as_by_the_user_of_the_service_and_its_failure_is_named(stage:
         def run(*words: str, state: str = "activating") -> tuple[int, str]:
             return said_by(stage, *words, AZIMUTH_CONFIG=str(file), PATH=f"{home}:{os.environ['PATH']}", STATE=state)
 
-        # `file` is denied twice, first by its folder's permissions and then by its own.
+        # Each round fixes one permission problem by following doctor's advice. `file` is listed twice, because first
+        # its folder is inaccessible, and then the file itself.
         for denied in (file, file, password, home / "data"):
             code, said = run("check")
             assert code == 2 and "runs as nobody" in said and str(denied) in said, said
@@ -207,7 +210,9 @@ def files_are_seen_as_by_the_user_of_the_service_and_its_failure_is_named(stage:
         (home / "shared").mkdir(0o755)
         file.symlink_to(file.rename(home / "shared/target.toml"))
         os.chown(password, 0, 0)
-        assert f"sudo chown nobody {password}" in run("doctor")[1]  # beside the link, not beside its target
+        # The settings file is now a symlink. The password file lies beside the link, not beside the link's target, and
+        # doctor must still advise a chown for it.
+        assert f"sudo chown nobody {password}" in run("doctor")[1]
 
 
 @only_azimuth
@@ -254,7 +259,8 @@ def a_failed_snapshot_is_a_problem_only_while_redis_refuses_writes(stage: Stage)
         at_redis(redis, "CONFIG", "SET", "save", "3600 1")
         blocker = pathlib.Path(*(at_redis(redis, "CONFIG", "GET", name)[1].decode() for name in ("dir", "dbfilename")))
         blocker.unlink(missing_ok=True)
-        blocker.mkdir()  # Redis cannot rename a snapshot onto a folder
+        # A folder in place of the RDB file makes every save fail, because Redis cannot rename its snapshot onto it.
+        blocker.mkdir()
         at_redis(redis, "BGSAVE", "SCHEDULE")
         for name, value in (("stop-writes-on-bgsave-error", "no"), ("save", "")):
             at_redis(redis, "CONFIG", "SET", "stop-writes-on-bgsave-error", "yes")
@@ -318,7 +324,10 @@ def a_starting_node_advises_waiting_and_then_names_the_remedy(stage: Stage) -> N
             return said_by(stage, "status", "--config", node.file)[1]
 
         def first_status() -> str:
-            """Restarts the node. Returns nothing if a loaded machine has missed its first seconds."""
+            """Restarts the node, and returns the output of `azimuth status` from its first three seconds.
+
+            Returns an empty string if the machine was too slow for that, so that the caller tries again.
+            """
             node.kill()
             node.start()
             said = status()

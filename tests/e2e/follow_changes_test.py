@@ -102,7 +102,10 @@ def a_replica_that_acknowledges_nothing_delays_no_quorum(stage: Stage) -> None:
 
 @only_azimuth
 def a_write_that_a_demoted_primary_refuses_counts_as_lost(stage: Stage) -> None:
-    """The endpoint hides the role, so the moment before azimuth notices the demotion lasts for the whole test."""
+    """Covers the moment in which the primary has become a replica, but azimuth has not noticed yet.
+
+    The endpoint removes the role from INFO, so that this moment lasts for the whole test.
+    """
     server, nobody = stage.redis(), stage.redis(start=False)
     assert ask(server, "REPLICAOF", nobody.host, nobody.port) == "OK"
     endpoint = ServiceEndpoint(stage, server, (b"role", b"master_", b"second_repl"))

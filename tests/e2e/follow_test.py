@@ -1,4 +1,7 @@
-"""Following a group whose failover belongs to Sentinel or a managed service. Under load: faults/sentinel_test.py."""
+"""Tests the mode "follow", in which Sentinel or a managed service does the failover instead of azimuth.
+
+faults/sentinel_test.py tests the same mode under load.
+"""
 # load: 30 s, 25 % of a core
 # checks: dev
 # checks: tsan --only clients_keep_their_state sessions_and_tokens a_managed_service an_address_moves
@@ -19,8 +22,10 @@ LOST = "TRYAGAIN azimuth: something"
 
 
 def write(client, key, value):
-    """Sets the key, and waits until azimuth knows the write's replication offset, which arrives just after the
-    reply."""
+    """Sets the key, and returns the session's token.
+
+    Azimuth learns a write's replication offset just after the reply. Asking for the token waits for that offset.
+    """
     assert client.cmd("SET", key, value) == "OK"
     return client.cmd("AZIMUTH", "TOKEN")
 
@@ -120,7 +125,8 @@ def writes_wait_for_an_announced_failover_but_not_for_ever(stage):
     write(client, "k", "after")
     wait_in_sync(a, b)
     promote(b)
-    node.wait_primary(b)  # the Sentinel still names a
+    # Azimuth must follow the promoted server, although the Sentinel still names `a` as the primary.
+    node.wait_primary(b)
 
 
 @only_azimuth
@@ -171,7 +177,8 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
         each.send("GET", "k")
         assert each.read_to_end() == b""
 
-    newcomer = Follower(stage, [b]).session(errors=True)  # its epochs are not the first node's
+    # A new node numbers its epochs differently from the first node, but must still understand that node's tokens.
+    newcomer = Follower(stage, [b]).session(errors=True)
     assert newcomer.pipeline(["AZIMUTH", "TOKEN", kept], ["GET", "k"]) == ["OK", b"kept"]
     assert newcomer.cmd("AZIMUTH", "TOKEN", lost) == "OK"
     assert str(newcomer.cmd("GET", "k")).startswith(LOST)
@@ -182,7 +189,8 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
 @only_azimuth
 def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
     a, b = group(stage, 2)
-    node = Follower(stage, [a, b], hold_ms=120_000)  # the requests wait until the test promotes a replica
+    # The long hold timeout keeps the requests waiting until the test promotes a replica.
+    node = Follower(stage, [a, b], hold_ms=120_000)
     pinned, popper, streamer, later, subscriber, spared, waiter = (node.session(errors=True) for _ in range(7))
     assert ask(a, "RPUSH", "jobs", "job") == 1
     write(spared, "k", "kept")
@@ -192,7 +200,8 @@ def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
         write(each, "k", "lost")
     a.kill()
     node.wait_not_ready("there is no primary")
-    transaction = [["MULTI"], ["SET", "k", "later"], ["SELECT", 1], ["EXEC"]]  # SELECT binds it to its connection
+    # The SELECT ties this transaction to one connection to Redis.
+    transaction = [["MULTI"], ["SET", "k", "later"], ["SELECT", 1], ["EXEC"]]
     pinned.send_raw(b"".join(map(encode, transaction)))
     popper.send("BLPOP", "jobs", 1)
     streamer.send_raw(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$40000000\r\nxxxx")
@@ -203,7 +212,9 @@ def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
     for told in (pinned.read_n(4)[3], popper.read(), streamer.read(), later.cmd("WAIT", 0, 0)):
         assert str(told).startswith(LOST), told
     assert spared.read_n(4) == ["OK", "QUEUED", [1], 0] and waiter.read() == 0
-    assert info(b, "commandstats")["cmdstat_spublish"].startswith("calls=2,")  # so that WAIT covers earlier writes
+    # Azimuth sends an SPUBLISH before each of the two WAITs that ran. SPUBLISH is replicated, which makes the WAIT
+    # cover writes that were made earlier on other connections.
+    assert info(b, "commandstats")["cmdstat_spublish"].startswith("calls=2,")
     subscriber.send_raw(b"".join(map(encode, [*transaction[:2], ["SUBSCRIBE", "news"], ["EXEC"], ["QUIT"]])))
     subscriber.read_to_end()
     assert ask(b, "GET", "k") == b"kept" and ask(b, "LLEN", "jobs") == 1
@@ -215,7 +226,8 @@ def i4_nothing_runs_behind_a_lost_write_and_a_refused_multi(stage):
     node = Follower(stage, [a, b], hold_ms=120_000)
     waits, later, large, singly = (node.session(errors=True) for _ in range(4))
     cut_off(stage, b)
-    assert large.pipeline(["MULTI"], ["SET", "k", "v" * 5000]) == ["OK", "QUEUED"]  # too large to be sent again
+    # This SET is too large for azimuth to keep a copy, so the transaction cannot be resent to the next primary.
+    assert large.pipeline(["MULTI"], ["SET", "k", "v" * 5000]) == ["OK", "QUEUED"]
     for server in (a, b):
         assert ask(server, "ACL", "SETUSER", "default", "-multi") == "OK"
     for each in (waits, later):
@@ -237,7 +249,10 @@ def i4_nothing_runs_behind_a_lost_write_and_a_refused_multi(stage):
 
 @only_azimuth
 def i7_a_wait_that_tells_of_a_lost_write_leaves_the_next_blocking_command_alone(stage):
-    """From Redis 7.2 on, azimuth counts the replicas itself for a user who may not publish."""
+    """The user may not publish, so azimuth cannot send its usual SPUBLISH in front of the WAIT.
+
+    With Redis 7.2 and later, azimuth then counts the replicas itself. This test covers that path.
+    """
     a, b = group(stage, 2, *"--user app on >secret ~* +@all -@pubsub".split())
     node = Follower(stage, [a, b])
     client = node.session("app", "secret", errors=True)
@@ -268,7 +283,9 @@ def i4_a_refused_transaction_is_not_repeated_behind_a_lost_write(stage):
     client.send_raw(b"".join(map(encode, [["MULTI"], ["SET", "k", "later"], ["EXEC"], ["QUIT"]])))
     wait_until(lambda: info(a, "commandstats").get("cmdstat_exec"), what="the refusal")
     promote(b)
-    client.read_to_end()  # the notice, unless an attempt was under way when the primary moved
+    # The replies are not checked. They normally report the lost write, but not if azimuth was just retrying the
+    # transaction when the primary changed.
+    client.read_to_end()
     assert ask(b, "GET", "k") == b"kept"
 
 
@@ -291,7 +308,8 @@ def a_reader_is_told_when_its_replica_was_ahead_of_the_promoted_one(stage):
 @only_azimuth
 def a_first_replica_loses_nothing_and_a_restart_everything(stage):
     a, b = stage.redis(*QUICK_SYNC), stage.redis()
-    node = Follower(stage, [a], follow="poll_interval_ms = 500")  # the workers are back before the poll
+    # Poll rarely, so that after Redis's restart the worker threads reconnect before a poll has noticed the restart.
+    node = Follower(stage, [a], follow="poll_interval_ms = 500")
     client = node.session(errors=True)
     write(client, "k", "v")
     replicate(a, b)
@@ -327,7 +345,7 @@ def a_replica_that_restarts_from_its_snapshot_as_a_primary_is_not_followed(stage
 def i4_only_the_own_zone_is_read_and_never_behind_the_session(stage):
     a, b, c = group(stage)
     node = Follower(stage, [a, b, c], near=[b])
-    clients = [node.client(), node.client(resp=3)]  # one session, as by default
+    clients = [node.client(), node.client(resp=3)]  # With the default settings, these two clients share one session.
     for each in clients:
         reads_at(each, b)
     elsewhere = Follower(stage, [a, b], near=[b]).session()
@@ -365,7 +383,8 @@ def valkey_names_its_zone_itself(stage):
 @only_azimuth
 def quorum_and_strong_wait_for_every_replica(stage):
     a, b, c = group(stage)
-    with a.connect() as direct:  # a replica counts from its first acknowledgement
+    # Azimuth counts a replica only after its first acknowledgement, so wait until both replicas have sent one.
+    with a.connect() as direct:
         assert direct.pipeline(["SET", "k", "0"], ["WAIT", 2, 0]) == ["OK", 2]
     node = Follower(stage, [a, b, c])
     writer, reader, plain = node.session(), node.session(), node.session()
@@ -381,7 +400,8 @@ def quorum_and_strong_wait_for_every_replica(stage):
     c.thaw()
     assert writer.read() == 0 and reader.read() == b"2"
 
-    alone = Follower(stage, [stage.redis()], hold_ms=1000)  # the test waits for the hold time to expire
+    # The hold timeout is short, because the test waits for it to expire.
+    alone = Follower(stage, [stage.redis()], hold_ms=1000)
     alone.wait_ready()
     assert alone.session().pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["SET", "k", "v"])[1].startswith("UNCERTAIN")
 
@@ -399,7 +419,8 @@ def a_script_that_hangs_can_be_killed(stage):
 @only_azimuth
 def a_managed_service_is_followed_by_info_alone(stage):
     for also in ([], ["role", "wait", "client"] + ["reset"] * harness.server_has((6, 2))):
-        # PSYNC is refused by ACL, since the service's own replicas need it.
+        # The service hides commands by renaming them. PSYNC is denied by ACL instead, because the service's own
+        # replicas still need it.
         options = "--user own on >own ~* +@all --masteruser own --masterauth own".split()
         options += "--user default on nopass ~* +@all -psync -sync --rename-command replicaof operate".split()
         for name in ["config", "slaveof", "debug", *also]:
@@ -453,7 +474,9 @@ def an_address_moves_while_its_connections_stay_with_the_old_primary(stage):
     a, b = group(stage, 2)
     service = ServiceEndpoint(stage, a)
     node = Follower(stage, [service])
-    client = node.session(errors=True)  # what it still reads at the old primary may count as lost
+    # Ask for errors instead of disconnects. The client keeps reading at the old primary for a moment, and azimuth may
+    # later report the data of those reads as lost.
+    client = node.session(errors=True)
     write(client, "k", "v")
     wait_in_sync(a, b)
     promote(b)
@@ -467,7 +490,8 @@ def an_address_moves_while_its_connections_stay_with_the_old_primary(stage):
 def a_connection_that_finds_itself_at_a_replica_is_replaced(stage):
     a, b = group(stage, 2, "--rename-command", "reset", "") if harness.server_has((6, 2)) else group(stage, 2)
     service = ServiceEndpoint(stage, a)
-    # With a login and without RESET, new connections are not checked.
+    # If azimuth has a login of its own and the server lacks RESET, azimuth does not check the server's role on new
+    # connections. That lets this test lead a connection to the replica.
     node = Follower(stage, [service], redis='username = "default"\npassword = "any"')
     node.wait_primary(service)
     with a.connect() as direct:
@@ -477,7 +501,8 @@ def a_connection_that_finds_itself_at_a_replica_is_replaced(stage):
         direct.cmd("SET", "k", "fresh")
     service.target = b
     client = node.session()
-    assert client.pipeline(["SELECT", 1], ["GET", "k"]) == ["OK", b"stale"]  # another database, so a new connection
+    # Selecting another database makes azimuth open a new connection, which now leads to the replica.
+    assert client.pipeline(["SELECT", 1], ["GET", "k"]) == ["OK", b"stale"]
     service.target = a
     wait_until(lambda: client.cmd("GET", "k") == b"fresh", 30, "a read at the primary")
 
@@ -485,7 +510,7 @@ def a_connection_that_finds_itself_at_a_replica_is_replaced(stage):
 @only_azimuth
 def two_primaries_and_none_are_named(stage):
     a, b = stage.redis(*QUICK_SYNC), stage.redis()
-    node = Follower(stage, [a, b], hold_ms=200)  # the test waits for the hold time to expire
+    node = Follower(stage, [a, b], hold_ms=200)  # The hold timeout is short, because the test waits for it to expire.
     node.wait_not_ready(f"{a.endpoint} says that it is a primary; {b.endpoint} says that it is a primary")
     client = node.client()
     client.send("SET", "k", "v")
@@ -528,7 +553,7 @@ def a_read_that_stalls_its_server_is_repeated_once(stage: harness.Stage):
         def before(self, request: list[bytes], previous: list[bytes]):
             if request[0] == b"KEYS":
                 self.stalls += 1
-                time.sleep(0.5)  # this delay is the injected fault
+                time.sleep(0.5)  # The sleep simulates a server that hangs on this command.
                 raise ConnectionResetError
 
     endpoint = Stalling(stage, stage.redis())

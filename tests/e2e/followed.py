@@ -1,4 +1,7 @@
-"""Groups whose failover is not azimuth's: replicated servers, real and mock Sentinels, and a node that follows."""
+"""Fixtures for the mode "follow", in which Sentinel or a managed service does the failover instead of azimuth.
+
+They provide replicated servers, real and mock Sentinels, and an azimuth node that follows those servers.
+"""
 import contextlib
 import json
 import os
@@ -14,7 +17,7 @@ QUICK_SYNC = ("--repl-diskless-sync", "no")
 
 
 def ask(server, *command):
-    """One command on a new connection, logged in if the server's options have a password."""
+    """Sends one command on a new connection, and returns the reply. Logs in first if the server has --requirepass."""
     with server.connect() as client:
         if "--requirepass" in server.options:
             client.cmd("AUTH", server.options[server.options.index("--requirepass") + 1])
@@ -46,7 +49,7 @@ def replicate(primary, *replicas, command="REPLICAOF"):
 
 
 def group(stage, count=3, *options, command="REPLICAOF"):
-    """A primary and its replicas."""
+    """Starts `count` servers, and returns them once they are in sync. The first is the primary of the others."""
     servers = [stage.redis(*QUICK_SYNC, *options) for _ in range(count)]
     replicate(*servers, command=command)
     return servers
@@ -81,7 +84,7 @@ class Sentinel(RedisServer):
 
 
 class MockServer:
-    """Serves each connection on a thread, by `serve(sock)`."""
+    """The base of mock TCP servers. It calls the subclass's `serve(sock)` on a new thread for each connection."""
 
     host = "127.0.0.1"
 
@@ -136,15 +139,21 @@ class MockSentinel(MockServer):
 
 
 class ServiceEndpoint(MockServer):
-    """One address whose new connections lead to `target`. INFO lacks the lines that begin with any of `hidden`.
-    Requests that begin with the words `unknown`, in lower case, are refused."""
+    """Simulates the endpoint of a managed service: a fixed address that relays each new connection to `target`.
+
+    It removes the lines of INFO that begin with any of the prefixes in `hidden`. It refuses the requests that begin
+    with `unknown`, a lower-case prefix such as b"info replication".
+    """
 
     def __init__(self, stage, target, hidden=(), unknown=None):
         self.target, self.hidden, self.unknown = target, hidden, unknown
         super().__init__(stage)
 
     def before(self, request, previous):
-        """A subclass may delay a request here. `previous` came before it on the same connection."""
+        """Is called before each request is relayed, so that a subclass can delay the request.
+
+        `previous` is the preceding request on the same connection.
+        """
 
     def serve(self, sock):
         with self.target.connect() as server:
@@ -182,7 +191,7 @@ class Follower(Node):
                        f'[admin]\naddress = "127.0.0.1:0"\n{text}')
 
     def kill(self):
-        """What the stage calls at the end of a test."""
+        """Cleans up. harness.Stage calls kill() at the end of a test on every object that is registered with it."""
         self.stop()
 
     def wait_primary(self, server):
@@ -190,8 +199,10 @@ class Follower(Node):
         self.wait_ready()
 
     def session(self, *login, errors=False, **options):
-        """Returns a client with its own session. With `errors`, a loss gives the client an error instead of a
-        disconnect."""
+        """Returns a client that shares its session with no other connection.
+
+        With `errors`, azimuth reports a lost reply or write with an error, instead of disconnecting the client.
+        """
         client = self.client(**options)
         assert not login or client.cmd("AUTH", *login) == "OK"
         assert not errors or client.cmd("AZIMUTH", "ERRORS", "on") == "OK"

@@ -101,7 +101,8 @@ def i9_a_sentinel_login_opens_nothing_of_redis(stage: Stage) -> None:
     with node.client() as client:
         assert master_by(client).startswith("NOAUTH")
         assert client.cmd("AUTH", "own").startswith("WRONGPASS")
-    for _ in range(3):  # a later connection must not inherit the login with the slot
+    # Connect several times. A new client may reuse the memory slot of the previous one, and must not inherit its login.
+    for _ in range(3):
         with Client(("127.0.0.1", port)) as client:
             for command in (["SENTINEL", "MASTERS"], ["INFO"], ["ROLE"], ["HELLO", 3], ["PSUBSCRIBE", "*"], ["X"]):
                 assert client.cmd(*command).startswith("NOAUTH"), command
@@ -242,7 +243,8 @@ def dns_and_sentinel_follow_nodes_that_die_and_return(stage: Stage) -> None:
                            what=f"{asked.id} names {near.id} in its subnet")
             far = [{master_for(f"127.9.0.{host}", port) for port in sentinel.values()} for host in range(1, 30)]
             harness.in_time(all(len(named) == 1 for named in far) and len(set.union(*far)) == 3, f"agreement: {far}")
-            with client_at("127.1.0.99", sentinel[b]) as client:  # as node-redis asks
+            # node-redis sends these three queries in one pipeline.
+            with client_at("127.1.0.99", sentinel[b]) as client:
                 told = client.pipeline(*(["SENTINEL", word, "orders"] for word in ("SENTINELS", "MASTER", "REPLICAS")))
                 assert told[1][3] == told[2][0][3] == ip[b].encode() and master_by(client) == f"{ip[a]}:6380", told
 
@@ -254,7 +256,8 @@ def dns_and_sentinel_follow_nodes_that_die_and_return(stage: Stage) -> None:
             wait_listed(b, c)
             assert sorted(records(dns[b], f"z-a1.zone.{NAME}")) == [ip[b], ip[c]]
 
-            b.kill()  # c is now in a minority, and sends everybody elsewhere
+            # This leaves `c` without a majority. It must answer with errors, so that clients ask another node.
+            b.kill()
             wait_until(lambda: subscriber.read()[2] == b"+sdown", 60, "+sdown")
             wait_until(lambda: "SERVFAIL" in dig(dns[c], NAME), 60, "SERVFAIL")
             wait_until(lambda: master_for("127.3.0.99", sentinel[c]).startswith("IDONTKNOW"), 60, "IDONTKNOW")
@@ -266,7 +269,10 @@ def dns_and_sentinel_follow_nodes_that_die_and_return(stage: Stage) -> None:
 
 @harness.only_azimuth
 def haproxy_leaves_out_a_node_that_is_not_ready(stage: Stage) -> None:
-    """With the configuration of the manual. The node still accepts connections, so only /readyz can tell."""
+    """HAProxy runs with the configuration from the manual.
+
+    A node whose Redis is dead still accepts connections, so only the health check on /readyz can detect the fault.
+    """
     redises = [stage.redis() for _ in range(2)]
     nodes = [Node(stage, redis) for redis in redises]
     port = free_port()

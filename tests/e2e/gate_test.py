@@ -88,12 +88,15 @@ def a_transaction_that_subscribes_is_followed_only_by_what_needs_no_check(stage:
                 client.send(*command.split())
                 assert client.read_to_end() == b"", command
         assert user_everywhere(cluster.members(), "stayer")
-        for protocol in (2, 3):  # this one changes no subscription
+        # A transaction with only UNSUBSCRIBE changes no subscription, so later commands must work as usual.
+        for protocol in (2, 3):
             with replicas[0].client() as client:
                 client.cmd("HELLO", protocol)
                 client.sock.sendall(b"MULTI\r\nUNSUBSCRIBE\r\nEXEC\r\nCLIENT SETNAME on\r\nCLIENT GETNAME\r\nQUIT\r\n")
                 assert client.read_to_end().endswith(b":0\r\n+OK\r\n$2\r\non\r\n+OK\r\n")
-        with replicas[0].client() as client:  # its reply could not wait for a quorum (I3)
+        # With quorum durability, a transaction that subscribes is refused, because azimuth could not hold its reply
+        # back until the replicas have the write (invariant I3).
+        with replicas[0].client() as client:
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
             assert refused(client.pipeline(*transaction)[3], "EXECABORT")
 
@@ -133,7 +136,8 @@ def config_get_tells_nothing_of_azimuths_login(stage: Stage) -> None:
                 everything = settings_in(client.cmd("CONFIG", "GET", "*"))
                 whole = settings_in(direct(primary, "CONFIG GET *"))
                 assert everything.keys() == whole.keys() and everything[b"dir"] == whole[b"dir"]
-                if server_has((7, 0)):  # before, one CONFIG GET cannot name several settings
+                # Inside a transaction this needs a CONFIG GET with several arguments, which Redis has only since 7.0.
+                if server_has((7, 0)):
                     queued = settings_in(client.pipeline(["MULTI"], ["CONFIG", "GET", "*"], ["EXEC"])[2][0])
                     assert {name for name in whole if not name.endswith((b"auth", b"user"))} <= queued.keys()
 

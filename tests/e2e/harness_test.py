@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The runner itself: what gets a second try, what does not, and what the summary of a run says."""
+"""Tests the test runner: which failures it retries, which it does not, and what the summary of a run says."""
 import os
 import pathlib
 import signal
@@ -38,8 +38,11 @@ harness.run("")
 
 
 def outcome(first_try: str, *options: str) -> tuple[int, str]:
-    """Returns the exit code and output of a program whose only test runs the code `first_try` at first, and passes on a
-    second try."""
+    """Runs PROGRAM, and returns its exit code and output.
+
+    The program's only test executes the Python code `first_try`. If the runner retries the test, it passes, unless that
+    code has put an exception into `afterwards`.
+    """
     done = subprocess.run([sys.executable, "-c", PROGRAM, "--azimuth", "direct", *options], input=first_try, text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=pathlib.Path(__file__).parent)
     return done.returncode, done.stdout
@@ -96,7 +99,8 @@ def the_watcher_measures_a_wait_for_a_core_and_not_a_frozen_process(stage: Stage
     rivals = [harness.spawn(["sh", "-c", "while :; do :; done"], None) for _ in range(3)]
 
     def lost_s() -> float:
-        time.sleep(4 * TICK_S)  # this delay is the injected fault
+        # Let the busy processes compete for the core during several of the watcher's sampling intervals.
+        time.sleep(4 * TICK_S)
         return sum(tick.seconds for tick in watcher.take() if tick.what == f"sh {rivals[0].pid} waited for a core")
 
     try:
@@ -113,10 +117,10 @@ def the_watcher_measures_a_wait_for_a_core_and_not_a_frozen_process(stage: Stage
 
 @test
 def the_watcher_measures_its_own_standstill(stage: Stage) -> None:
-    """A machine that is paused looks like this."""
+    """Freezing the watcher simulates a pause of the whole machine, which must count as a stall."""
     watcher = stalls.Watcher()
     harness.freeze(watcher.process)
-    time.sleep(0.5)  # this delay is the injected fault
+    time.sleep(0.5)  # The watcher stays frozen for this long, and must report that time as a stall.
     watcher.process.send_signal(signal.SIGCONT)
     ticks = [tick for tick in watcher.take() if "watcher" in tick.what]
     assert evidence_for(TimeoutError(), ticks), ticks

@@ -15,10 +15,15 @@ def refused(reply: Any, *prefixes: str) -> bool:
 
 
 def within_hold(client: Client, *commands: Sequence[Any], hold_ms: int = HOLD_MS) -> list[Any]:
-    """Sends the commands in one packet and returns the replies. Raises Late if azimuth gives up after the whole hold
-    time."""
+    """Sends the commands in one packet and returns the replies.
+
+    Azimuth holds commands for up to `hold_ms` while no primary is available. If it gives up after that long, with an
+    error or a disconnect, this function raises Late.
+    """
     began = time.monotonic()
-    limit = began + 0.9 * hold_ms / 1000  # the outage may have begun a moment earlier
+    # Azimuth may give up slightly less than `hold_ms` from now, because the outage may have begun before this call.
+    # Hence the margin of a tenth.
+    limit = began + 0.9 * hold_ms / 1000
     try:
         replies: list[Any] = client.pipeline(*commands)
     except (Closed, ConnectionError):
@@ -30,7 +35,10 @@ def within_hold(client: Client, *commands: Sequence[Any], hold_ms: int = HOLD_MS
 
 
 def wait_reply(ask: Callable[[], Any], wanted: Any, passing: Sequence[str] = GIVEN_UP, seconds: float = 20) -> None:
-    """Asks until the reply is `wanted`. Any other reply fails at once, except the errors in `passing`."""
+    """Calls `ask` until it returns `wanted`.
+
+    Errors that begin with a prefix in `passing` count as temporary. Any other reply fails the test at once.
+    """
     def answered() -> bool:
         reply = ask()
         assert reply == wanted or refused(reply, *passing), f"{reply!r:.400} instead of {wanted!r:.400}"

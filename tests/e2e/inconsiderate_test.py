@@ -112,7 +112,7 @@ def who_sends_for_ever_and_never_reads(stage):
 
 @only_azimuth
 def a_pipeline_may_use_the_memory_of_all_workers_and_no_more(stage):
-    """Each of the eight workers has a share of 16 MiB."""
+    """The limit of 128 MiB gives each of the eight workers a share of 16 MiB. One pipeline here needs about 85 MB."""
     front = stage.azimuth(stage.redis(), workers=8, settings=[f"limits.buffered_bytes_max={128 * MIB}"])
     value, cut = b"v" * 50_000, []
     with front.connect(timeout=60) as client:
@@ -129,7 +129,8 @@ def unread_bytes(port, remote=False):
     """Returns the unread byte count of each connected or connecting socket with this local (or `remote`) port."""
     with open("/proc/net/tcp") as table:
         rows = [row.split() for row in table.readlines()[1:]]
-    found = {(row[1], row[2]): int(row[4].split(":")[1], 16) for row in rows  # a row may be listed twice
+    # The dict removes duplicates, because /proc/net/tcp may list a socket twice.
+    found = {(row[1], row[2]): int(row[4].split(":")[1], 16) for row in rows
              if row[3] in ("01", "02") and row[1 + remote].endswith(f":{port:04X}")}
     return list(found.values())
 
@@ -165,7 +166,8 @@ def two_thousand_block_in_one_moment(stage):
 def two_thousand_block_in_one_moment_at_a_shard(stage):
     cluster = RedisCluster.of(stage, "--tcp-backlog", "511", shards=1)
     redis, count = cluster.primaries[0], 600 if stage.slow else 2000
-    # Attempts to connect to the frozen Redis must stand until check_dialed has counted them.
+    # The long timeout keeps azimuth's attempts to connect to the frozen Redis open until check_dialed()
+    # has counted them.
     front = stage.azimuth(cluster, settings=["redis.connect_timeout_ms=60000"])
 
     def check_dialed():

@@ -21,7 +21,7 @@ PR_CAPBSET_DROP, CAP_IPC_LOCK = 24, 14
 
 
 def kernel_features() -> int:
-    """The IORING_FEAT bits of a ring with deferred task work, or 0 if this process can have none."""
+    """Returns the kernel's IORING_FEAT_* bits, or 0 if this process cannot create an io_uring with DEFER_TASKRUN."""
     params = ctypes.create_string_buffer(struct.pack("III", 0, 0, 3 << 12), 120)
     fd = harness.LIBC.syscall(seccomp.IO_URING_SETUP, 1, params)
     if fd < 0:
@@ -31,7 +31,8 @@ def kernel_features() -> int:
 
 
 def lock_no_memory() -> None:
-    harness.LIBC.prctl(PR_CAPBSET_DROP, CAP_IPC_LOCK, 0, 0, 0)  # with CAP_IPC_LOCK, root has no limit
+    # Drop CAP_IPC_LOCK, which would exempt root from the limit on locked memory.
+    harness.LIBC.prctl(PR_CAPBSET_DROP, CAP_IPC_LOCK, 0, 0, 0)
     resource.setrlimit(resource.RLIMIT_MEMLOCK, (0, 0))
 
 
@@ -58,7 +59,11 @@ def started(stage: Stage, io: str, confine: Callable[[], None]) -> Iterator[tupl
 
 
 def io_in_use(stage: Stage, io: str, confine: Callable[[], None] = lambda: None) -> str:
-    """Also checks that the node serves, that its descriptors agree, and that it logs nothing about io_uring."""
+    """Starts a node with `node.io` set to `io`, and returns the backend that it reports: "io_uring" or "epoll".
+
+    Also checks that the node serves clients, that its open file descriptors match the reported backend, and that it
+    logs nothing about io_uring. `confine` runs in the child process before azimuth starts.
+    """
     with started(stage, io, confine) as (node, port, admin):
         assert node.stdout is not None and node.stdout.readline().startswith("azimuth ready"), node.wait(60)
         with Client(("127.0.0.1", port)) as client:
@@ -87,7 +92,8 @@ def the_setting_decides(stage: Stage) -> None:
 @only_azimuth
 def without_a_ring_it_falls_back_in_silence(stage: Stage) -> None:
     assert io_in_use(stage, "auto", seccomp.forbid_io_uring) == "epoll"
-    io_in_use(stage, "auto", lock_no_memory)  # not every kernel counts a ring as locked memory
+    # Either backend is fine here, because only some kernels count an io_uring as locked memory.
+    io_in_use(stage, "auto", lock_no_memory)
 
 
 @only_azimuth
@@ -97,7 +103,9 @@ def epoll_is_safe_under_a_filter_that_kills(stage: Stage) -> None:
     assert io_in_use(stage, "epoll", kill_for_io_uring) == "epoll"
     with started(stage, "epoll", kill_for_io_uring) as (node, _, admin):
         assert node.stdout is not None and node.stdout.readline().startswith("azimuth ready")
-        file = os.path.join(harness.directory(), "confined.rdb")  # a backup has loops of its own, on both sides
+        # A backup creates further event loops, in the node and in the `azimuth backup` process. Those must not try
+        # io_uring either.
+        file = os.path.join(harness.directory(), "confined.rdb")
         subprocess.run([stage.binary, "backup", file, "--addr", f"127.0.0.1:{admin}"], capture_output=True, timeout=60,
                        preexec_fn=kill_for_io_uring, check=True)
 

@@ -18,7 +18,11 @@ from resp import Closed, RespError
 
 @only_azimuth
 def a_transaction_finds_its_script_after_a_restart(stage):
-    """Libraries send EVAL once, and from then on EVALSHA: also inside MULTI, where NOSCRIPT comes too late."""
+    """Libraries send a script with EVAL once, and from then on use EVALSHA, even inside MULTI.
+
+    There they cannot recover from NOSCRIPT, since the rest of the transaction has run. So azimuth must
+    load the script again.
+    """
     redis = stage.redis()
     front = stage.azimuth(redis, workers=2)
     body = "return redis.call('INCR', KEYS[1])"
@@ -57,8 +61,11 @@ def a_transaction_finds_its_script_at_the_next_primary(stage):
 @only_azimuth
 @needs(redis=(7, 0))
 def a_script_is_killed_from_any_database(stage):
-    """A client that waited for the script has lost its connection to Redis by then, and a busy Redis refuses SELECT on
-    a new one."""
+    """SCRIPT KILL must work for a client that has selected a database other than 0.
+
+    While the client waits behind the script, it loses its connection to Redis. A new connection would normally begin
+    with SELECT, which a busy Redis refuses.
+    """
     front = stage.azimuth(stage.redis("--busy-reply-threshold", "1500"))
     with front.connect() as stuck, front.connect() as client:
         assert client.cmd("SELECT", "1") == "OK"
@@ -72,7 +79,10 @@ def a_script_is_killed_from_any_database(stage):
 @only_azimuth
 @needs(redis=(6, 2))
 def whoever_selects_back_and_forth_is_not_asked_for_each_time(stage):
-    """StackExchange.Redis switches databases like this. A user who loses the right to SELECT is refused at once."""
+    """StackExchange.Redis switches databases all the time, so azimuth caches that a user may run SELECT.
+
+    Despite that cache, a user who loses the right must be refused at once.
+    """
     redis = stage.redis()
     front = stage.azimuth(redis, workers=2)
     with front.connect() as admin, front.connect() as client, redis.connect() as there:
@@ -143,9 +153,13 @@ def celerys_control_subscription_ends_only_with_a_dead_primary(stage):
 
 
 def play(stage, address, lose_redis, losses=1, settle=lambda: None, patch_celery=False):
-    """Calls `lose_redis` `losses` times while all queues are busy. Calls `settle` some time before each loss."""
+    """Runs all job queues against `address`, and checks that they survive `losses` outages of Redis.
+
+    `lose_redis` causes one outage, and is called while the queues are busy. `settle` is called before each outage, to
+    wait until the servers have recovered from the previous one.
+    """
     jobs = stage.options.jobs
-    # RQ comes first, because its workers are restarted only while it is waited for.
+    # RQ comes first in the list, because its exited workers are restarted only while the test waits for that queue.
     busy = [SupervisedRq(address, jobs), BullMq(address, jobs, node_modules.modules_directory(stage.options)),
             Celery(address, jobs, patched=patch_celery), Sidekiq(address, jobs)]
     idle = Rq(address, 10)
@@ -164,9 +178,11 @@ def play(stage, address, lose_redis, losses=1, settle=lambda: None, patch_celery
             list(pool.map(lambda queue: queue.add(), busy))
         for queue in queues:
             queue.wait_for_workers()
-        share = jobs // (losses + 2)  # one before the first loss, one at each, one after the last
+        # Split the jobs into equal batches: one before the first outage, one for each outage, and one after the last.
+        share = jobs // (losses + 2)
         for loss in range(1, losses + 1):
-            work(allowed=loss * share, awaited=loss * share - 10)  # the very last ones may have been lost
+            # Do not wait for the last ten jobs of the batch, because the previous outage may have lost them.
+            work(allowed=loss * share, awaited=loss * share - 10)
             settle()
             work(allowed=(loss + 1) * share, awaited=loss * share + 10)
             lose_redis()
@@ -183,7 +199,7 @@ def play(stage, address, lose_redis, losses=1, settle=lambda: None, patch_celery
 
 @harness.test
 def queues_outlast_a_redis_that_is_away_for_8_seconds(stage):
-    """Eight seconds is longer than azimuth holds commands."""
+    """The outage is longer than the default hold timeout of five seconds, so azimuth cannot hide it from the queues."""
     redis = stage.redis("--appendonly", "yes", "--appendfsync", "no")
     front = stage.azimuth(redis)
 
@@ -217,7 +233,7 @@ def queues_outlast_the_loss_of_primaries(stage):
 
 @only_azimuth
 def celery_goes_on_after_a_lost_acknowledgement(stage):
-    """The job keeps its worker's only prefetch slot until the worker reconnects."""
+    """A job whose acknowledgement is lost occupies its worker's only prefetch slot until the worker reconnects."""
     with Cluster(stage, 2, witnesses=1) as cluster:
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.members() if node is not primary)
@@ -243,7 +259,8 @@ def busy_workers_at_the_members_lose_no_job_in_a_rolling_restart(stage):
     with Cluster(stage, 3, workers=2) as cluster:
         primary = cluster.wait_whole()
         addresses = [("127.0.0.1", node.listen_port) for node in cluster.nodes]
-        # Sidekiq is much faster, so it has more jobs, and begins each share after Celery.
+        # Sidekiq is much faster than Celery. To keep both busy during each restart, Sidekiq gets more jobs, and starts
+        # each batch after Celery.
         queues = [Celery(addresses[0], 400, processes=1, patched=True), Sidekiq(addresses[0], 3000)]
         try:
             for queue in queues:
@@ -261,7 +278,8 @@ def busy_workers_at_the_members_lose_no_job_in_a_rolling_restart(stage):
                 assert node.process.wait(60) == 0
                 node.start()
                 cluster.wait_whole()
-            # A failover may cost a job, and so may a Celery worker that loses its control channel.
+            # No job may be lost, provided that the primary handed over in order and Celery's control subscriptions were
+            # moved. A stalled machine can prevent either, so check both first.
             harness.in_time(primary.events("stepped_down"), "the primary handed over")
             promptly(not any(node.events("subscriber_not_moved") for node in cluster.nodes), "subscribers moved")
             for queue in queues:

@@ -1,4 +1,4 @@
-"""What the tests of the status page share: its documents, nodes with a password, and a light load to look at."""
+"""Helpers for the tests of the status page. They fetch its JSON documents, log in to it, and make light traffic."""
 import base64
 import json
 import math
@@ -23,7 +23,10 @@ def cards(node):
 
 
 def cluster_in(stage, zones, **options):
-    """A running cluster whose nodes are in these zones: members, then witnesses, then sidecars."""
+    """Starts a cluster with its nodes in the given zones.
+
+    `zones` has one letter for each node, such as "abca". Members come first, then witnesses, then sidecars.
+    """
     cluster = Cluster(stage, start=False, **options)
     for node, zone in zip(cluster.nodes, zones, strict=True):
         node.region, node.zone = "eu-west-1", f"eu-west-1{zone}"
@@ -32,7 +35,7 @@ def cluster_in(stage, zones, **options):
 
 
 class Traffic:
-    """A writer and a reader at each node, who go on through failovers."""
+    """Runs a writing and a reading client at each node. They reconnect when needed, so they outlast failovers."""
 
     def __init__(self, nodes):
         self.stopped = threading.Event()

@@ -1,4 +1,4 @@
-"""What is behind the status page, without a browser: figures from other nodes, admin.password, and `azimuth top`."""
+"""Tests the status page's data without a browser. Covers figures from other nodes, admin.password and `azimuth top`."""
 # checks: dev
 # checks: tsan --only every_node
 import os
@@ -79,7 +79,7 @@ def a_password_guards_all_but_the_probes(stage):
 
 
 class Top:
-    """`azimuth top` in a terminal."""
+    """Runs `azimuth top` in a pseudo-terminal, and collects its output in `shown`."""
 
     def __init__(self, stage, port):
         self.keyboard, self.terminal = pty.openpty()

@@ -46,7 +46,11 @@ def last_replies(client: Any, *commands: Sequence[object]) -> list[Any]:
 
 
 def expiry_ends_only_who_needs_a_connection(connect: Callable[[], Any], primary: Any, spares: int = 1) -> None:
-    """Each client has a user of its own, so it inherits no connection. `spares`: how many azimuth makes ahead."""
+    """Checks that a client whose password has expired is served until azimuth needs a new Redis connection for it.
+
+    Each client has its own user, so that it cannot reuse an earlier client's connection. `spares` is the number of
+    spare connections that azimuth opens in advance for each user.
+    """
     for name, command in (("writer", ["INCR", "n"]), ("transaction", ["MULTI"]), ("blocker", ["BLPOP", "l", "60"]),
                           ("subscriber", ["SUBSCRIBE", "c"])):
         ask(primary, "ACL", "SETUSER", name, ">old", *ALL)
@@ -55,11 +59,14 @@ def expiry_ends_only_who_needs_a_connection(connect: Callable[[], Any], primary:
         wait_until(lambda: len(connections_of(primary, name)) == 1 + spares)
         ask(primary, "ACL", "SETUSER", name, "resetpass", ">new")
         for spare in sorted(int(line.split()[0][3:]) for line in connections_of(primary, name))[1:]:
-            ask(primary, "CLIENT", "KILL", "ID", spare)  # as the server's `timeout` would
+            # Close the spare connection, as Redis's idle `timeout` eventually would.
+            ask(primary, "CLIENT", "KILL", "ID", spare)
         expect(client.cmd("GET", "n"), None)
         first, *rest = last_replies(client, ["GET", "n"], command)
         expect(first, None)
-        assert rest or command != ["INCR", "n"]  # the others may have been lent the spare that was closing
+        # INCR must get an error before the disconnect. The other commands may get none, because azimuth may have sent
+        # them on the spare connection that was just being closed.
+        assert rest or command != ["INCR", "n"]
         for each in rest:
             expect_error(each, "")
     expect(logged_in(connect, "writer", "new").cmd("INCR", "n"), 1)
@@ -113,7 +120,8 @@ def rest_answers_401_to_an_expired_token(stage: Any) -> None:
         client = single.client(f"{user}:old")
         expect(client.get("/get/n")[0], 200)
         single.direct.cmd("ACL", "SETUSER", user, "resetpass", ">new")
-        if user == "bob":  # bob's spare connection would still work
+        # Close bob's connections. His transaction would otherwise succeed on a spare one that is still logged in.
+        if user == "bob":
             single.direct.cmd("CLIENT", "KILL", "USER", user)
             client = single.client(f"{user}:old")
         expect(client.post(*request)[0], 401)
@@ -136,7 +144,8 @@ def clients_that_renew_their_token_go_on_and_leave_nothing_behind(stage: Any) ->
         expect([each.cmd("AUTH", "app", token) for each in (client, subscriber)], ["OK", "OK"])
         expect(client.pipeline(["INCR", "n"], ["PUBLISH", "news", token]), [token, 1])
         expect(subscriber.push()[2], b"%d" % token)
-    # At most 32 identities without clients are kept for a minute, with three connections each.
+    # Azimuth keeps the connections of up to 32 unused logins for a minute, three for each. The bound is those 96
+    # connections plus a margin for the ones in use.
     wait_until(lambda: len(connections_of(redis, "app")) < 110, what="the connections of old tokens are closed")
 
 
@@ -147,7 +156,7 @@ def a_new_shard_with_slot_0_judges_no_login(stage: Any) -> None:
     expect(site.connect().cmd("ACL", "SETUSER", "app", "on", ">app", "~*", "+@all"), "OK")
     added = cluster.add_shard()
     cluster.move(0, added).finish()
-    newcomer, its_key = cluster.primaries[added], "k596"  # of slot 0
+    newcomer, its_key = cluster.primaries[added], "k596"  # The key "k596" hashes to slot 0.
     newcomer.do("ACL", "SETUSER", "stranger", "on", "nopass", "~*", "+@all")
     late = Sharded(stage, cluster)  # this azimuth has never seen the cluster without the new shard
     for each in (site, late):

@@ -1,4 +1,8 @@
-"""`azimuth losers` on files written by hand: units, filters and restoring; its patterns against KEYS."""
+"""Tests `azimuth losers`, which lists and restores the writes in the conflict log, on hand-written log files.
+
+A unit is the set of lines from one transaction. The tests cover units, filters and --restore, and compare the patterns
+of --key with those of KEYS.
+"""
 # load: 25 s, 30 % of a core
 import base64
 import json
@@ -43,7 +47,10 @@ def commands(*texts):
 
 
 def scattered():
-    """Unit 1 of m1 is in both files and two databases; m2 has a unit of the same number."""
+    """Returns a folder with a conflict log in which the lines of one transaction (unit) are scattered.
+
+    Unit 1 of the merge m1 spans both files and two databases. The merge m2 has an unrelated unit 1.
+    """
     return folder_with(
         older=[line("a", unit=1), line("single")],
         newer=[line("x", unit=2), line("b", unit=1, database=3, reason="refused", time="2026-02-01T00:00:00Z"),
@@ -136,7 +143,8 @@ def memory_does_not_grow_with_the_values(stage):
     folder = folder_with([line("k", "v" * 2**19, unit=1)] * 64)
     with subprocess.Popen([stage.binary, "losers", "--data-dir", folder, "--restore"],
                           stdout=subprocess.PIPE) as process:
-        process.stdout.read(30 * 2**20)  # it now waits to print the rest
+        # Read all but the last 2 MiB. The process then blocks on the pipe, so its peak memory can still be read.
+        process.stdout.read(30 * 2**20)
         peak_kib = harness.memory_kib(process.pid, "VmHWM")
         assert process.stdout.read().endswith(commands("EXEC"))
     assert peak_kib < 24 * 1024, peak_kib

@@ -15,7 +15,7 @@ from reading import lose_a_write, replicas_of
 from resp import Closed, encode
 
 DURABLE = ("--appendonly", "yes", "--appendfsync", "always")
-AWAY = ["cluster.hold_timeout_ms=300"]  # for tests that wait until the hold time is over
+AWAY = ["cluster.hold_timeout_ms=300"]  # A short hold timeout, for tests that wait for it to expire.
 
 
 def requests(*commands):
@@ -23,7 +23,7 @@ def requests(*commands):
 
 
 def unread(redis):
-    """Bytes that have come to a redis-server and that it has not read."""
+    """Returns the number of bytes that wait unread in the sockets of a redis-server."""
     total = 0
     with open("/proc/net/tcp") as table:
         for line in table.readlines()[1:]:
@@ -67,7 +67,9 @@ def i6_what_redis_dies_on_ends_the_connection(stage):
         "silent": [["RPUSH", "f", "1"]],
     }
     clients = {what: front.connect() for what in asked}
-    for command in ("WATCH", "UNWATCH"):  # each has had a connection of its own, which stays there
+    # WATCH makes azimuth open a dedicated Redis connection for each client. These stay open after UNWATCH, so the
+    # commands below can use them while Redis is frozen.
+    for command in ("WATCH", "UNWATCH"):
         for client in clients.values():
             assert client.cmd(command, *["w"] * (command == "WATCH")) == "OK"
     clients["script"].cmd("EVAL", "return 1", "0")
@@ -99,13 +101,18 @@ def i7_what_was_answered_before_comes_first(stage):
 
 @only_azimuth
 def an_unanswered_watch_is_sent_again(stage):
-    """RQ records a finished job as failed if it is disconnected there. Keys watched earlier count as changed."""
+    """Azimuth resends the WATCH, because RQ would record a finished job as failed if it were disconnected here.
+
+    Keys that were watched on the lost connection count as changed, so the first EXEC must fail.
+    """
     redis = stage.redis()
     front = stage.azimuth(redis)
     transaction = ["MULTI"], ["INCR", "n"], ["EXEC"]
     with front.connect() as client:
         assert client.cmd("WATCH", "earlier") == "OK"
-        kill_while_it_owes(redis, (client, [["WATCH", "k" * 1000]]))  # longer than azimuth's own probes
+        # The request is long so that freeze_owing(), which counts unread bytes at Redis, cannot mistake
+        # azimuth's own probes for it.
+        kill_while_it_owes(redis, (client, [["WATCH", "k" * 1000]]))
         redis.restart()
         assert client.read() == "OK"
         assert client.pipeline(*transaction) == ["OK", "QUEUED", None]
@@ -114,7 +121,10 @@ def an_unanswered_watch_is_sent_again(stage):
 
 @only_azimuth
 def nobody_is_there(stage):
-    """After the hold time, only clients that asked for errors, or whose command is for azimuth itself, get an error."""
+    """When Redis stays down beyond the hold timeout, azimuth disconnects the clients that send a command.
+
+    A client gets an error instead if it has sent AZIMUTH ERRORS on, or if its command is an AZIMUTH command.
+    """
     redis = stage.redis()
     front = stage.azimuth(redis, settings=AWAY)
     told = front.connect()
@@ -173,25 +183,34 @@ def a_listener_with_errors(stage):
     with front.connect() as told, front.connect() as plain:
         told.cmd("GET", "k")
         assert plain.pipeline(["AZIMUTH", "ERRORS"], ["AZIMUTH", "ERRORS", "off"], ["GET", "k"]) == [b"on", "OK", None]
-        write = ["INCR", "n" * 1000]  # longer than azimuth's own probes
+        # The request is long so that freeze_owing(), which counts unread bytes at Redis, cannot mistake
+        # azimuth's own probes for it.
+        write = ["INCR", "n" * 1000]
         kill_while_it_owes(redis, (told, [write]), (plain, [write]))
         assert told.read().startswith("UNCERTAIN azimuth: ")
         assert plain.read_to_end() == b""
         assert told.cmd("INCR", "n").startswith("CLUSTERDOWN azimuth: ")
-        assert told.cmd("A.B").startswith("CLUSTERDOWN azimuth: ")  # Redis is asked about an unknown name first
+        # An unknown command takes another path, since azimuth first asks Redis about its name. It must
+        # fail in the same way.
+        assert told.cmd("A.B").startswith("CLUSTERDOWN azimuth: ")
 
 
 @only_azimuth
 def i6_no_write_runs_behind_an_uncertain_one(stage):
-    """This holds both for writes that azimuth has queued and for those it has not read yet. Reads and later writes
-    still run."""
+    """After a write has ended in UNCERTAIN, the writes that were pipelined behind it must not run.
+
+    That includes writes that azimuth has not yet read from the socket. Pipelined reads still run, and so do writes that
+    the client sends after it has received the error.
+    """
     redis = stage.redis()
     front = stage.azimuth(redis, errors=True)
     with front.connect() as client:
         client.cmd("SET", "k", "1")
-        first = ["SET", "k", "v" * 1000]  # longer than azimuth's own probes
+        # The request is long so that freeze_owing(), which counts unread bytes at Redis, cannot mistake
+        # azimuth's own probes for it.
+        first = ["SET", "k", "v" * 1000]
         freeze_owing(redis, (client, [first]))
-        # MULTI needs another connection, so all from there on waits for the first reply.
+        # MULTI needs another connection to Redis, so azimuth holds all these commands back until `first` is answered.
         behind = [["MULTI"], ["SET", "a", "1"], ["EXEC"], ["SET", "b", "1"], ["ECHO", "read"],
                   ["SET", "c", "v" * 70_000]]
         client.send_raw(requests(*behind))
@@ -255,7 +274,8 @@ def half_a_request_and_half_a_reply(stage):
         end(redis)
         assert sends.read_to_end() == b""
         try:
-            while len(reads.buf) < 8_000_000:  # azimuth may have had all of it in time
+            # Both a complete reply and a disconnect are fine. Azimuth may have read the whole reply before Redis died.
+            while len(reads.buf) < 8_000_000:
                 reads.fill(time.monotonic() + 20)
         except Closed:
             pass
@@ -285,7 +305,8 @@ def the_primary_of_another_node_dies(stage):
 
 @only_azimuth
 def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage):
-    with Cluster(stage, sidecars=1, text="redis_silence_ms = 1000\n") as cluster:  # the test waits for it
+    # redis_silence_ms is short, because the test waits until Redis has been silent for that long.
+    with Cluster(stage, sidecars=1, text="redis_silence_ms = 1000\n") as cluster:
         primary = cluster.wait_whole()
         others = [node for node in cluster.nodes if node is not primary]
         cluster.write(primary, "k", "v")
@@ -293,7 +314,8 @@ def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage):
         cluster.wait_same_data()
         with cluster.by_id("s1").client(timeout=30) as slow, others[0].client(timeout=30) as bystander:
             assert bystander.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"
-            slow.send("KEYS", "*" + "a" * 4000 + "b")  # billions of comparisons
+            # Matching this pattern against the long key takes billions of comparisons, which blocks Redis.
+            slow.send("KEYS", "*" + "a" * 4000 + "b")
             wait_until(lambda: bystander.cmd("GET", "k") == b"v" and primary.events("re_election"), what="a stall")
             assert slow.read_to_end(timeout=20) == b""
         assert "its Redis was busy for longer than cluster.redis_silence_ms" in primary.log()
@@ -305,7 +327,10 @@ def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage):
 
 @only_azimuth
 def i4_a_session_that_has_lost_a_write_is_disconnected(stage):
-    """Job queues would mistake -TRYAGAIN for Redis's own reply. No command that the client sent after the loss runs."""
+    """By default azimuth disconnects such a client, because job queues would mistake -TRYAGAIN for Redis's own reply.
+
+    No command that the client sent after the lost write may run.
+    """
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]

@@ -25,12 +25,14 @@ MANUAL = pathlib.Path(__file__).resolve().parents[2] / "examples/manual"
 PATIENCE_SECONDS = 60
 PASSWORD = "s3cret"
 SEARCH_MODULE = "/usr/lib/redis/modules/redisearch.so"
-# These change nothing in the cluster, so they are repeated until the cluster has caught up with the page.
+# Matches the commands that change nothing in the cluster. They are safe to repeat until their output
+# matches the manual.
 ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup)\b|.*redis-cli .*\b(GET|PING|INFO|NODES)\b")
-# A word in the pages' commands, and where the reader finds its value in an earlier output.
+# Maps each placeholder in the manual's commands to a pattern that finds its value in an earlier command's output.
 PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n"}
 SUDO = '#!/bin/sh\nexec env -u REDISCLI_AUTH "$@"\n'
-# The output goes to a file here, but the pages show what redis-cli prints in a terminal.
+# A wrapper that adds --no-raw when the output goes to a file, as it does in this test. The manual shows the format that
+# redis-cli uses in a terminal.
 REDIS_CLI = '#!/bin/sh\n[ -f /dev/stdout ] && set -- --no-raw "$@"\nPATH=${PATH#*:} exec redis-cli "$@"\n'
 
 
@@ -49,7 +51,7 @@ class Step:
         return "\n".join([f"{self.machine}$ {self.command}", "--- the page:", *self.output, "--- printed:", printed])
 
 
-# operations.md asks for this before each change.
+# This step checks that all three members are in sync, as operations.md tells the operator to do before each change.
 ALL_IN_SYNC = Step("a", "azimuth status", ["...", *(f"{name} ... yes    yes ..." for name in "abc"), "..."])
 
 
@@ -110,7 +112,8 @@ class Reader:
 
     def _do(self, step: Step) -> str:
         program = self._start(step.machine, step.command)
-        if step.command.startswith("azimuth dev"):  # it keeps its terminal
+        # `azimuth dev` keeps running in the foreground, so wait for its ready line instead of its exit.
+        if step.command.startswith("azimuth dev"):
             self.dev = program
             printed = program.says(r"(?s).*azimuth dev ready [^\n]*\n")[0]
         else:
@@ -137,13 +140,13 @@ class Reader:
 
 @contextlib.contextmanager
 def reader_at(stage: Stage, names: str) -> Iterator[Reader]:
-    """The machines have the addresses 10.0.0.1 and up."""
+    """Yields a Reader with one simulated machine for each letter of `names`. Their addresses start at 10.0.0.1."""
     with Machines(stage) as machines:
         yield Reader(machines, names)
 
 
 def start_redis(machine: Machine, lines: str = "") -> None:
-    """A Redis as its operator has set it up: with a file and a password."""
+    """Starts the Redis that an operator has before moving to azimuth. Its redis.conf holds a password and `lines`."""
     (machine.root / "etc/redis").mkdir()
     (machine.root / "etc/redis/redis.conf").write_text(
         f"requirepass {PASSWORD}\ndir /var/lib\nrepl-diskless-sync-delay 0\n{lines}")
@@ -152,7 +155,10 @@ def start_redis(machine: Machine, lines: str = "") -> None:
 
 
 def search_module() -> str:
-    """The file of the package redis-redisearch. If it cannot be had, the test fails."""
+    """Returns the path of the RediSearch module, and downloads Debian's redis-redisearch if it is not installed.
+
+    A failed download fails the test instead of skipping it.
+    """
     if os.path.exists(SEARCH_MODULE):
         return SEARCH_MODULE
     folder = os.path.join(directory(), "redisearch")
@@ -299,5 +305,5 @@ def a_cluster_grows_into_a_redis_cluster(stage: Stage) -> None:
 
 
 if __name__ == "__main__":
-    netns.SUBNET = "10.0.0"  # as in the pages
+    netns.SUBNET = "10.0.0"  # Use the same addresses as the manual's examples.
     netns.run(__doc__)

@@ -55,7 +55,8 @@ def take_one_connection_each(connect: Callable[[], Client], servers: Sequence[An
             expect(client.cmd("EVAL", "return redis.call('GET', KEYS[1])", 1, key), b"v")
             expect(client.pipeline(["MULTI"], ["SET", key, "v"], ["EXEC"])[2], ["OK"])
     wait_until(lambda: max(map(connections_of_users, servers)) <= 1.25 * len(USERS), 25, "one connection for each user")
-    # Whichever connection is left shows that its user is deleted.
+    # Azimuth notices a deleted user when Redis closes that user's connections. This must work with whichever single
+    # connection the user has left.
     expect(admin.cmd("ACL", "DELUSER", USERS[0], USERS[2]), 2)
     wait_until(lambda: is_closed(clients[2]), what="the deleted subscriber is disconnected")
     wait_until(lambda: is_closed(clients[0]), what="the deleted user is disconnected")
@@ -112,7 +113,11 @@ def a_second_client_does_not_wait_behind_a_paused_write(stage: Stage) -> None:
 
 
 def are_told_of_maxclients(connect: Callable[[], Client], redis: Any) -> None:
-    """Redis has no room for a client's first write, and later none for asking whether newcomers need a password."""
+    """Checks that clients get Redis's own error when Redis has reached `maxclients`.
+
+    Azimuth needs a new connection in two cases here: for an existing client's first write, and to find out whether a
+    new client needs a password.
+    """
     add_users(connect())
     client, direct = logged_in(connect, USERS[0]), redis.connect()
     expect(client.cmd("GET", "k"), None)

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""limits.buffered_bytes_max bounds the memory that clients make a node keep, whatever it is for, and only those who
-hold much are disconnected (I8). The limit is the subject, so it is set low."""
+"""Tests that limits.buffered_bytes_max bounds all the memory that clients can make a node hold (invariant I8).
+
+Only the clients that hold much memory may be disconnected. The tests set the limit low, so that they reach it.
+"""
 # load: 8 s, 70 % of a core
 # checks: dev --only subscribers half_sent names
 # checks: tsan --only subscribers_of_one_redis
@@ -31,7 +33,7 @@ def check_peak(stage: Stage, pid: int, limit: int = LIMIT) -> None:
 
 
 def disconnected(client: Client) -> int:
-    """How many clients the node has disconnected for the limit."""
+    """Returns the number of clients that the node has disconnected because of limits.buffered_bytes_max."""
     [count] = re.findall(r'"buffered-limit": ?(\d+)', client.cmd("AZIMUTH", "STATUS").decode())
     return int(count)
 
@@ -48,7 +50,10 @@ def subscribed(client: Client) -> Client:
 
 
 def stall_subscribers(connect: Callable[[], Client], count: int, messages: int, size: int = 50_000) -> None:
-    """One more subscriber reads each message, and another client is served throughout."""
+    """Publishes to `count` subscribers that never read, and waits until azimuth has disconnected most of them.
+
+    Meanwhile the publisher, and one further subscriber that does read, must be served normally.
+    """
     with contextlib.ExitStack() as stack:
         for _ in range(count):
             stalled = stack.enter_context(connect())
@@ -174,8 +179,10 @@ def i8_replies_wait_for_late_readers(stage: Stage) -> None:
 
 @only_azimuth
 def i8_pipelines_in_a_row_do_not_add_up(stage: Stage) -> None:
-    """Each pipeline needs five times a worker's share of memory, and is served. The next pipeline usually uses another
-    worker's heap."""
+    """The memory of a finished pipeline must be released, even if the next pipeline runs on another worker's heap.
+
+    Each pipeline needs five times one worker's share of the limit, and must be served.
+    """
     limit, value = 64 * MIB, b"v" * 50_000
     front = stage.azimuth(stage.redis(), workers=8, settings=[f"limits.buffered_bytes_max={limit}"])
     with front.connect() as other:
@@ -189,7 +196,10 @@ def i8_pipelines_in_a_row_do_not_add_up(stage: Stage) -> None:
 
 @contextlib.contextmanager
 def in_control_group(stage: Stage, redis: RedisServer, memory: int, settings: list[str]) -> Iterator[Azimuth]:
-    """Runs azimuth in a memory cgroup. Cgroup v1 counts socket buffers separately, so they are added to match v2."""
+    """Runs azimuth in a cgroup that is limited to `memory` bytes, and checks its peak usage afterwards.
+
+    Cgroup v1 counts socket buffers separately. The check adds them, because cgroup v2 counts them against the limit.
+    """
     own = re.search(r":memory:/(.*)", Path("/proc/self/cgroup").read_text())
     if own is None or not os.access(caller := Path("/sys/fs/cgroup/memory", own[1]), os.W_OK):
         raise Skipped("it needs the right to make a memory cgroup of version 1")
@@ -213,7 +223,7 @@ def in_control_group(stage: Stage, redis: RedisServer, memory: int, settings: li
 @only_azimuth
 @only_plain
 def i8_nobody_is_killed_in_a_control_group(stage: Stage) -> None:
-    """With the limits of examples/sidecar/pod.yaml, and those of the chart."""
+    """Azimuth must stay within the memory limits of examples/sidecar/pod.yaml (256 MiB) and the Helm chart (1 GiB)."""
     if not stage.options.subscribers:
         raise Skipped("it is a long run")
     sidecar = [f"limits.buffered_bytes_max={64 * MIB}"]

@@ -1,4 +1,4 @@
-"""Azimuth in each of its four modes, for tests that run in all of them. A mode's tests share one stage."""
+"""Starts azimuth in any of its four modes, for tests that run in all of them. A mode's tests share its processes."""
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -12,7 +12,8 @@ from resp import Client
 from sharded import Sharded
 
 MODES = ("single", "cluster", "following", "shards")
-# Azimuth and the replicas keep their login when a scenario gives the default user a password.
+# Azimuth and the replicas log in as a separate user, "own". That way they keep working when a test gives the default
+# user a password.
 OWN_USER = ("--user", "own", "on", ">own", "~*", "+@all", "--masteruser", "own", "--masterauth", "own")
 OWN_LOGIN = ('username="own"', 'password="own"')
 
@@ -62,7 +63,10 @@ class Mode:
 
     @contextlib.contextmanager
     def prepared(self, options: tuple) -> Iterator[None]:
-        """Applies these redis-server options for the duration of the block, then resets the mode."""
+        """Applies redis-server options, such as ("--timeout", "1"), with CONFIG SET for the duration of the block.
+
+        Afterwards it restores the settings, and deletes the users, keys, scripts and functions that the test has made.
+        """
         with self.connect(timeout=60) as admin:
             wanted = {name[2:]: value for name, value in zip(options[::2], options[1::2])}
             before = {name: admin.cmd("CONFIG", "GET", name)[1] for name in wanted}

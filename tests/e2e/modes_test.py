@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""Every scenario (scenario.py) in the other three modes, and the table of examples/manual/commands.md in all four.
+"""Runs the scenarios (scenario.py) of other test programs in the modes cluster, follow and Redis Cluster.
 
-A test's name is that of the mode and that of the scenario. Each mode has one stage, which is tidied between them.
+It also checks the table of differences in examples/manual/commands.md in all four modes. Tests are named MODE_SCENARIO.
+The tests of a mode share its processes, which are reset between tests.
 """
 # load: 125 s, 40 % of a core
 # checks: release --server valkey-9 --only lock_library
@@ -22,7 +23,7 @@ from resp import Closed, encode
 from scenario import SCENARIOS, Site, compare, play
 
 PROGRAMS = ("blocking", "client_command", "connections", "pubsub", "users")
-# These scenarios take a round trip for each command.
+# These scenarios are slow, because they take a round trip for each command. They run only with --long.
 LONG = ("long_pipelines", "a_connection_of_ones_own", "selects_of_many")
 PAGE = pathlib.Path(__file__).parents[2] / "examples/manual/commands.md"
 MODE_BY_WORD = dict(zip(("standalone", "cluster", "follow", "Redis Cluster"), MODES, strict=True))
@@ -46,7 +47,7 @@ TABLE = read_table()
 
 
 class ModeSite(Site):
-    """A site with several Redis servers. `admin` is a client of azimuth, and counts cover all servers."""
+    """A Site with several Redis servers. Its `admin` connects to azimuth, and wait_blocked() sums over all servers."""
 
     def wait_blocked(self, count: int) -> None:
         def blocked() -> int:
@@ -84,7 +85,8 @@ def add_table(name: str) -> None:
                     continue
                 assert row.reply not in last_reply(stage.redis(), row.example), f"{difference}: so says redis-server"
                 with mode.prepared(()):
-                    if name in row.modes and "AZIMUTH ROUTE" in row.example:  # replicas take a moment
+                    # Retry this example, because it takes a moment until azimuth routes reads to a replica.
+                    if name in row.modes and "AZIMUTH ROUTE" in row.example:
                         wait_until(lambda: row.reply in last_reply(mode, row.example), what=difference)
                         continue
                     reply = last_reply(mode, row.example)
@@ -93,12 +95,17 @@ def add_table(name: str) -> None:
 
 
 def add_lock(name: str) -> None:
-    """Adds a test that takes a lock as Redisson does. It probes, counts the replicas in INFO, and waits for that
-    many."""
+    """Adds a test that takes a lock as the library Redisson does.
+
+    Redisson first tries WAIT and WAITAOF with zeros, and counts the replicas in INFO. After writing the lock, it waits
+    for that many replicas.
+    """
     def body(stage: Stage) -> None:
         replicas = {"single": 0, "cluster": 2}.get(name, 1)
         with stage.redis().connect() as direct:
-            without_disk = direct.cmd("WAITAOF", 0, 0, 0)  # before Redis 7.2, an unknown command
+            # Get the reference reply of a plain server without an AOF. Before Redis 7.2 it is an "unknown
+            # command" error.
+            without_disk = direct.cmd("WAITAOF", 0, 0, 0)
         with in_mode(name, stage) as mode, mode.prepared(()), mode.connect(timeout=60) as admin:
             assert admin.cmd("ACL", "SETUSER", "app", "on", ">p", "~*", "resetchannels", "+@all", "-@dangerous") == "OK"
             wait_until(lambda: b"connected_slaves:%d\r\n" % replicas in admin.cmd("INFO", "ALL"), what="all replicas")
@@ -114,7 +121,7 @@ def add_lock(name: str) -> None:
 
 
 def a_pipeline_of_100_mb_each_way(site: Site) -> None:
-    """All of it is sent before a reply is read, as redis-py does."""
+    """The client sends the whole pipeline before it reads any reply, as redis-py does."""
     client, values = site.connect(timeout=120), [b"%05d" % number * 10_000 for number in range(2050)]
     client.pipeline(*(["SET", f"k{number}", values[number]] for number in range(50)))
     client.send_raw(b"".join(encode(["GETSET", f"k{number % 50}", values[number]]) for number in range(50, 2050)))
@@ -122,8 +129,11 @@ def a_pipeline_of_100_mb_each_way(site: Site) -> None:
 
 
 def add_proof(name: str, difference: str) -> None:
-    """Adds a test for a documented difference that has no example. A scenario that depends on the difference must fail,
-    which takes a timeout and may not happen on every run."""
+    """Adds a test that proves a difference which the manual lists without an example.
+
+    The test passes when a scenario that depends on the difference fails in the mode `name`. Such a failure can take a
+    timeout and does not occur on every run, so the scenario runs up to 20 times.
+    """
     def body(stage: Stage) -> None:
         scenario, options = next(each for each in SCENARIOS if difference in getattr(each[0], "shows", ()))
         for _ in range(20):
@@ -137,7 +147,9 @@ def add_proof(name: str, difference: str) -> None:
 
 for program in PROGRAMS:
     importlib.import_module(f"{program}_test")
-harness._tests.clear()  # the imported programs already run these tests against a single Redis
+# The imports were needed only for their scenarios. Drop the tests that they have registered, which those
+# programs run themselves.
+harness._tests.clear()
 for each_mode in MODES:
     for each_scenario in SCENARIOS if each_mode != "single" else ():
         if "--long" in sys.argv or not each_scenario[0].__name__.startswith(LONG):

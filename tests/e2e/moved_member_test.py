@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A member without seeds, like the machine of `init`, restarts at another address."""
+"""Tests a member that restarts at a new address and has no seeds, like the member that `azimuth init` creates."""
 # load: 45 s, 10 % of a core
 import pathlib
 import signal
@@ -18,7 +18,7 @@ def remembers(node: ClusterNode, other: ClusterNode) -> bool:
 
 
 def start_as_joined(cluster: Cluster) -> None:
-    """Each member's seeds are the members before it."""
+    """Starts the members one by one, as `init` and `join` would. Each has only the earlier members as its seeds."""
     for index, node in enumerate(cluster.nodes):
         node.seeds, node.bootstrap = cluster.seeds()[:index], 2 if index else 1
         node.start()
@@ -62,7 +62,11 @@ def a_damaged_or_unwritable_file_of_addresses_harms_nothing(stage: Stage) -> Non
 
 @only_azimuth
 def a_member_that_lacks_the_address_of_the_primary_is_not_ready(stage: Stage) -> None:
-    """It first runs at the new address while it advertises the old one, so the primary's lease messages find it."""
+    """The member receives the primary's lease messages, but does not know the address at which to reach the primary.
+
+    To set this up, the member first runs at its new address while it advertises the old one. That teaches the primary
+    where to send the lease messages.
+    """
     with Cluster(stage, start=False) as cluster:
         start_as_joined(cluster)
         moved, primary = cluster.nodes[0], cluster.lead_by("b1")
@@ -71,7 +75,8 @@ def a_member_that_lacks_the_address_of_the_primary_is_not_ready(stage: Stage) ->
         moved.seeds, moved.bootstrap = cluster.seeds()[1:], 2
         moved.start()
         wait_until(lambda: primary.events("node_unreachable"), 30, "the primary misses it at the old address")
-        # The primary notes where a message comes from only while it doubts that the sender lives.
+        # The primary records the source address of a message only while it suspects that the sender is dead. So freeze
+        # the member until it counts as dead.
         deaths = len(primary.events("node_dead"))
         moved.process.send_signal(signal.SIGSTOP)
         wait_until(lambda: len(primary.events("node_dead")) > deaths, 30, "it counts as dead")
@@ -83,7 +88,9 @@ def a_member_that_lacks_the_address_of_the_primary_is_not_ready(stage: Stage) ->
         moved.start()
         wait_until(lambda: moved.status()["primary"] == primary.id, 20, "the lease messages arrive")
         code, text = moved.get("/readyz")
-        if code == 200:  # a late answer to the earlier process has brought the address
+        # A late reply to the member's previous process may have told it the primary's address. Being ready is then
+        # correct, provided that writes work.
+        if code == 200:
             cluster.write(moved, "k", "v")
         else:
             assert code == 503, text

@@ -32,7 +32,7 @@ def set_hosts(machine: Machine, *lines: str) -> None:
 
 
 def dual_stack(machines: Machines, *names: str) -> list[Machine]:
-    """Each name has an address of both families, on every machine."""
+    """Adds a machine for each name. On all of them, each name resolves to both an IPv4 and an IPv6 address."""
     made = [machines.add(name) for name in names]
     for machine in made:
         ip(machine, f"address add {ipv6_of(machine)}/64 dev eth nodad")
@@ -85,7 +85,8 @@ def assert_reaches(machine: Machine, address: str) -> None:
 def tools_get_past_an_address_that_refuses_or_is_silent(stage: Stage) -> None:
     with Machines(stage) as machines:
         [a] = dual_stack(machines, "a")
-        ip(a, "neighbour add fd77::99 lladdr 02:00:00:00:00:99 dev eth")  # No machine takes these frames.
+        # Map fd77::99 to a MAC address that no machine has, so that connections to it hang instead of being refused.
+        ip(a, "neighbour add fd77::99 lladdr 02:00:00:00:00:99 dev eth")
         set_hosts(a, "fd77::99 half", f"{a.address} half")
         a.redis("--bind", "0.0.0.0", "--protected-mode", "no")
         start_proxy(a, "0.0.0.0:9380", "127.0.0.1:6380", redis="half")
@@ -104,7 +105,8 @@ def localhost_listens_on_each_loopback_that_is_free(stage: Stage) -> None:
         a.redis()
         node = start_proxy(a, "localhost:9380", "localhost:0", "localhost:6381", "[::1]:6381", "[::]:6382")
         chosen = int(node.says(r"ready listen=\S+:(\d+)")[1])
-        for host in LOOPBACKS * 8:  # The kernel spreads the connections over the workers.
+        # Connect several times to reach both workers, since the kernel chooses the worker for each connection.
+        for host in LOOPBACKS * 8:
             assert [a.ask("PING", host=host, port=port) for port in (chosen, 6381)] == ["PONG", "PONG"], host
         assert [a.ask("PING", host=host, port=6382) for host in LOOPBACKS] == [None, "PONG"]
         for address in ("127.0.0.1:9380", "[::1]:9380"):
@@ -143,7 +145,8 @@ def a_name_that_leads_to_loopback_is_noticed(stage: Stage) -> None:
         set_hosts(a, "127.0.1.1 a")
         assert "127.0.1.1" in a.run("azimuth", "init", "--advertise", "a", "--no-start")
         edit(a, f'advertise = "{a.address}:', 'advertise = "a:')
-        start_service(a)  # A cluster on one machine may use such a name.
+        # The node must still start, because a name that resolves to loopback is valid for a cluster on one machine.
+        start_service(a)
         assert "127.0.1.1" in findings_at(a)["wrong_advertise"]
         assert "announces the loopback address 127.0.1.1" in refusal_of(b, "join", token_of(a))
 
@@ -156,7 +159,8 @@ def a_wildcard_peer_port_answers_ipv4_from_its_second_address(stage: Stage) -> N
             a, b = dual_stack(machines, "a", "b")
             a.run("sh", "-c", "echo 1 > /proc/sys/net/ipv6/bindv6only")
             ip(a, f"address add {second}/24 dev eth")
-            # Like a stateful firewall, b drops answers from the address that it has not asked.
+            # Make `b` drop packets from the first address of `a`. A stateful firewall would do the same, because `b`
+            # sends only to the second address.
             ip(b, "rule add pref 2 lookup local", f"rule add pref 1 from {a.address} iif eth blackhole",
                "rule delete pref 0")
             a.run("azimuth", "init", "--advertise", second, "--no-start")

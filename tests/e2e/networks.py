@@ -11,7 +11,7 @@ import harness
 class Network(NamedTuple):
     bound: str  # the host of peer.address
     host: str  # the host of peer.advertise and of the seeds
-    prefix: tuple[str, ...] = ()  # the words in front of a node's command
+    prefix: tuple[str, ...] = ()  # A wrapper command that is put in front of each node's command line.
 
 
 IPV4 = Network("127.0.0.1", "127.0.0.1")
@@ -19,7 +19,7 @@ IPV4 = Network("127.0.0.1", "127.0.0.1")
 
 @functools.cache
 def ipv6() -> Network:
-    """IPv6 addresses. A machine without IPv6 gets IPv4, so that the test still covers its own subject."""
+    """Returns a network on IPv6 loopback. On a machine without IPv6 it returns IPV4, so that the test can still run."""
     try:
         with socket.socket(socket.AF_INET6) as probe:
             probe.bind(("::1", 0))
@@ -30,9 +30,10 @@ def ipv6() -> Network:
 
 @functools.cache
 def names() -> Network:
-    """A name with both families, of which the nodes listen on IPv4, as they do by default.
+    """Returns a network in which nodes find each other by a host name with both an IPv6 and an IPv4 address.
 
-    Each node gets its own /etc/hosts. Where that is not permitted, the machine's `localhost` has to do.
+    The nodes listen only on IPv4, as they do by default. Each node gets its own /etc/hosts in a mount namespace.
+    Without the right to make one, the nodes use `localhost` as the machine defines it.
     """
     hosts = pathlib.Path(harness.directory(), "hosts-of-both-families")
     hosts.write_text("::1 localhost\n127.0.0.1 localhost\n")

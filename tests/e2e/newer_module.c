@@ -1,10 +1,15 @@
-// Commands as Redis 8.10 has them, and some that nobody knows, for newer_test.py. They are flagged as
-// carelessly as the real ones. It needs Redis 7.0, and no header of the server's.
+// A Redis module for newer_test.py. It imitates some commands of Redis 8.10, and adds invented ones
+// (NEW.*) that azimuth cannot know. Their command flags are imprecise on purpose, like those of the
+// real commands. The module needs Redis 7.0 or later, and compiles without Redis's headers.
 //
-//   HIMPORT PREPARE name field | SET key name value | DISCARD name     a fieldset has one field
-//   TS.READ key from BLOCK ms n, NEW.WAIT key ms                       block for so long
-//   NEW.KEEP value, NEW.RECALL                                         a value of the connection's
-//   SUNIONCARD 1 key, NEW.CARD word key, JSON.GET key, FT.SEARCH word key      SCARD of the last word
+//   HIMPORT PREPARE name field | SET key name value | DISCARD name
+//       These manage and use a connection's fieldsets, which here have only one field each.
+//   TS.READ key from BLOCK ms n, NEW.WAIT key ms
+//       These block for `ms` milliseconds.
+//   NEW.KEEP value, NEW.RECALL
+//       These store and return a value that belongs to the connection.
+//   SUNIONCARD 1 key, NEW.CARD word key, JSON.GET key, FT.SEARCH word key
+//       These return the result of SCARD for `key`.
 #include <stddef.h>
 
 static int (*find)(const char* name, void* function);

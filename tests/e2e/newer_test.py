@@ -69,7 +69,8 @@ def connections_stay_shared(connect: Connect, servers: list[RedisServer], key: s
         expect(client.cmd("CLIENT", "MAINT_NOTIFICATIONS", "ON"),
                "ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP.")
         expect(client.pipeline(["JSON.GET", key], ["FT.SEARCH", "index", key], *more), [0] * (2 + len(more)))
-    # Azimuth renews some connections of its own every second, so a slow run counts more.
+    # The 60 clients must not get a connection each. The bound leaves room for the connections that azimuth renews every
+    # second, but a stalled run may still exceed it.
     harness.promptly(total(servers, "stats", "total_connections_received") - before < 45, "few connections are made")
 
 
@@ -100,7 +101,8 @@ def in_front_of_one_redis(stage: Stage) -> None:
     client = front.connect()
     expect(client.cmd("HIMPORT", "PREPARE", "u", "name"), "OK")
     redis.kill()
-    expect(client.read_to_end(), b"")  # as its fieldset has gone
+    # Azimuth must disconnect the client, because the state from HIMPORT PREPARE was lost with the Redis connection.
+    expect(client.read_to_end(), b"")
 
 
 @only_azimuth
@@ -137,7 +139,8 @@ def following_a_group(stage: Stage) -> None:
 def over_shards_also_when_a_slot_moves_or_a_connection_is_lost(stage: Stage) -> None:
     site = Sharded(stage, RedisCluster.shared(*module()))
     play(site.connect, site.cluster.primaries, site.keys)
-    client = site.connect(errors=True)  # so that it outlasts the loss of its connections to Redis
+    # With errors on, the client stays connected when the test kills azimuth's connections to Redis below.
+    client = site.connect(errors=True)
     expect(client.cmd("HIMPORT", "PREPARE", "u", "name"), "OK")
     expect(client.cmd("HIMPORT", "SET", site.keys[0], "u", 1), "OK")
     site.move(site.keys[0]).finish()

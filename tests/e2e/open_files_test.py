@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Clients use up a node's limit on open files. The surplus is refused, and everything else goes on."""
+"""Tests a node whose clients exhaust its limit on open files. It must refuse further clients, and keep working."""
 # load: 20 s, 15 % of a core
 # checks: dev --only one_redis shards
 import os
@@ -20,7 +20,7 @@ from sharded import Sharded, expect, expect_error
 
 LIMIT = 256
 FULL = "ERR max number of clients reached"
-HOLD_MS = 1000  # the tests wait for the end of the hold time
+HOLD_MS = 1000  # A short cluster.hold_timeout_ms, because the tests wait for that timeout to expire.
 HOLD = f"cluster.hold_timeout_ms={HOLD_MS}"
 
 
@@ -39,7 +39,10 @@ def fill(connect: Callable[[], Client]) -> list[Client]:
 
 
 def block(crowd: list[Client], *refusal: str) -> None:
-    """Has the clients subscribe or block, and returns when one of them is refused."""
+    """Makes the clients subscribe or block, which takes a Redis connection each, until azimuth refuses one of them.
+
+    `refusal` is the expected prefix of the error, followed by words that the error must contain.
+    """
     subscribers, waiters = crowd[:5], crowd[5:]
     for client in subscribers:
         expect(client.cmd("SUBSCRIBE", "news"), [b"subscribe", b"news", 1])
@@ -56,7 +59,7 @@ def goes_on_when_full(node: Any, connect: Callable[[], Client], get: Callable[[s
     early, *crowd = fill(connect)
     block(crowd, FULL)
     assert len(os.listdir(f"/proc/{node.process.pid}/fd")) < LIMIT - 16
-    for key in "abc":  # one of each shard
+    for key in "abc":  # In a Redis Cluster of three shards, these keys belong to different shards.
         expect(early.cmd("SET", key, "v"), "OK")
     expect(get("/readyz")[0], 200)
     for client in crowd:
@@ -129,7 +132,8 @@ def idle_connections_to_tls_rest_and_admin_ports_leave_the_node_its_files(stage:
     limit_files(front)
     crowd = [socket.create_connection(front.address, 20) for _ in range(LIMIT)]
     expect(crowd[-1].recv(1), b"")
-    late = [single.client() for _ in range(20)]  # a few may take descriptors that have become free
+    # Only the last of these clients is checked, because the first few may get file descriptors that have become free.
+    late = [single.client() for _ in range(20)]
     expect(late[-1].read(), (503, {"error": FULL}))
     crowd += [socket.create_connection(("127.0.0.1", front.admin_port), 20) for _ in range(LIMIT // 2)]
     expect(get_page(front.admin_port, "/readyz")[0], 200)

@@ -15,12 +15,15 @@ from harness import Stage, free_port, free_ports, only_azimuth, spawn, terminate
 from resp import Client
 
 IS_ROOT = os.geteuid() == 0
-UID = 54321  # Like a container's arbitrary user, it has no entry in /etc/passwd.
+UID = 54321  # This user id has no entry in /etc/passwd, like the arbitrary user of a container.
 AS_USER = ["setpriv", f"--reuid={UID}", f"--regid={UID}", "--clear-groups", "--pdeathsig=keep"] if IS_ROOT else []
 
 
 class User:
-    """Has a folder and a copy of azimuth in /tmp, since the build may lie where only root can enter. Has no HOME."""
+    """An unprivileged user for whom HOME is not set.
+
+    The user gets a folder in /tmp with a copy of azimuth, because the build folder may be accessible only to root.
+    """
 
     def __init__(self, stage: Stage) -> None:
         self.stage = stage
@@ -129,7 +132,7 @@ def the_default_folder_serves_if_only_its_subfolder_is_writable(stage: Stage) ->
         volume = lib / "azimuth/redis"
         volume.mkdir(parents=True)
         volume.parent.chmod(0o755)
-        volume.chmod(0o777)  # Like a Kubernetes emptyDir, it belongs to root.
+        volume.chmod(0o777)  # The folder belongs to root but is writable for everybody, like a Kubernetes emptyDir.
         user.launcher = ["unshare", "--mount", "sh", "-c",
                          'mount --bind "$0" /var/lib && exec "$@"', str(lib), *AS_USER]
         with user.running(user.folder("work"), *wrap(free_port())) as log:

@@ -1,4 +1,7 @@
-"""The primary's node announces its offset, so other nodes read a write although their replica lacks it."""
+"""Tests that a write through one node becomes visible at the other nodes, even while their replicas lack it.
+
+The primary's node announces its replication offset, and the other nodes stop reading at replicas that are behind it.
+"""
 # load: 7 s, 35 % of a core
 import contextlib
 import time
@@ -9,12 +12,13 @@ from harness import Stage, only_azimuth, promptly, wait_until
 from reading import is_told_of_loss, reads_next_door, replicas_of, route
 from resp import Client
 
-# With this lag limit, only a session's minimum offset keeps reads away from a paused replica.
+# This high limit keeps azimuth from avoiding a paused replica merely because it lags. Only the minimum offset that a
+# read must see, which is what these tests check, can then divert the read.
 PATIENT = "[reads]\nlag_ms_max = 60000\n"
 
 
 def readers_at(stack: contextlib.ExitStack, nodes: list[ClusterNode]) -> list[Client]:
-    """A client of each node, whose reads go to a replica."""
+    """Returns one client for each node, after waiting until that client's reads go to a replica."""
     readers = [stack.enter_context(node.client(timeout=20)) for node in nodes]
     for node, reader in zip(nodes, readers):
         reads_next_door(reader, reason="read-local" if node.member else "read-region")
@@ -68,7 +72,8 @@ def a_floor_that_a_failover_loses_is_dropped_and_nobody_is_told(stage: Stage) ->
             write_until_announced(writer, b"lost" * 1000, readers)
             primary.kill(redis=True)
             for each in replicas:
-                each.cmd("CLIENT", "KILL", "TYPE", "master")  # drops what it has received and not applied
+                # Closing the replication link makes the paused replica discard the writes that it has not applied yet.
+                each.cmd("CLIENT", "KILL", "TYPE", "master")
         successor = cluster.wait_primary(but=primary)
         for node, reader in zip(others, readers):
             assert not is_told_of_loss(reader), node.id
@@ -78,7 +83,10 @@ def a_floor_that_a_failover_loses_is_dropped_and_nobody_is_told(stage: Stage) ->
 
 @only_azimuth
 def announcements_end_with_the_writes(stage: Stage) -> None:
-    """Announcements that continued would add 280 datagrams a second to the usual 30 or so."""
+    """An idle primary must stop announcing its replication offset.
+
+    It normally sends about 30 datagrams a second, and announcements would add 280. The bound of 140 lies in between.
+    """
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         cluster.write(primary, "k", "v")

@@ -9,7 +9,10 @@ from node import Node
 
 
 class LikeDragonfly(ServiceEndpoint):
-    """Its ROLE has no offset, and a client's name may have blanks. The Redis behind it checks the ACL."""
+    """A relay that imitates Dragonfly: the reply to ROLE has no offset, and CLIENT SETNAME accepts blanks.
+
+    The real Redis behind the relay still checks the ACL.
+    """
 
     def serve(self, sock: socket.socket) -> None:
         with self.target.connect() as server:

@@ -94,7 +94,9 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
                 redis.cmd("CLIENT", "UNPAUSE")
             page.wait_text("#verdict", "2 replicas in sync")
 
-            primary.kill()  # Kill azimuth before its Redis, or azimuth would call the election itself.
+            # Kill azimuth before its Redis. Otherwise it would start an election itself, and the page would not show
+            # the expired lease.
+            primary.kill()
             primary.redis.kill()
             page.wait_text(card(primary) + ".bad", "down")
             photograph(stage, page, "failover")
@@ -147,7 +149,8 @@ def a_sidecar_with_a_password_switches_over_by_keyboard(stage):
             photograph(stage, page, "sidecar")
             assert_fits_a_phone(stage, page, "phone")
 
-            def switched():  # a busy machine may make a replica unfit for a moment
+            # The switchover is retried, because on a busy machine the chosen replica may briefly be unfit to take over.
+            def switched():
                 page.press("Escape")
                 page.tab_to("#switch")
                 page.press("Enter", "End")

@@ -17,10 +17,11 @@ def openssl(*words: str, given: bytes = b"") -> bytes:
 
 
 def validity(days: int) -> list[str]:
-    """The options of `openssl x509` for a certificate that ends so many days from now."""
+    """Returns the `openssl x509` options for a certificate that expires in `days` days, which may be negative."""
     if days > 0 or ssl.OPENSSL_VERSION_INFO < (3, 4):
         return ["-days", str(days)]
-    # From 3.4 on, the end must come after the start.
+    # OpenSSL 3.4 and later refuse a certificate that expires before it becomes valid, so an expired certificate needs a
+    # start date in the past too.
     start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + 86400 * day)) for day in (days - 1, days))
     return ["-not_before", start, "-not_after", end]
 
@@ -51,17 +52,24 @@ class Identity(NamedTuple):
 
 
 class Authority:
-    """A CA with a new folder inside `directory`; a root, unless it has a `parent`."""
+    """A certificate authority (CA) that keeps its files in a new folder inside `directory`.
+
+    It is an intermediate CA if `parent` is given, and otherwise a root CA.
+    """
 
     def __init__(self, directory: str | os.PathLike[str], name: str = "ca", parent: "Authority | None" = None) -> None:
         self.dir = tempfile.mkdtemp(prefix=f"ca-{name}-", dir=directory)
         self.file, self.key = os.path.join(self.dir, "ca.crt"), os.path.join(self.dir, "ca.key")
         openssl("req", "-x509", "-newkey", *EC, "-nodes", "-subj", f"/CN={name}", "-days", "90", "-keyout", self.key,
-                "-addext", "keyUsage=critical,keyCertSign,cRLSign",  # Python 3.13 trusts no CA without it
+                # Python 3.13 does not trust a CA that lacks the keyUsage extension.
+                "-addext", "keyUsage=critical,keyCertSign,cRLSign",
                 "-out", self.file, *(("-CA", parent.file, "-CAkey", parent.key) if parent else ()))
 
     def _sign_backdated(self, request: bytes, cert: str, age_days: int, days: int) -> None:
-        """Before OpenSSL 3.4, only `openssl ca` can set a certificate's start."""
+        """Signs a certificate that became valid `age_days` ago, and expires `days` from now.
+
+        It uses `openssl ca`, because before OpenSSL 3.4 no other command can set the start date.
+        """
         with open(f"{self.dir}/ca.conf", "w") as conf, open(f"{self.dir}/index", "w"):
             conf.write(f"[ca]\ndefault_ca=c\n[c]\ndatabase={self.dir}/index\nnew_certs_dir={self.dir}\n"
                        "rand_serial=yes\ncopy_extensions=copy\ndefault_md=sha256\npolicy=p\nx509_extensions=x\n"
@@ -72,7 +80,10 @@ class Authority:
 
     def issue(self, name: str = "node", days: int = 90, hosts: str = "DNS:localhost,IP:127.0.0.1,IP:::1",
               usage: str = "serverAuth,clientAuth", kind: tuple[str, ...] = EC, age_days: int = 0) -> Identity:
-        """Replaces the files of an earlier certificate of that name. With `days` -1 it has expired."""
+        """Issues a certificate and its key, overwriting any earlier ones with the same `name`.
+
+        Pass `days=-1` for a certificate that has already expired.
+        """
         cert, key = (os.path.join(self.dir, name + ending) for ending in (".crt", ".key"))
         request = openssl("req", "-new", "-newkey", *kind, "-nodes", "-subj", f"/CN={name}", "-keyout", key,
                           "-addext", f"subjectAltName={hosts}", "-addext", f"extendedKeyUsage={usage}")

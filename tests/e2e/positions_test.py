@@ -14,7 +14,10 @@ LOST = "TRYAGAIN azimuth: something"
 
 
 class Interrupted(ServiceEndpoint):
-    """Calls `interruption` in front of each GET, and of whatever follows the write that is to be lost."""
+    """A relay that calls `interruption` with a command's name before it forwards the command.
+
+    It does so for each GET, and for the command after `SET k lost`, with which azimuth asks for that write's offset.
+    """
 
     def __init__(self, stage: Stage, target: RedisServer, interruption: Callable[[bytes], object]) -> None:
         self.interruption = interruption
@@ -35,7 +38,7 @@ def follow_nobody(stage: Stage, server: RedisServer) -> None:
 
 
 def before_the_loss(stage: Stage, node: Follower, primary: RedisServer, replica: RedisServer) -> Client:
-    """A session with a write that the replica has. The replica gets nothing more."""
+    """Returns a client that has made one replicated write. Stops replication, so a failover loses all later writes."""
     client: Client = node.session(errors=True)
     assert client.cmd("SET", "k", "kept") == "OK" and client.cmd("AZIMUTH", "TOKEN")
     wait_in_sync(primary, replica)

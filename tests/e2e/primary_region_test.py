@@ -1,4 +1,4 @@
-"""`azimuth region move` and `region reset`: under clients, across restarts, and what they refuse."""
+"""Tests `azimuth region move` and `region reset` under client load and across restarts, and their refusals."""
 # load: 20 s, 50 % of a core
 import os
 import subprocess

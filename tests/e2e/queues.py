@@ -23,14 +23,16 @@ from resp import Client, Closed
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "clients"
 WORKERS = 2
-# A plain redis-server gives these errors too, after a restart or to a library that is newer than the server.
+# These error replies do not fail a test, because a plain redis-server sends them too: after a restart, or to a library
+# that is newer than the server.
 USUAL_ERRORS = re.compile(r"LOADING|NOSCRIPT|ERR .*'SETINFO'")
 
 
 class JobQueue:
     database = 0
     ready_line = "worker ready"
-    # These limits say what one outage of Redis may cost by the queue's own design, even without azimuth.
+    # The number of jobs that may be lost, and that may fail, in each outage of Redis. The queue's own design causes
+    # these losses, even without azimuth.
     lost_max = 0
     failed_max = 0
 
@@ -67,7 +69,7 @@ class JobQueue:
                     harness.spawn(self.worker(), log, stdout=log, cwd=self.folder, env=self.environment))
 
     def wait_for_workers(self):
-        """Some workers end if Redis is lost while they start."""
+        """Waits until all workers are ready. Call this before an outage, which makes some starting workers exit."""
         self._wait(lambda: self.log().count(self.ready_line) >= len(self.workers), "the workers are ready")
 
     def allow(self, jobs):
@@ -79,7 +81,11 @@ class JobQueue:
         self._wait(lambda: max(self.done(), default=-1) >= number, f"job {number} is done")
 
     def finish(self, losses):
-        """Waits for the remaining jobs, and checks that so many losses of Redis cost no more than on redis-server."""
+        """Waits for the remaining jobs, and checks that the queue fared no worse than it would on a plain Redis.
+
+        `losses` is the number of Redis outages in the test. The limits on lost jobs, failed jobs and worker restarts
+        are multiplied by it.
+        """
         def lost():
             return self.jobs - len(self.done() | self.postponed())
 
@@ -98,7 +104,7 @@ class JobQueue:
                 self.on_exit(worker)
             return condition()
 
-        while True:  # a queue may be slow, but must not stand still
+        while True:  # A slow queue is fine. The wait fails only if no job at all was finished in 90 seconds.
             before = self.done()
             try:
                 return wait_until(holds, 90, f"{self.name}: {what}")
@@ -125,17 +131,20 @@ class JobQueue:
         return collections.Counter(map(int, file.read_text().split()) if file.exists() else ())
 
     def repeats(self):
-        """How many more runs of each job the library itself has caused."""
+        """Returns, for each job, the number of extra runs that the library caused by resending or requeuing it."""
         return self.recorded("repeated")
 
     def check_runs(self, losses):
-        """A loss of Redis may undo the end of a job, which then runs once more."""
+        """Checks that no job has run more often than the outages and the library's own repeats explain.
+
+        Each of the `losses` outages may lose the write that marked a job as finished, and so allows one extra run.
+        """
         repeats = self.repeats()
         often = {job: runs for job, runs in self.recorded("done").items() if runs > 1 + losses + repeats[job]}
         held(not often, f"{self.name}: runs of jobs: {often}, after {losses} losses and the repeats {dict(repeats)}")
 
     def postponed(self):
-        """Jobs that Redis still has, but that the queue delivers again only after minutes."""
+        """Returns the numbers of the jobs that are still in Redis, but that the queue redelivers only after minutes."""
         return set()
 
     def ask(self, *command):
@@ -153,8 +162,11 @@ class JobQueue:
 
 
 class BeeQueue(JobQueue):
-    """A worker pops a job's number on one connection, and loads the job on another. If it finds none, it goes on
-    without a word, and the number stays in `active`."""
+    """The queue bee-queue, which skips a job if it gets a stale read.
+
+    A worker pops a job's number on one connection, and reads the job's data on another. If the data is missing, the
+    worker silently moves on, and the number stays in the list `active`.
+    """
 
     database = 5
 
@@ -192,12 +204,18 @@ class BullMq(JobQueue):
 
 
 class Celery(JobQueue):
-    """A worker takes a job by BRPOP and only then records it in `unacked`. A job between the two is lost."""
+    """A Celery worker pops a job with BRPOP, and then records it in the hash `unacked`.
+
+    An outage between these two steps loses the job, so each worker may lose one job per outage.
+    """
 
     database, lost_max = 1, WORKERS
 
     def __init__(self, address, jobs, processes=2, patched=False, tag=""):
-        """Each of a worker's `processes` prefetches one job. `patched`: with the workaround in celery_tasks.py."""
+        """`processes` is the number of processes per worker, each of which prefetches one job.
+
+        `patched` enables the workaround for Celery's library kombu in tests/clients/celery_tasks.py.
+        """
         super().__init__(address, jobs, tag=tag)
         self.processes = processes
         if patched:
@@ -217,7 +235,7 @@ class Celery(JobQueue):
         return {int(json.loads(entry)[0]["headers"]["id"]) for entry in self.ask("HVALS", 2 * self.tag + "unacked")}
 
     def repeats(self):
-        """A job comes back whenever it was taken but not acknowledged."""
+        """Also counts each time that a job was taken but not acknowledged, because Celery then redelivers the job."""
         return super().repeats() + (self.recorded("taken") - self.recorded("acknowledged"))
 
     def failed(self):
@@ -225,7 +243,7 @@ class Celery(JobQueue):
 
     def show_stall(self):
         for worker in self.workers:
-            worker.send_signal(signal.SIGUSR1)  # logs its stack
+            worker.send_signal(signal.SIGUSR1)  # SIGUSR1 makes a Celery worker log its stack traces.
         with contextlib.suppress(Late):
             wait_until(lambda: self.log().count("LOCAL VARIABLES") >= WORKERS, 5)
         super().show_stall()
@@ -246,7 +264,7 @@ class Laravel(JobQueue):
 
 
 class Rq(JobQueue):
-    """RQ reconnects only while it waits for a job, so its workers survive a loss only if they are idle."""
+    """RQ reconnects only while it waits for a job, so only idle workers survive an outage of Redis."""
 
     database = 2
     ready_line = "Listening on"
@@ -265,19 +283,24 @@ class Rq(JobQueue):
 
     def finish(self, losses):
         super().finish(losses)
-        # The status decides: a failover can undo the pop of a job that failed to start, which then runs after all.
+        # A finished job may rightly be in the set of failed jobs: it failed to start, a failover undid its pop, and it
+        # ran after all. So only the job's status field shows whether RQ wrongly regards it as failed.
         ran = self.done() & set(map(int, self.ask("ZRANGE", "rq:failed:default", 0, -1)))
         wronged = [job for job in ran if self.ask("HGET", f"rq:job:{job}", "status") == b"failed"]
         assert not wronged, f"{self.name}: finished jobs {wronged} are recorded as failed:\n{self.log()[-4000:]}"
 
 
 class SupervisedRq(Rq):
-    """A worker that is disconnected before its job starts drops or fails the job, and may end. It is restarted."""
+    """RQ with workers that are restarted when they exit, as under a process supervisor.
+
+    A worker that is disconnected between taking a job and starting it drops or fails that job, and may exit.
+    """
 
     database, lost_max, failed_max = 3, WORKERS, WORKERS
 
     def worker(self):
-        return [*super().worker(), "--worker-class", "rq.SimpleWorker"]  # no fork for each job
+        # SimpleWorker runs jobs in its own process, instead of forking for each job.
+        return [*super().worker(), "--worker-class", "rq.SimpleWorker"]
 
     def on_exit(self, worker):
         self.workers.remove(worker)
@@ -286,7 +309,10 @@ class SupervisedRq(Rq):
 
 
 class Sidekiq(JobQueue):
-    """Each thread takes its job by BRPOP and records it nowhere. A job whose reply does not arrive is lost."""
+    """Each Sidekiq thread pops its job with BRPOP, and records the job nowhere else.
+
+    The job is lost if the reply to BRPOP does not arrive, so each thread may lose one job per outage.
+    """
 
     threads = 3
     database, lost_max = 4, WORKERS * threads

@@ -1,7 +1,8 @@
-"""Random ACL changes through random nodes, with restarts and switchovers, beside one plain server that gets the same.
+"""Applies the same random ACL changes to a cluster and to one plain server, and compares the results.
 
-Every reply must be the plain server's, and at every member each user may do exactly what it may there (I9, I12).
-Only behaviour is compared, since equal rights can be described in several ways.
+The changes go through random nodes, between restarts and switchovers. Every reply must equal the plain server's, and
+each user must have the same rights at every member as there (invariants I9 and I12). Only behaviour is compared, since
+equal rights can be described in several ways.
 """
 # load: 10 s, 50 % of a core
 # checks: release --server redis-6.0
@@ -27,7 +28,8 @@ from holding import refused
 from resp import Client, RespError
 
 Words = list[bytes]
-Rights = dict[tuple[Any, ...], Any]  # what was seen, by the user's name and the question
+# Maps a check, given as the user's name followed by what was tried, to its observed result.
+Rights = dict[tuple[Any, ...], Any]
 
 ODD_NAMES = [b"", b'"bob', b'"shop"', b"it's", b"back\\slash", b"#hash", b"(round", b"Default", "ünï".encode(),
              b"\xff\x01", b"reset", b"n" * 80, b"two words", b"line\nbreak", b"nul\0byte"]
@@ -37,19 +39,19 @@ PATTERNS = [b"*", b"app:*", b"app:?", b"in:*", b"out:*", b"[io]*", b'q"\\\\', b"
 FLAGS = b"on on on ON off nopass resetpass reset allkeys resetkeys allcommands nocommands".split()
 WRONG = [b"+nosuchcommand", b"-@nosuchcategory", b"#short", b"<unknown", b"nonsense", b"~two words", b"(+get", b"+get)",
          b"%X~key", b"+config|nosuch", b"((+get))", b"(on)", b"db=x", b""]
-# These commands are harmless for any user on any server.
+# The test runs these commands to find out what a user may do. They are harmless for any user on any server.
 PROBES = [b"PING", b"TIME", b"DBSIZE", b"CLIENT ID", b"CLIENT GETNAME", b"CONFIG GET hz", b"ECHO 0", b"ECHO 1",
           *(command + b" " + key + rest for key in KEYS
             for command, rest in ((b"GET", b""), (b"DEL", b""), (b"PUBLISH", b" text"), (b"RPOPLPUSH", b" out:1")))]
 NAMED = b"get del publish rpoplpush ping time dbsize client config echo select GET".split()
 PARTS = b"client|id client|getname config|get select|0 select|1 echo|0 echo|1 get|app:1".split()
-# Some servers take these as one rule each. Azimuth may refuse them instead.
+# These rules contain whitespace. Some servers accept each as a single rule, but azimuth is allowed to refuse them.
 WITH_BLANKS = [b"+select|0 +@all", b"+echo|0\nallkeys"]
 DATABASES = (0, 1, 2)
 
 
 class Grammar:
-    """The ACL commands of the server under test, and some that it refuses."""
+    """Generates random ACL commands for the server version under test, including some invalid ones."""
 
     def __init__(self, source: random.Random, plain: Client) -> None:
         self.random = source
@@ -62,7 +64,8 @@ class Grammar:
         return self.random.choice(choices)
 
     def permission(self) -> bytes:
-        """A rule that may also stand in a selector."""
+        """Returns a random rule about commands, keys, channels or databases. Such rules are valid inside a
+        selector too."""
         sign, pattern = self.pick(b"+", b"+", b"-"), self.pick(*PATTERNS)
         choices = [sign + b"@" + self.pick(*self.categories), sign + b"@" + self.pick(b"all", b"read", b"write"),
                    sign + self.pick(*NAMED), sign + self.pick(*PARTS), sign + self.pick(*self.arities), b"~" + pattern,
@@ -99,13 +102,13 @@ class Grammar:
         return self.setuser(self.pick(*self.names))
 
     def samples(self) -> list[Words]:
-        """Commands for ACL DRYRUN."""
+        """Returns the commands with which ACL DRYRUN probes each user's rights."""
         filled = [(name.split(b"|") + [b"app:1"] * arity)[:arity] for name, arity in self.arities.items()]
         return filled + [each.split(b" ") for each in PROBES] + [[b"SELECT", b"%d" % db] for db in DATABASES]
 
 
 def tried_rights(connect: Callable[[], Client], names: Words) -> Rights:
-    """Which logins work, and which real commands each user may then run."""
+    """Tries every password for each user, and runs PROBES after a successful login. Returns what was allowed."""
     seen: Rights = {}
     for name in names:
         with connect() as client:
@@ -186,7 +189,10 @@ class Trial:
             self.wait_for_redis(node, expected)
 
     def wait_for_redis(self, node: ClusterNode, expected: Rights) -> None:
-        """A Redis that serves nobody yet may get a change later."""
+        """Waits until the node's Redis grants the `expected` rights.
+
+        A wait is needed because a Redis that does not serve clients yet may get a change after it was acknowledged.
+        """
         def differs() -> str:
             return self.difference(f"the Redis of {node.id}", rights_at(node.redis, self.grammar), expected)
         with contextlib.suppress(Late):
@@ -231,7 +237,7 @@ def i12_every_member_allows_what_one_server_would(stage: Stage) -> None:
             events[number % len(events)]()
             cluster.wait_whole()
             trial.compare()
-        # This shows the passwords of users that were switched off.
+        # Enable all users, so that the last comparison also checks the passwords of those that were disabled.
         trial.send(*([b"ACL", b"SETUSER", name, b"on"] for name in trial.grammar.names))
         trial.compare()
 

@@ -19,8 +19,9 @@ from harness import RedisServer, wait_until
 from resp import Closed, RespError, to_bytes
 
 SLOTS = 16384
-BUS_DISTANCE = 10000  # from a node's port to that of its cluster bus
-PATIENT_MS = 120_000  # a cluster-node-timeout that no overloaded machine reaches
+BUS_DISTANCE = 10000  # Redis opens its cluster bus at the client port plus this number.
+# A value for cluster-node-timeout that is so long that no node is declared failed on an overloaded machine.
+PATIENT_MS = 120_000
 
 
 def slot_of(key):
@@ -52,7 +53,7 @@ class ClusterNode(RedisServer):
         self.id = self.ask("CLUSTER", "MYID").decode()
 
     def admin(self):
-        """A new connection, logged in."""
+        """Returns a new connection that is logged in as the default user."""
         client = self.connect(timeout=60)
         assert not self.password or client.cmd("AUTH", self.password) == "OK"
         return client
@@ -80,7 +81,7 @@ class ClusterNode(RedisServer):
         return fields(self.do("INFO", section))
 
     def calls(self, command):
-        """How often it has run the command, named in lower case."""
+        """Returns how often this server has run `command`, which must be given in lower case."""
         return int(self.info("commandstats").get(f"cmdstat_{command}", "calls=0").split(",")[0][len("calls="):])
 
     def is_up(self):
@@ -125,7 +126,7 @@ class Move:
         return self
 
     def finish(self):
-        """Carries the remaining keys and hands the slot over."""
+        """Migrates the remaining keys, assigns the slot to the target, and waits until all nodes agree."""
         while keys := self.keys_left():
             self.carry(*keys)
         for node in dict.fromkeys([self.target, self.source, *self.cluster.primaries]):
@@ -143,7 +144,7 @@ class RedisCluster:
     _shared = {}
 
     def __init__(self, *options, shards=3, replicas=0, password=None, host="127.0.0.1"):
-        """`options` are those of every server, such as `--user`. `password` is the default user's."""
+        """`options` are command-line options for every server. `password` is the password of the default user."""
         self.options, self.password = options, password
         self.shards = [Shard([ClusterNode(options, password, host) for _ in range(1 + replicas)])
                        for _ in range(shards)]
@@ -159,17 +160,21 @@ class RedisCluster:
                 wait_until(lambda: replica.ask("CLUSTER", "REPLICATE", shard.primary.id) == "OK", 60, "a replica")
         for shard in self.shards:
             shard.wait_in_sync()
-            shard.primary.do("FLUSHALL")  # CLUSTER SLOTS leaves out a replica whose offset is 0
+            # This write raises the replication offset above 0. Until then, CLUSTER SLOTS omits the replicas.
+            shard.primary.do("FLUSHALL")
         self.wait_whole()
 
     @classmethod
     def of(cls, stage, *options, **named):
-        """A cluster that ends with the test."""
+        """Starts a cluster that is killed at the end of the current test."""
         return stage._keep(cls(*options, **named))
 
     @classmethod
     def shared(cls, *options, **named):
-        """An empty, whole cluster that outlives the test. Earlier tests may have moved its slots and primaries."""
+        """Returns an empty, healthy cluster that is reused by all tests that pass the same arguments.
+
+        Earlier tests may have moved its slots and changed its primaries.
+        """
         kind = (options, *sorted(named.items()))
         if cluster := cls._shared.pop(kind, None):
             with contextlib.suppress(AssertionError, OSError, Closed):
@@ -188,23 +193,26 @@ class RedisCluster:
 
     @property
     def endpoint(self):
-        """What `--redis` takes."""
+        """The cluster's URL, in the form that azimuth's option `--redis` takes."""
         return f"cluster://{self.primaries[0].endpoint}"
 
     def shard_of(self, key):
         return self.shards[self.owners[slot_of(key)]]
 
     def key(self, shard, prefix="k"):
-        """A key that this shard serves now."""
+        """Returns a key whose slot currently belongs to the shard with the index `shard`."""
         keys = (f"{prefix}{number}" for number in itertools.count())
         return next(key for key in keys if self.owners[slot_of(key)] == shard)
 
     def keys(self, prefix="k"):
-        """One key of each shard."""
+        """Returns one key for each shard, in the order of `shards`."""
         return [self.key(shard, prefix) for shard in range(len(self.shards))]
 
     def everywhere(self, *command):
-        """The replies of all nodes that are up: for ACL SETUSER and CONFIG SET."""
+        """Runs the command at every running node, and returns the replies.
+
+        Use it for commands that Redis does not replicate, such as ACL SETUSER and CONFIG SET.
+        """
         return [node.do(*command) for node in self.nodes if node.is_up()]
 
     def add_shard(self):
@@ -238,11 +246,14 @@ class RedisCluster:
             with contextlib.suppress(harness.Late):
                 return wait_until(lambda: heir.info()["role"] == "master", 2)
 
-        # For two seconds Redis counts the votes of a node's last election again, and then takes the promotion back.
+        # If the replica was promoted less than two seconds ago, Redis would count the votes of that earlier election
+        # again, and later revert the new promotion. So wait until those votes have expired.
         time.sleep(max(0, heir.promoted_at + 2.5 - time.monotonic()))
         if how == "election":
             heir.do("CONFIG", "SET", "cluster-replica-no-failover", "no")
-        if how != "takeover":  # the pause between two votes is a multiple of this timeout, too
+        # Shorten the node timeout. Even a planned failover needs this, because the time that a primary waits between
+        # two votes is a multiple of the node timeout.
+        if how != "takeover":
             self.everywhere("CONFIG", "SET", "cluster-node-timeout", 1000)
         wait_until(promoted, 90, "the replica is promoted")
         heir.do("CONFIG", "SET", "cluster-replica-no-failover", "yes")
@@ -252,7 +263,7 @@ class RedisCluster:
         return former
 
     def revive(self):
-        """Thaws and restarts whatever is down."""
+        """Resumes frozen nodes, restarts dead ones, and waits until the cluster is healthy."""
         for node in self.nodes:
             if node.process.poll() is None:
                 node.thaw()
@@ -270,12 +281,14 @@ class RedisCluster:
             shard.wait_in_sync()
 
     def wait_whole(self):
-        """Until the nodes that are up agree on every slot's primary and replicas, and the replicas are in sync."""
+        """Waits until the running nodes agree on every slot's primary and replicas, and the replicas are in sync."""
         def agreed():
             with contextlib.suppress(Closed):
                 return all(self._knows_all(node) for node in self.nodes if node.is_up())
 
-        for patience in (0.1, 0.2, 0.4, 0.8, 2, 4, 8, 16):  # too much gossip keeps busy nodes from answering it
+        # Force a round of gossip after each unsuccessful wait. The waits grow, because busy nodes cannot keep up with
+        # gossip that is forced too often.
+        for patience in (0.1, 0.2, 0.4, 0.8, 2, 4, 8, 16):
             with contextlib.suppress(harness.Late):
                 wait_until(agreed, patience)
                 break
@@ -296,14 +309,15 @@ class RedisCluster:
             if index is None or any(each.id not in ids for each in self.shards[index].replicas):
                 return False
             owners[first:last + 1] = [index] * (last + 1 - first)
-        # A message that is published while a link is still down never reaches that node.
+        # The cluster bus links to all running nodes must be up too. A pub/sub message that is published while a link is
+        # down never reaches the node at its other end.
         unlinked = {line.split()[0].decode() for line in names.splitlines() if b" disconnected" in line}
         if any(each.id in unlinked and each.is_up() for each in self.nodes):
             return False
         return owners == self.owners and all(each.id.encode() in names for each in self.nodes)
 
     def _gossip(self):
-        """Makes the nodes talk now. By themselves they ping one peer a second."""
+        """Makes all nodes exchange their state now, with CLUSTER MEET. Left alone, each pings one peer a second."""
         up = [node for node in self.nodes if node.is_up()]
         for node in up:
             node.pipeline(*(["CLUSTER", "MEET", each.host, each.port] for each in up if each is not node))

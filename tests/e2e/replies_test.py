@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Replies that are withheld, refused, or cut off in the middle. Names invariants I6 and I7."""
+"""Tests replies that are withheld, refused, or cut off in the middle (invariants I6 and I7)."""
 # checks: dev
 import os
 import re
@@ -22,7 +22,7 @@ def send(client, *commands):
 
 
 class Scissors:
-    """Stands in for a Redis's address, and ends a connection right behind the word CUT in a reply."""
+    """A TCP relay in front of a Redis. When a reply contains "CUT", it closes the connection right after that word."""
 
     def __init__(self, redis):
         self.redis = redis
@@ -74,7 +74,7 @@ def a_withheld_reply_that_is_cut_off_ends_as_any_loss(stage):
 
 @only_azimuth
 def a_subscriber_with_half_a_message_is_disconnected(stage):
-    """Were its subscription restored, it would take the next messages for the rest of this one."""
+    """If azimuth restored the subscription, the client would parse later messages as the rest of the truncated one."""
     with Cluster(stage, members=1, redis=("--client-output-buffer-limit", "pubsub 0 0 0")) as cluster:
         node = cluster.wait_whole()
         with node.client(timeout=20) as client, node.redis.connect() as admin:
@@ -114,7 +114,10 @@ def transaction(key, value):
 
 @only_azimuth
 def refused_transactions_run_once_and_whole(stage):
-    """The test makes the primary's Redis refuse writes (the fence). Azimuth lifts the fence again within a second."""
+    """The test sets the fence, a setting that makes the primary's Redis refuse writes.
+
+    Azimuth resets that setting within a second. The refused transactions must then run exactly once.
+    """
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.nodes if node is not primary)
@@ -123,7 +126,9 @@ def refused_transactions_run_once_and_whole(stage):
                 assert client.cmd("AZIMUTH", "DURABILITY", key) == "OK"
                 assert admin.cmd(*FENCE) == "OK"
                 replies = client.pipeline(*transaction(key, 0), *transaction(key, 1))
-                for value in (2, 3):  # command by command: RPUSH is refused, and then EXEC
+                # Now send the commands one by one. The fence goes up before RPUSH in the first round, and
+                # before EXEC in the second.
+                for value in (2, 3):
                     for index, command in enumerate(transaction(key, value)):
                         if index == value:
                             assert admin.cmd(*FENCE) == "OK"
@@ -136,7 +141,8 @@ def refused_transactions_run_once_and_whole(stage):
 @only_azimuth
 def transactions_wait_while_redis_loads(stage):
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])  # loading may take longer than 5 s
+    # Loading the data may take longer than the default hold timeout of 5 s.
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])
     with front.connect(timeout=60) as client, front.connect(timeout=60) as watcher, front.connect() as hasty:
         client.pipeline(*[["SET", f"key{n}", os.urandom(1024)] for n in range(400)], ["SAVE"])
         sha = client.cmd("SCRIPT", "LOAD", "return 11")
@@ -146,7 +152,8 @@ def transactions_wait_while_redis_loads(stage):
         wait_until(lambda: b"loading:1" in client.cmd("INFO", "persistence"), what="Redis loads")
         send(client, ["MULTI"], ["INCR", "n"], ["EVALSHA", sha, "0"], ["EXEC"])
         send(watcher, ["WATCH", "w"], ["GET", "w"])
-        # Redis drops the WATCH with the aborted transaction, so that one must not be tried again.
+        # Azimuth must not retry a transaction that follows a WATCH. Redis drops the WATCH when it aborts the
+        # transaction, so the retry would run unguarded.
         assert hasty.pipeline(["WATCH", "n"], ["MULTI"], ["INCR", "n"], ["EXEC"])[3].startswith("EXECABORT")
         assert [client.reply() for _ in range(4)] == ["OK", "QUEUED", "QUEUED", [1, 11]]
         assert [watcher.reply() for _ in range(2)] == ["OK", None]
@@ -156,13 +163,14 @@ def transactions_wait_while_redis_loads(stage):
 
 @only_azimuth
 def a_transaction_that_cannot_be_begun_again_ends_its_connection(stage):
-    """A second try begins with DISCARD, which this user may not send."""
+    """To retry a transaction that Redis has refused, azimuth first sends DISCARD. This user may not run DISCARD."""
     with Cluster(stage, members=1) as cluster:
         node = cluster.wait_whole()
         with node.redis.connect() as admin:
             assert admin.cmd("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-discard") == "OK"
 
-            def disconnected():  # azimuth may lift the write fence before the SET arrives
+            # This is retried, because azimuth may undo FENCE before the SET arrives, and Redis then accepts the SET.
+            def disconnected():
                 with node.client(timeout=20) as client:
                     assert client.pipeline(["AUTH", "app", "pw"], ["MULTI"]) == ["OK", "OK"]
                     assert admin.cmd(*FENCE) == "OK"
@@ -174,12 +182,15 @@ def a_transaction_that_cannot_be_begun_again_ends_its_connection(stage):
 
 @only_azimuth
 def a_transaction_does_not_run_without_its_large_command(stage):
-    """No copy of a large request is kept, so it cannot be sent again with the rest. That ends the connection even of a
-    client that asks for errors."""
+    """Azimuth keeps no copy of a large command, so it cannot resend the transaction after losing the Redis connection.
+
+    It must disconnect the client, even though this client has asked for errors instead of disconnects.
+    """
     with Cluster(stage, members=1, errors=True) as cluster:
         node = cluster.wait_whole()
         with node.client(timeout=20) as client, node.redis.connect() as admin:
-            # MULTI gives the client its own connection, and the pause stops that at the first SET.
+            # MULTI gives the client a dedicated connection to Redis. CLIENT PAUSE blocks that
+            # connection at the first SET.
             assert client.pipeline(["CLIENT", "SETNAME", "victim"], ["MULTI"]) == ["OK", "OK"]
             assert admin.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"
             send(client, ["SET", "a", "1"], ["SET", "b", "v" * 5000])
@@ -200,7 +211,10 @@ def i6_a_script_that_says_loading_runs_once(stage):
 
 @only_azimuth
 def an_open_transaction_ends_with_its_primary_only_if_it_is_large(stage):
-    """If the transaction is large, a client with default settings is disconnected, as it would be by redis-server."""
+    """A small open transaction moves to the new primary in a switchover.
+
+    Azimuth keeps no copy of a large one, so it disconnects that client, as a stopping redis-server would.
+    """
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         with primary.client(timeout=20) as small, primary.client(timeout=20) as large:

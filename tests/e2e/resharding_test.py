@@ -41,7 +41,7 @@ def subscribed(client: Client, *command: str) -> Client:
 
 
 def heard(subscriber: Client, publisher: Client) -> list[int]:
-    """The numbers that came before a last message."""
+    """Publishes the message "end", and returns the numbers that the subscriber has received up to then."""
     messages: list[bytes] = []
 
     def has_all() -> bool:
@@ -54,8 +54,14 @@ def heard(subscriber: Client, publisher: Client) -> list[int]:
 
 
 def expect_all_once(stage: Stage, cluster: RedisCluster, change: Callable) -> None:
-    """`change` takes a function that lets messages pass. Witnesses at the nodes tell what the cluster carried.
-    `*` matches keyspace events, which a new primary loses, so that subscriber stays only if it asks for errors."""
+    """Checks that azimuth's subscribers get every message once and in order, while `change` alters the cluster.
+
+    `change` is called with a function that waits until more messages have been published. The cluster itself may drop
+    messages, so only those count that reached a direct subscriber (a witness) at every server.
+
+    The subscriber to `*` asks for errors. Its pattern also matches keyspace events, which can be lost when a primary
+    changes, so azimuth would otherwise disconnect it.
+    """
     near, far = Sharded(stage, cluster), Sharded(stage, cluster)
     witnesses = [subscribed(node.admin()) for node in cluster.nodes]
     subscribers = [subscribed(near.connect()), subscribed(far.connect(errors=True), "PSUBSCRIBE", "*"),
@@ -83,7 +89,9 @@ def subscribers_lose_nothing_when_slot_0_moves(stage: Stage) -> None:
     def change(go_on: Callable) -> None:
         go_on()
         cluster.move(0, 1).finish()
-        cluster.move(16383, 0).finish()  # the first shard is now neither first by slot nor by epoch
+        # After these moves, the first shard has neither slot 0 nor the lowest configuration epoch. Azimuth therefore
+        # picks another home server, the primary to which it sends PUBLISH.
+        cluster.move(16383, 0).finish()
         wait_new_home(cluster, cluster.primaries[0])
         go_on()
     expect_all_once(stage, cluster, change)
@@ -127,7 +135,7 @@ def a_subscriber_hears_on_while_the_first_shard_is_dead(stage: Stage) -> None:
 
 
 def fill(site: Sharded) -> set[bytes]:
-    """600 keys in 30 slots."""
+    """Writes 600 keys that are spread over 30 slots, and returns their names."""
     keys = {b"{%d}%d" % (number % 30, number) for number in range(600)}
     site.connect().pipeline(*(["SET", key, 1] for key in keys))
     return keys

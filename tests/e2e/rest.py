@@ -16,14 +16,18 @@ class Rest:
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname="localhost")
         self.file = self.socket.makefile("rb")
-        self.headers = None  # of the last response
+        self.headers = None  # The headers of the last response that was read.
 
     def close(self):
         self.file.close()
         self.socket.close()
 
     def encode(self, method, path, body=None, token=None, **headers):
-        """A `body` that is not bytes is sent as JSON. `token` "" sends none. Write _ for - in a header's name."""
+        """Returns the bytes of an HTTP request.
+
+        A `body` that is not bytes is encoded as JSON. With `token=""`, the request has no Authorization header.
+        Underscores in the names of `headers` become hyphens.
+        """
         token = self.token if token is None else token
         if token:
             headers["Authorization"] = f"Bearer {token}"
@@ -37,7 +41,7 @@ class Rest:
         self.socket.sendall(self.encode(*request, **named))
 
     def read_head(self):
-        """The status, or None if the connection has ended."""
+        """Reads a response's status line and headers. Returns the status code, or None if the connection has closed."""
         line = self.file.readline()
         self.headers = http.client.parse_headers(self.file)
         assert not line or line.startswith(b"HTTP/1.1 "), line
@@ -49,7 +53,7 @@ class Rest:
         return chunk
 
     def read(self):
-        """(status, body), with JSON parsed; None if the connection has ended."""
+        """Reads a response, and returns (status, body), or None if the connection has closed. Parses a JSON body."""
         status = self.read_head()
         if status is None:
             return None

@@ -31,7 +31,8 @@ def results(*values):
 
 def fails(response, status, words):
     assert response and response[0] == status, (response, status, words)
-    assert words.lower() in response[1]["error"].lower(), (response, words)  # the two HTTP parsers differ in case
+    # Ignore case, because the two supported HTTP parsers capitalise their error messages differently.
+    assert words.lower() in response[1]["error"].lower(), (response, words)
 
 
 @only_azimuth
@@ -89,7 +90,9 @@ def bad_input_gets_its_error_and_runs_nothing(stage):
         for path in ("/pipeline", "/multi-exec"):
             fails(client.post(path, b'[["set","k","v"]' + rest), 400, "ERR failed to parse")
     fails(client.post("/set/k", gzip.compress(b"v"), Content_Encoding="gzip"), 400, "compressed")
-    fails(client.post("/", ["eval", "return {err='EXECABORT azimuth: x'}", 0]), 503, "EXECABORT")  # invites no retry
+    # The script has run, although its error imitates one of azimuth's. The client must get a response, because a closed
+    # connection would make it retry.
+    fails(client.post("/", ["eval", "return {err='EXECABORT azimuth: x'}", 0]), 503, "EXECABORT")
     fails(client.get("/set/k/100%"), 400, "percent")
     fails(client.post("/", '["set","k","v"]'.encode("utf-16")), 400, "not UTF-16")
     fails(client.post("/", b'\xef\xbb["set","k","v"]'), 400, "byte-order mark")
@@ -259,7 +262,8 @@ def i8_large_requests_and_responses_take_little_memory(stage):
     assert client.post("/", ["rpush", "list", *["element" * 10] * 20_000]) == result(20_000)
     grown_kib = memory_kib(single.azimuth.pid, "VmHWM") - before
     assert client.get("/get/raw", Upstash_Encoding="base64") == result(text)
-    # Only now is the client known to have large replies, which a shared connection would absorb for the others' sake.
+    # Measure only the second large reply. The first came over a shared connection, where azimuth buffers a reply so as
+    # not to delay other clients. Now azimuth knows that this client's replies are large.
     reset_peak_memory(single.azimuth.pid)
     before = memory_kib(single.azimuth.pid, "VmRSS")
     assert client.get("/get/text") == result(text + "\n")
@@ -299,7 +303,7 @@ def a_client_above_the_limit_is_told_so_in_http(stage):
 
 
 def sent_and_unanswered(single, path, body):
-    """A client whose write Redis has read and holds back."""
+    """Pauses writes at Redis and sends the request. Returns the client once its write is blocked inside Redis."""
     client = single.client()
     single.direct.cmd("CLIENT", "PAUSE", 60_000, "WRITE")
     client.send("POST", path, body)

@@ -69,7 +69,8 @@ def while_redis_takes_nobody(stage):
     front = stage.azimuth(redis, errors=True, settings=["cluster.hold_timeout_ms=300"])
     with redis.connect() as admin, front.connect() as inside:
         assert inside.cmd("SET", "k", "v") == "OK"
-        # Even with Redis full, azimuth may get the slot of a connection that it has just closed.
+        # The check below is retried. Even when Redis is at maxclients, a new connection from azimuth may take the place
+        # of one that azimuth has just closed.
         assert admin.cmd("CONFIG", "SET", "maxclients", "1") == "OK"
 
         def said():
@@ -96,19 +97,21 @@ def a_transaction_that_logs_in(stage):
         assert client.cmd("ACL", "WHOAMI") == b"leaver"
         assert sorted(row["user"] for row in listing(boss)) == ["default", "leaver"]
         assert boss.cmd("CLIENT", "KILL", "USER", "leaver") == 1
-        # A client whose user cannot be determined is disconnected, because it could not be found by user name.
+        # Azimuth cannot ask which user is logged in, since "mute" may run only GET. It disconnects the client, which
+        # CLIENT KILL USER could otherwise not find.
         client = as_user(front, "guest")
         client.pipeline(["MULTI"], ["AUTH", "mute", "mute"], ["EXEC"])
         assert client.read_to_end() == b""
-        # The resulting user may be neither the previous one nor the last one named. Only the connection to Redis knows
-        # which it is.
-        if not harness.loses_failed_logins():  # such a server leaves an element of EXEC's reply out
+        # With two AUTHs in a transaction, the first may succeed and the second fail. The client's user is then neither
+        # its previous one nor the last one named, so azimuth has to ask Redis.
+        # Some server versions are skipped, because they omit a failed AUTH from the reply to EXEC.
+        if not harness.loses_failed_logins():
             client = as_user(front, "guest")
             both = ["AUTH", "leaver", "leaver"], ["AUTH", "mute", "wrong"]
             assert refused(client.pipeline(["MULTI"], *both, ["EXEC"])[3][1], "WRONGPASS")
             assert client.cmd("ACL", "WHOAMI") == b"leaver"
             assert boss.cmd("CLIENT", "KILL", "USER", "leaver") == 1
-        # A refused MULTI begins nothing: this AUTH counts at once.
+        # A refused MULTI opens no transaction, so the AUTH after it takes effect at once.
         client = as_user(front, "mute")
         assert refused(client.cmd("MULTI"), "NOPERM") and client.cmd("AUTH", "leaver", "leaver") == "OK"
         assert boss.cmd("CLIENT", "KILL", "USER", "leaver") == 1
@@ -127,7 +130,7 @@ def the_lua_debugger_is_not_taken_for_redis(stage):
 
 @only_azimuth
 def a_queued_hello_logs_nobody_in(stage):
-    """Behind a refused DISCARD, Redis is still inside the transaction."""
+    """After a refused DISCARD, Redis is still in the transaction. Azimuth must not take a queued HELLO for a login."""
     front = stage.azimuth(stage.redis())
     with front.connect() as boss:
         user(boss, "guest", "+@all", "-discard")
@@ -154,8 +157,10 @@ def a_login_behind_a_refused_discard_is_listed(stage):
 
 @only_azimuth
 def no_monitor_sees_azimuths_own_questions(stage):
-    """Azimuth's own commands contain the secret names of renamed commands, and cannot be filtered out of replies that
-    are relayed unparsed."""
+    """After a transaction that subscribes, azimuth relays replies unparsed. MONITOR must then end the connection.
+
+    Azimuth could not filter its own commands out of the output, and they contain the secret names of renamed commands.
+    """
     with stage.azimuth(stage.redis()).connect() as client:
         assert client.pipeline(["MULTI"], ["SUBSCRIBE", "x"], ["UNSUBSCRIBE"], ["EXEC"])[3][1][2] == 0
         client.send("MONITOR")
@@ -181,7 +186,10 @@ def a_sidecar_tells_a_deleted_user_nothing_of_the_cluster(stage):
 
 @only_azimuth
 def a_nul_hides_no_subcommand_of_an_alias(stage):
-    """Redis treats a word with a NUL in it as SET whenever both fall into the same hash table bucket."""
+    """A subcommand that consists of "set", a NUL byte and a suffix must not slip past azimuth's checks.
+
+    Redis runs it as SET if both names fall into the same hash table bucket, so the test tries many suffixes.
+    """
     with stage.azimuth(stage.redis("--rename-command", "CONFIG", "cfg")).connect() as client:
         for padding in ("", "x" * 300_000):
             for number in range(50):
@@ -244,7 +252,7 @@ def nobody_hides_from_client_kill(stage):
         for whose, *steps in (
             (["victim"], ["MULTI"], ["SUBSCRIBE", "x"], ["DISCARD"], victim),
             (["victim"], ["MULTI"], victim, ["SUBSCRIBE", "x"], ["EXEC"]),
-            # The server's version decides which user is logged in.
+            # When HELLO fails after a valid AUTH option, it depends on the server's version which user is logged in.
             (either, ["WATCH", "k"], [*victim, "AUTH", "victim", "wrong"]),
             (either, ["WATCH", "k"], [*victim, "NONSENSE"]),
             (["victim"], ["MULTI"], ["HELLO", "2", *names, *victim[2:]], ["EXEC"]),
@@ -380,7 +388,8 @@ def what_redis_keeps_for_its_own_machine(stage):
                 assert (far.cmd("EXEC") == ["OK"]) is (setting == "yes")
             assert far.cmd("CONFIG", "SET", "hz", "10") == "OK"
             assert ("own machine" in str(far.cmd("MODULE", "LOAD", "/nowhere"))) is (setting == "local")
-            # Azimuth cannot insert an error where it relays replies unparsed. Large requests are checked too.
+            # After a transaction that subscribes, azimuth relays replies unparsed and cannot insert an error. It must
+            # disconnect the client instead, even if the forbidden request is a large one.
             assert far.pipeline(["MULTI"], ["SUBSCRIBE", "x"], ["UNSUBSCRIBE"], ["EXEC"])[3][1][2] == 0
             far.send("MODULE", "LOAD", "/nowhere", "x" * 600_000)
             assert far.read_to_end() == b""
@@ -389,7 +398,10 @@ def what_redis_keeps_for_its_own_machine(stage):
 @only_azimuth
 @needs(redis=(7, 0))
 def a_renamed_command_of_somebody_who_may_not_ask_its_name(stage):
-    """Azimuth looks the name up with its own login, or as the default user if that needs no password."""
+    """This user may not run COMMAND INFO, which reveals the real command behind a new name.
+
+    Azimuth therefore asks with its own login, or as the default user if that user needs no password.
+    """
     for password in ("", "sesame"):
         redis = stage.redis("--requirepass", password, "--rename-command", "DEBUG", "dbg", "--rename-command",
                             "REPLICAOF", "follow", "--enable-debug-command", "local")
@@ -407,8 +419,11 @@ def a_renamed_command_of_somebody_who_may_not_ask_its_name(stage):
 @only_azimuth
 @needs(redis=(7, 0))
 def a_renamed_command_whose_name_nobody_may_ask(stage):
-    """Commands that Redis allows only locally stay closed to remote clients. Other unknown commands pass if they cannot
-    be DEBUG."""
+    """Without COMMAND, azimuth cannot identify a renamed command. It must still keep remote clients from the commands
+    that Redis allows only locally.
+
+    Any unknown command could be a renamed DEBUG, so all of them are refused if DEBUG is the restricted one.
+    """
     for hidden, setting, command in (("DEBUG", "debug-command", ["SLEEP", "0"]),
                                      ("DEBUG", "debug-command", ["LOG", "x" * 600_000]),
                                      ("CONFIG", "protected-configs", ["SET", "dbfilename", "other.rdb"]),
@@ -462,7 +477,7 @@ def a_deleted_user_who_reads_at_a_replica(stage):
 
 @only_azimuth
 def a_node_without_a_primary(stage):
-    """The node's own Redis checks permissions. There is no primary, because two of the three members never start."""
+    """Without a primary, logins and rights are checked by the node's own Redis. The other two members never start."""
     users = ["--requirepass", "sesame", "--user", "app", "on", ">app", "~*", "+@all", "-failover"]
     with Cluster(stage, redis=users, start=False) as cluster:
         node = cluster.nodes[0]
@@ -486,21 +501,28 @@ def a_node_without_a_primary(stage):
 
 @only_azimuth
 def a_changed_password_is_told_at_the_primary(stage):
-    """Newer servers do not answer a failed login that is pipelined behind another command."""
+    """The client must get WRONGPASS when azimuth opens a new connection with the client's outdated password.
+
+    The risk is that newer servers do not answer a failed login that is pipelined behind another command.
+    """
     with Cluster(stage, members=1) as cluster:
         node = cluster.wait_whole()
         with node.redis.connect() as boss, node.client() as client:
             user(boss, "app", "+@all")
             assert client.cmd("AUTH", "app", "app") == "OK"
             assert boss.cmd("ACL", "SETUSER", "app", "resetpass", ">other") == "OK"
-            reply = client.cmd("SELECT", 5)  # needs a new connection
+            # Selecting another database makes azimuth open a new connection, and log in with the old password.
+            reply = client.cmd("SELECT", 5)
             assert refused(reply, "WRONGPASS"), reply
 
 
 @only_azimuth
 @needs(redis=(7, 0))
 def a_login_on_a_clients_own_connection(stage):
-    """Azimuth names that connection first, and a newer server would not answer a failed login behind that."""
+    """A failed login on a client's dedicated Redis connection must be answered.
+
+    Azimuth first sends CLIENT SETNAME there. Newer servers would not answer a failed login pipelined behind it.
+    """
     front = stage.azimuth(stage.redis())
     with front.connect() as boss:
         user(boss, "app", "+@all", "-client|getname")

@@ -1,4 +1,7 @@
-"""For tests that change something under a running cluster: clients that must notice nothing, and new files."""
+"""Helpers for tests that change something, such as a key or a certificate, while a cluster runs.
+
+They provide clients that fail the test if they notice the change, and replace files as Kubernetes does.
+"""
 import os
 import secrets
 import tempfile
@@ -10,8 +13,11 @@ from resp import Client
 
 
 class Counter(Loop):
-    """Counts up a key over one connection and reads it back; also over `other`, to which it hands its token.
-    Any other reply, or a disconnect, fails the test."""
+    """Repeatedly increments a key through `client`, and reads the value back.
+
+    If `other` is given, that connection receives the session token of `client`, and must then read the same value. A
+    wrong reply or a disconnect fails the test.
+    """
 
     done: int
 
@@ -36,8 +42,10 @@ class Counter(Loop):
 
 
 class Traffic(Loops):
-    """Runs a Counter at each node, which hands its session token to the next node. All must make progress at the start
-    and at the end."""
+    """Runs a Counter at each node, with its second connection at the next node.
+
+    Entering and leaving the `with` block both wait until every Counter has made progress.
+    """
 
     def __init__(self, nodes: list[ClusterNode], connect: Callable[[ClusterNode], Client] = ClusterNode.client) -> None:
         super().__init__(Counter("count-" + secrets.token_hex(4), connect(node), connect(following))
@@ -60,7 +68,11 @@ class Traffic(Loops):
 
 
 def mount(folder: str, files: dict[str, str]) -> None:
-    """Puts `files` into `folder` as Kubernetes does: links through `..data`, which is swapped."""
+    """Replaces the files in `folder` atomically, as Kubernetes updates a mounted Secret.
+
+    `files` maps names to contents. Each file is a symlink into `..data`, which is itself a symlink to the folder with
+    the current version. One rename switches `..data` to the new version.
+    """
     version = tempfile.mkdtemp(prefix="..", dir=folder)
     for name, text in files.items():
         with open(os.open(os.path.join(version, name), os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:

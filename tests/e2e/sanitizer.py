@@ -26,7 +26,10 @@ def is_sanitized(binary):
 
 
 def _shorten(line):
-    """Templates make a frame thousands of characters long. Its function is at the start, its file at the end."""
+    """Cuts the middle out of a long line of a stack trace, keeping the function's name and the file.
+
+    C++ templates can make such a line thousands of characters long.
+    """
     return line if len(line) <= 220 else f"{line[:110]}...{line[-107:]}"
 
 

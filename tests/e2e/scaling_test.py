@@ -1,4 +1,7 @@
-"""cluster.stateful_set: the members follow `replicas`, up and down, and nothing founds a second group."""
+"""Tests cluster.stateful_set, with which the membership follows a StatefulSet's number of replicas up and down.
+
+No pod may ever found a second cluster.
+"""
 # load: 120 s, 25 % of a core
 # checks: dev --only from_one_pod without_the_api
 import os
@@ -57,7 +60,8 @@ def from_one_pod_to_three_and_back_and_up_again_over_the_old_volumes(stage: Stag
         writers.progress()
         audit(writers, pods.scale(3))
 
-        # The file of orders-0 still says 1, and nobody answers it.
+        # Restart orders-0 without its data while the other pods are down. Its settings still say bootstrap_expect = 1,
+        # but it must wait for the others instead of founding a new cluster.
         for pod in pods.pods[1:]:
             pod.kill()
         pods.lose_volumes(0)
@@ -95,7 +99,8 @@ def without_the_api_it_says_so_and_dead_surplus_voters_hold_the_budget(stage: St
 @only_azimuth
 def a_single_pod_has_nothing_to_warn_of(stage: Stage) -> None:
     with StatefulSet(stage, 1, host="::1") as pods:
-        pods.written = 3  # the first install was scaled down before it came up
+        # Simulate a StatefulSet that was installed with 3 replicas, and scaled down to 1 before any pod started.
+        pods.written = 3
         pods.start(0)
         only = pods.wait_members(1)
         pods.api.wait_questions(3)
@@ -108,7 +113,8 @@ def a_single_pod_has_nothing_to_warn_of(stage: Stage) -> None:
 @only_azimuth
 def from_seven_to_three_and_from_five_to_one_with_many_failovers_between(stage: Stage) -> None:
     with StatefulSet(stage, 3, redis=RDB) as pods:
-        pods.api.replicas = 7  # the first install was scaled up before it came up
+        # Simulate a StatefulSet that was installed with 3 replicas, and scaled up to 7 before any pod started.
+        pods.api.replicas = 7
         pods.start(*range(7))
         pods.wait_members(7)
         witness = pods.cluster.add("orders-witness", member=False, voter=True).start()
@@ -121,7 +127,7 @@ def from_seven_to_three_and_from_five_to_one_with_many_failovers_between(stage: 
         wait_until(lambda: voters(witness) == ["orders-0", "orders-1", "orders-2", witness.id], 30, "the witness stays")
         assert azimuth(stage, witness, "member", "remove", witness.id)[0] == 0
         witness.end()
-        for turn in range(10):  # more than the group remembers
+        for turn in range(10):  # Ten switchovers exceed the 8 epochs of history that the cluster remembers (kForksMax).
             pods.lead_by(turn % 3)
             writers.progress()
         pods.scale(5)
@@ -182,7 +188,8 @@ def a_late_answer_removes_no_new_pod(stage: Stage) -> None:
         pods.start(0)
         first = pods.wait_members(1)
         pods.api.answering.clear()
-        pods.api.wait_questions(1)  # it will be answered with 1
+        # The mock API holds back its answer to this request. That answer will report the outdated count of 1 replica.
+        pods.api.wait_questions(1)
         pods.api.replicas = 3
         pods.start(1, 2)
         wait_until(lambda: len(first.events("node_joined")) == 2, 30, "both are seen")

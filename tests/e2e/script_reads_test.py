@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`reads.scripts`: read-only scripts at replicas."""
+"""Tests the setting `reads.scripts`, which lets replicas run read-only scripts."""
 # load: 12 s, 40 % of a core
 import contextlib
 import hashlib
@@ -85,7 +85,7 @@ def check_order(client: Client) -> None:
 
 
 def check_loading(client: Client, salt: str) -> None:
-    """A script is found wherever it is looked for."""
+    """Checks that a script which first ran at the primary can be called by its SHA at the replica, and vice versa."""
     at_primary, at_replica = f"{WHERE} -- EVAL {salt}", f"{WHERE} -- EVAL_RO {salt}"
     assert client.cmd("EVAL", at_primary, "1", "k") == [b"master", b"v"]
     runs_nearby(client, "EVALSHA_RO", sha(at_primary))
@@ -129,8 +129,11 @@ def a_long_script_disconnects_nobody_with_a_primary_or_without(stage: Stage) -> 
                 assert each.cmd("AZIMUTH", "CONSISTENCY", "eventual") == "OK"
                 assert each.cmd("EVAL", unloaded, "1", "k") == [b"master", b"v"]
                 runs_nearby(each, "EVAL_RO", WHERE)
-            set_busy_after(near, 2500)  # longer than a link may be silent
-            primary.kill()  # Kill azimuth before its Redis, or azimuth might still vote for the replica.
+            # The script will block the replica for 2.5 s, which is longer than azimuth lets a connection stay silent.
+            set_busy_after(near, 2500)
+            # Kill azimuth before its Redis. Otherwise it might still vote for the replica, and the test needs a cluster
+            # without a primary.
+            primary.kill()
             primary.redis.kill()
             wait_until(lambda: all(node.status()["primary"] is None for node in cluster.nodes if node.runs()),
                        what="no primary")

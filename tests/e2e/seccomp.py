@@ -2,7 +2,7 @@
 import ctypes
 import struct
 
-IO_URING_SETUP = 425  # on every architecture
+IO_URING_SETUP = 425  # The number of the system call io_uring_setup, which is the same on every architecture.
 PR_SET_SECCOMP, SECCOMP_MODE_FILTER, PR_SET_NO_NEW_PRIVS = 22, 2, 38
 LOAD_CALL, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
 FAIL_WITH_EPERM, KILL_PROCESS, ALLOW = 0x50001, 0x80000000, 0x7FFF0000
@@ -15,7 +15,7 @@ def forbid_io_uring(verdict: int = FAIL_WITH_EPERM) -> None:
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
     program = struct.pack("HP", len(steps), ctypes.addressof(code))
     prctl = ctypes.CDLL(None, use_errno=True).prctl
-    # only root may install a filter without no_new_privs
+    # The first attempt succeeds only for root. Other users must set no_new_privs before they install a filter.
     if prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program, 0, 0) != 0:
         prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
         assert prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program, 0, 0) == 0, ctypes.get_errno()

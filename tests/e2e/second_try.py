@@ -11,20 +11,23 @@ import stalls
 from resp import NoReply
 from stalls import Stall
 
-# A cluster survives pauses up to this length (faults/pause_test.py). A longer one may cost a lease or a link.
+# The shortest stall of the machine that can excuse a missed deadline. A cluster must survive shorter pauses
+# (faults/pause_test.py), but in a longer one it may lose the primary's lease or a link between nodes.
 STALL_S = 0.3
-# This threshold is for tests of azimuth's 50 ms limits, kStragglersMsMax and kReplicaSilenceMsMax. It is lower than
-# they are, because the waits of several threads add up.
+# Replaces STALL_S in tests that depend on azimuth's 50 ms timeouts, kStragglersMsMax and kReplicaSilenceMsMax. It is
+# below 50 ms because a stall is measured for one thread, while the stalls of several threads add up.
 BRIEF_STALL_S = 0.025
-# A stall counts if it ended at most this many times `stall_s` before the wait: 30 s, or 2.5 s for a brief one. A lost
-# lease changes the test's next steps too, while a replica that was silent is avoided only for a second.
+# A stall can also explain a wait that began after the stall had ended, by up to AFTERMATH * `stall_s`. That makes 30 s
+# for STALL_S, because a lost lease disturbs the test's later steps too. It makes only 2.5 s for BRIEF_STALL_S, because
+# azimuth avoids a replica that was briefly silent for just a second.
 AFTERMATH = 100
 
 
 class Late(AssertionError):
-    """Something did not come in time, by azimuth's fault or by a stall of the machine.
+    """Raised when a deadline is missed, which may be azimuth's fault or the result of a stall of the machine.
 
-    A stall explains the miss if it lasts `stall_s`. `since` is when the wait began; without it the whole test counts.
+    Only a stall of at least `stall_s` seconds can explain the miss. `since` is the value of time.monotonic() at which
+    the wait began. If it is None, a stall at any earlier time in the test counts.
     """
 
     def __init__(self, what: object, since: float | None = None, stall_s: float = STALL_S) -> None:
@@ -33,11 +36,17 @@ class Late(AssertionError):
 
 
 class NotStaged(AssertionError):
-    """The situation that the test wanted to judge did not come about. Never raise it for something azimuth promises."""
+    """Raised when a test's set-up did not produce the situation that the test wanted to check.
+
+    The runner then always tries the test once more, so never raise this for behaviour that azimuth guarantees.
+    """
 
 
 def stall_behind(miss: BaseException, ticks: Sequence[Stall]) -> Stall | None:
-    """The stall that explains a missed deadline: a long one, or many that took half of the wait from one thread."""
+    """Returns the stall that explains a missed deadline, or None. `ticks` are the samples from stalls.Watcher.
+
+    The result is either one long stall, or the sum of one thread's short stalls if they fill half of the wait.
+    """
     since, until = (miss.since, miss.until) if isinstance(miss, (Late, NoReply)) else (None, time.monotonic())
     stall_s = miss.stall_s if isinstance(miss, Late) else STALL_S
     earliest = 0.0 if since is None else since - AFTERMATH * stall_s
@@ -58,7 +67,10 @@ def hides_a_wrong_answer(error: BaseException) -> bool:
 
 
 def evidence_for(error: BaseException, ticks: Sequence[Stall]) -> str | None:
-    """One line on why the test that raised `error` gets a second try, or None. `ticks` are those of that test."""
+    """Returns a one-line reason to rerun the test that raised `error`, or None if the failure is final.
+
+    `ticks` are the stalls that were measured during that test.
+    """
     if hides_a_wrong_answer(error):
         return None
     if isinstance(error, NotStaged):

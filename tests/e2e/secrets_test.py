@@ -49,7 +49,7 @@ def tls_settings(folder: str) -> str:
 
 
 def presented(port: int) -> str:
-    """The certificate that a new client is shown."""
+    """Returns, in PEM format, the certificate that the listener at `port` presents to a new client."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 20)) as connection:
@@ -80,7 +80,8 @@ def a_new_cluster_key_is_taken_up_in_any_order_and_the_old_one_ends(stage: Stage
             give_key(early, new)
             wait_until(lambda: keys_of(early)[1] == old_id, what="two keys")
             early.kill()
-            early.start()  # it alone has the new key, and has to remember the old one
+            # Only this node has the new key so far. To rejoin after the restart, it must have saved the old key.
+            early.start()
             cluster.wait_whole()
             cluster.write(early, "k", "v")
             with open(os.path.join(early.data_dir, "former.keys"), "rb") as file:
@@ -105,7 +106,8 @@ def a_new_cluster_key_is_taken_up_in_any_order_and_the_old_one_ends(stage: Stage
             assert client.cmd("AZIMUTH", "TOKEN", token) == "OK"
 
         early.kill()
-        early.start()  # the disk has forgotten the old key, too
+        # After a restart the node must not accept the old key again, so the key must be gone from its disk too.
+        early.start()
         assert keys_of(early)[1] == []
         stranger = cluster.add("s3", member=False)
         give_key(stranger, old)
@@ -122,7 +124,7 @@ def a_node_that_keeps_the_old_key_is_shut_out_at_the_limit_and_returns_with_the_
         start_with_key(cluster, old, "plaintext = true")
         primary, sidecar = cluster.wait_whole(), cluster.by_id("s1")
         with sidecar.client() as listener:
-            listener.cmd("SUBSCRIBE", "news")  # keeps its link open
+            listener.cmd("SUBSCRIBE", "news")  # The subscription keeps the sidecar's link to the primary open.
             give_key(primary, new)
             assert "shut_out=s1" in wait_until(lambda: primary.events("key_retired"), what="the limit")[0]
             wait_until(lambda: "no longer accepted" in "".join(primary.events("link_lost")), what="the link's end")
@@ -214,7 +216,7 @@ def a_new_password_waits_for_redis_and_reaches_replication(stage: Stage) -> None
             at_each_redis("ACL", "SETUSER", "azimuth", "<first")
             harness.in_time(cluster.agreed() == before, "there was an election")
             assert why(primary) == ""
-        # This cuts all of azimuth's own connections to Redis, and those of the replicas.
+        # Close azimuth's own connections and the replication links, so that all must log in with the new password.
         at_each_redis("CLIENT", "KILL", "USER", "azimuth")
         cluster.wait_whole().kill(redis=True)
         survivors = [node for node in cluster.nodes if node.runs()]
@@ -254,7 +256,8 @@ def a_key_that_is_mounted_as_a_secret_may_be_readable(stage: Stage) -> None:
         script = ('mount -t "$6" none "$1" && install -m "$8" "$2" "$1/key" && install -m "$9" "$7" "$1/tls.key" && '
                   'mount -o remount,bind,"$3" "$1" && exec "$4" check --config "$5"')
         for kind, access, code in (("tmpfs", "ro", 0), ("tmpfs", "rw", 2), ("ramfs", "ro", 0), ("ramfs", "rw", 2)):
-            for modes in (("0644", "0600"), ("0600", "0644")):  # of the cluster key, and of the TLS key
+            # Each pair holds the file modes of the cluster key and of the TLS key.
+            for modes in (("0644", "0600"), ("0600", "0644")):
                 done = subprocess.run(["unshare", "--mount", "sh", "-c", script, "-", folder, cluster.key_file, access,
                                        stage.binary, node.file, kind, own.key, *modes], capture_output=True, timeout=30)
                 assert done.returncode == code, done

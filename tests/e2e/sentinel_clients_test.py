@@ -50,7 +50,10 @@ def ask(port: int, *command: str) -> Any:
 
 
 def agreed_master(ports: list[int]) -> int | None:
-    """The port that all nodes name, once each of them serves and knows the others."""
+    """Returns the master port that all nodes report by SENTINEL.
+
+    Returns None while they disagree, or while any node names no master or does not yet know the other two.
+    """
     named = set()
     for port in ports:
         master = ask(port, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "orders")
@@ -71,10 +74,11 @@ def switch_over_and_lose_a_node(stage: Stage, own_port: bool) -> None:
         cluster.wait_whole()
         wait_until(lambda: all(node.get("/readyz")[0] == 200 for node in cluster.nodes) and agreed_master(ports), 60,
                    "all nodes name one master")
-        # At the ordinary listener the node that dies is everybody's first Sentinel, too.
+        # The node that is named as master is killed below. Put it first, so that the clients lose their first Sentinel
+        # too. This has no effect with `own_port`, where Sentinels use other ports.
         first = agreed_master(ports)
         ports.sort(key=lambda port: port != first)
-        # Predis 1 sends its Sentinels no password.
+        # Predis 1 cannot send a password to a Sentinel, so it is tested only at the listener that needs none.
         libraries = [library for library in PROGRAMS if own_port or library != "predis"]
         try:
             applications = [Application(stage, library, "" if own_port else "sesame", ports) for library in libraries]

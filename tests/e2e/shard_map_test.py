@@ -1,4 +1,8 @@
-"""What azimuth knows and says of a Redis Cluster: its map, the home server, status, and the mode that clients see."""
+"""Tests what azimuth knows and reports about a Redis Cluster.
+
+This covers the slot map, the status pages, the server mode that clients see, and the choice of the home server, which
+is the primary that checks logins and answers commands without keys.
+"""
 # load: 30 s, 35 % of a core
 # checks: tsan --only every_view the_map_follows
 import random
@@ -24,7 +28,7 @@ def servers(site):
 
 
 def wait_map(site):
-    """Until azimuth has every slot's primary and replicas right."""
+    """Waits until azimuth's slot map shows the actual primary and replicas of every slot."""
     def seen():
         return {slot: (shard["primary"]["id"], {each["id"] for each in shard["replicas"]})
                 for shard in shards(site)["list"] for first, last in shard["slots"] for slot in range(first, last + 1)}

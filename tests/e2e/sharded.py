@@ -26,20 +26,27 @@ def expect_cross_slot(reply, *keys):
 
 
 def hears(subscriber, publish):
-    """The next message. A cluster drops some: between nodes that have just met, and while a subscription moves."""
+    """Calls `publish` until the subscriber receives a message, and returns that message.
+
+    One call may not be enough. A Redis Cluster drops messages between nodes that have just met, and while a
+    subscription moves to another server.
+    """
     wait_until(lambda: publish() is not None and not subscriber.silent(0.05), 60, "a message")
     return subscriber.read()
 
 
 class Sharded:
-    """Three shards behind an azimuth with two workers; `keys` has a key of each.
+    """An azimuth with two workers in front of a Redis Cluster, by default of three shards. `keys` has
+    one key per shard.
 
-    With `--azimuth direct`, clients talk to a single redis-server instead, and the cluster idles beside it.
+    With `--azimuth direct`, clients talk to a single redis-server instead, and the cluster is left unused.
     """
 
     def __init__(self, stage, cluster=None, near=(), settings=(), hold_ms=None, **options):
-        """`near`: the servers in azimuth's zone. `hold_ms`: for tests that act before the hold time ends, or after.
-        `options`: see harness.Azimuth."""
+        """`near` lists the servers that are in azimuth's own zone. `options` are passed on to harness.Azimuth.
+
+        `hold_ms` sets cluster.hold_timeout_ms, for tests that wait for that timeout or must finish within it.
+        """
         self.cluster = cluster or RedisCluster.shared(replicas=1)
         self.keys = self.cluster.keys()
         self.single = stage.redis(*self.cluster.options) if stage.direct else None
@@ -95,19 +102,19 @@ class Sharded:
         return self.cluster.move(slot, (self.cluster.owners[slot] + 1) % len(self.cluster.shards))
 
     def kill(self):
-        """What the stage calls at the end of a test."""
+        """Cleans up. harness.Stage calls kill() at the end of a test on every object that is registered with it."""
         for client in self._clients:
             client.close()
 
 
 def add_user(site, name, *rules):
-    """A user who may do all but what the rules take away. Returns its login."""
+    """Creates a user with all commands and keys at every server, then applies `rules`. Returns (name, password)."""
     site.cluster.everywhere("ACL", "SETUSER", name, "reset", "on", ">secret", "~*", "+@all", *rules)
     return name, "secret"
 
 
 def seeds(*nodes):
-    """For `Stage.azimuth`: a cluster that is named by these nodes."""
+    """Returns a stand-in for a cluster, to pass to `Stage.azimuth`. Its URL lists exactly `nodes` as the seeds."""
     return types.SimpleNamespace(endpoint="cluster://" + ",".join(node.endpoint for node in nodes))
 
 
@@ -120,14 +127,20 @@ def as_reply(value):
 
 
 class SimulatedNode(MockServer):
-    """Describes its cluster itself, and passes other commands on, except those whose replies are in `lies`."""
+    """A mock node of a Redis Cluster. It answers CLUSTER commands itself, and relays others to a real server.
+
+    Tests inject faults through `lies`, `refusals` and `stalls_at`.
+    """
 
     def __init__(self, stage, cluster, number):
         self.cluster, self.id = cluster, f"{number + 1:040x}"
-        self.lies = {}  # by the command's name in capitals; None closes the connection
-        self.refusals = []  # the replies to the next INCR, STRLEN or EVAL commands
-        # The command `stalls_at` makes the node fall silent and then close. `stalls` counts how often that has
-        # happened.
+        # Maps a command's name, in upper case, to the raw reply that replaces the real one. The value None closes the
+        # connection instead.
+        self.lies = {}
+        # Raw replies for the next INCR, STRLEN or EVAL commands. Each is used once, and the command does not run.
+        self.refusals = []
+        # When the node receives the command named in `stalls_at`, it waits half a second and closes the connection
+        # without a reply. `stalls` counts how often that has happened.
         self.stalls_at, self.stalls = b"", 0
         self.flags = "master"
         self.connections = set()
@@ -141,7 +154,7 @@ class SimulatedNode(MockServer):
                     name = request[0].upper()
                     if name == self.stalls_at:
                         self.stalls += 1
-                        time.sleep(0.5)  # this delay is the injected fault
+                        time.sleep(0.5)  # The sleep simulates a server that hangs on this command.
                         return
                     if name in self.lies:
                         reply = self.lies[name]

@@ -19,7 +19,8 @@ def run_apps(stage, site, *names):
 @test
 @only_plain
 def queues_with_a_tag_work_through_moves_and_failovers(stage):
-    # With full coverage, a failover may cost a client of another shard its connection (examples/manual/proxy.md).
+    # Turn cluster-require-full-coverage off. With it, one shard's failover may disconnect the clients of other shards
+    # too (examples/manual/proxy.md).
     site, jobs = Sharded(stage, RedisCluster.shared("--cluster-require-full-coverage", "no", replicas=1)), 120
     address = site.front.address
     queues = [BullMq(address, jobs, node_modules.modules_directory(stage.options), tag="{bull}"),

@@ -18,7 +18,8 @@ def expect_failure(site, *command):
 
 
 def wait_served(site, keys):
-    """The hold is short in these tests, and may run out on a busy machine."""
+    """Retries an MGET of `keys` until it succeeds. The short hold timeout of these tests may expire on
+    a busy machine."""
     def served():
         with contextlib.suppress(Closed, ConnectionError):
             return site.connect().cmd("MGET", *keys) == [None] * len(keys)
@@ -30,7 +31,8 @@ def wait_served(site, keys):
 def nodes_of_two_clusters_and_a_single_redis_are_named(stage):
     two = [RedisCluster.shared().nodes[0], RedisCluster.shared(shards=1).nodes[0]]
     for nodes, why in ((two, "different clusters"), ([stage.redis()], "single Redis")):
-        front = stage.azimuth(seeds(*nodes), admin=True, settings=["cluster.hold_timeout_ms=100"])  # waited for below
+        # The hold timeout is short, because the test waits for it to expire.
+        front = stage.azimuth(seeds(*nodes), admin=True, settings=["cluster.hold_timeout_ms=100"])
         wait_until(lambda: why in get_page(front.admin_port, "/readyz")[1], what=why)
         assert all(node.endpoint in get_page(front.admin_port, "/readyz")[1] for node in nodes)
         with contextlib.suppress(Closed, ConnectionError):

@@ -15,8 +15,9 @@ from resp import to_bytes
 from sharded import Sharded, expect
 
 TAGS = "abc"
-# A key that moves gets a new encoding, and its expiry shifts by the time of the move. SORT reads undeclared keys.
-# Redis does not replicate a consumer that has read nothing.
+# Commands with these words are not generated, because their replies may rightly differ. Migrating a key changes its
+# encoding and shifts its expiry slightly. SORT reads keys that it does not declare. A failover loses a stream consumer
+# that has read nothing, because Redis does not replicate it.
 LEFT_OUT = {"OBJECT", "DUMP", "XINFO", "ZSCAN", "EXPIRETIME", "PEXPIRETIME", "TTL", "PTTL", "GT", "LT", "SORT",
             "SCRIPT", "CREATECONSUMER"}
 SCRIPTS = LUA[:7]
@@ -37,7 +38,7 @@ class Twins:
         self.rows = [row for row in self.source.data if not any({"none", *LEFT_OUT} & set(words) for words in row)]
 
     def draw(self) -> list[Command]:
-        """Some commands for one slot, or a transaction, or commands that are split over all slots."""
+        """Returns random commands: usually some for one slot, sometimes a transaction or a command that spans slots."""
         self.source.prefix = "{%s}%s" % (self.dice.choice(TAGS), self.name)
         counters = ["{%s}%sc%d" % (tag, self.name, self.dice.randrange(4)) for tag in TAGS]
         luck = self.dice.random()
@@ -84,7 +85,8 @@ def moving_shards_answer_as_a_single_redis(stage: Stage) -> None:
     pairs[0].compare([[b"FUNCTION", b"LOAD", LIBRARY.encode()]])
     with ThreadPoolExecutor() as pool:
         for number in range(stage.options.moves):
-            if number % 12 == 6:  # between pipelines, since a switchover may disconnect a client that is writing
+            # Fail over only while no pipeline is running, because a switchover may disconnect a client that is writing.
+            if number % 12 == 6:
                 site.cluster.fail_over(stage.random.randrange(3))
             move = site.move(stage.random.choice(TAGS))
             talks = [pool.submit(pair.talk) for pair in pairs]

@@ -25,7 +25,10 @@ def send_all(client, text):
 
 
 def compare_with_one_redis(stage, text):
-    """The commands go in one packet, and the replies are compared byte by byte."""
+    """Checks that azimuth and a single Redis answer with the same bytes, in RESP2 and RESP3.
+
+    `text` holds commands that are separated by semicolons. They are sent in one packet.
+    """
     site, single = Sharded(stage), stage.redis()
     for resp in (2, 3):
         heard = []
@@ -98,7 +101,7 @@ def after_a_planned_failover_messages_are_counted_and_come_once(stage):
     subscriber.cmd("SUBSCRIBE", "behind the others")
     for text in (b"1", b"2", b"3"):
         expect(client.pipeline(["PUBLISH", "news", text], ["SPUBLISH", key, text], ["SET", key, 1]), [2, 1, "OK"])
-        expect(sorted(subscriber.read_n(4)),  # they come from two servers
+        expect(sorted(subscriber.read_n(4)),  # The messages come from two servers, so their order is not fixed.
                [[b"message", b"news", text], [b"pmessage", b"*", b"__keyevent@0__:set", key.encode()],
                 [b"pmessage", b"*", b"news", text], [b"smessage", key.encode(), text]])
 
@@ -314,7 +317,8 @@ def a_cache_is_dropped_with_its_connection_and_tracked_again(stage):
         node.do("CLIENT", "KILL", "USER", "cache")
         expect(hearer.read()[-1], None)
         if options == ["BCAST"]:
-            expect(hearer.read(), DROP_ALL)  # its new connection is ready
+            # With BCAST, azimuth invalidates everything a second time, once its new tracking connection is ready.
+            expect(hearer.read(), DROP_ALL)
         else:
             cache.cmd("GET", key)
         node.do("INCR", key)

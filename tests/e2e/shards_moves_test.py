@@ -1,4 +1,7 @@
-"""Slots move and shards fail over behind azimuth, one step at a time. Under load: faults/shards_test.py."""
+"""Moves slots and fails shards over step by step, and checks what azimuth's clients see at each step.
+
+faults/shards_test.py does the same under load.
+"""
 # load: 35 s, 25 % of a core
 # checks: dev
 import contextlib
@@ -26,7 +29,7 @@ def lose_primary(cluster, index, how="takeover"):
 
 
 def changes(site, key):
-    """Ways to give the key another primary and lose nothing, as functions."""
+    """Yields functions that each move `key` to another primary without losing data, by migration or by failover."""
     cluster, slot = site.cluster, slot_of(key)
     yield lambda: site.move(key).finish()
     yield lambda: cluster.fail_over(cluster.owners[slot])
@@ -138,7 +141,10 @@ def a_watch_that_has_gone_ahead_writes_no_key_that_has_not(stage):
 
 @only_azimuth
 def a_transaction_that_publishes_waits_until_its_slot_has_moved(stage):
-    """Redis 8.8 would run it at the target, without the key that has yet to arrive."""
+    """Azimuth must not follow the ASK redirect for this transaction.
+
+    Redis 8.8 would run the transaction at the migration's target, although one of its keys is still at the source.
+    """
     if harness.server_has(None, valkey=(9,)):
         raise harness.Skipped("Valkey 9 runs it at the source, without any redirect")
     site = Sharded(stage)
@@ -161,7 +167,7 @@ def commands_for_all_shards_reach_one_without_slots(stage):
     library = "#!lua name={0}\nredis.register_function('{0}', function() return 1 end)".format
     expect(client.pipeline(["FUNCTION", "LOAD", library("old")], ["MSET", "a", 1, "b", 1]), [b"old", "OK"])
     move = site.cluster.move(slot_of("a"), site.cluster.add_shard()).carry("a")
-    expect(client.cmd("GET", "a"), b"1")  # so azimuth knows the new server
+    expect(client.cmd("GET", "a"), b"1")  # This read is redirected, which makes azimuth learn of the new server.
     expect(client.pipeline(["FUNCTION", "LOAD", library("new")], ["FCALL", "new", 1, "a"]), [b"new", 1])
     expect(client.cmd("FUNCTION", "DELETE", "old"), "OK")
     expect([client.cmd("DBSIZE"), sorted(client.cmd("KEYS", "*"))], [2, [b"a", b"b"]])
@@ -185,7 +191,7 @@ def a_transaction_with_ping_follows_its_keys(stage):
 @only_azimuth
 @only_plain
 def a_malformed_command_follows_a_redirect(stage):
-    """Redis 8.8 redirects this XREAD before it sees the mistake."""
+    """Simulates Redis 8.8, which answers this malformed XREAD with MOVED before it notices the missing stream ID."""
     cluster = SimulatedCluster(stage, 3)
     site, owner = Sharded(stage, cluster), cluster.nodes[2]
     for node in cluster.nodes[:2]:
@@ -305,7 +311,8 @@ def writes_are_held_until_the_cluster_has_elected(stage):
     send(client, ["INCR", b], ["INCR", c], ["MSET", a, 5, b, 5], ["MULTI"], ["INCR", b], ["EXEC"], ["DBSIZE"])
     site.cluster.fail_over(1, "election")
     expect(client.read_n(7), [1, 1, "OK", "OK", "QUEUED", [6], 3])
-    expect_error(site.connect().cmd("ACL", "DELUSER", "nobody"), "UNCERTAIN azimuth")  # the former primary misses it
+    # The outcome is UNCERTAIN because the change cannot reach the dead former primary.
+    expect_error(site.connect().cmd("ACL", "DELUSER", "nobody"), "UNCERTAIN azimuth")
 
 
 @only_azimuth
@@ -313,7 +320,8 @@ def writes_are_held_until_the_cluster_has_elected(stage):
 def writes_are_held_while_slots_seem_to_have_no_owner(stage):
     """Simulates a server that knows of a primary's demotion, but not yet of the successor."""
     cluster = SimulatedCluster(stage, 3)
-    # A slot without an owner counts as a lasting gap after a tenth of the hold time.
+    # Azimuth stops waiting for a slot without an owner after a tenth of the hold timeout. The long timeout keeps that
+    # from happening in this test.
     site = Sharded(stage, cluster, hold_ms=600_000, workers=1)
     client, node, key = site.connect(), cluster.nodes[1], site.keys[1]
     node.refusals = [UNSERVED]
@@ -349,7 +357,9 @@ def i7_nor_is_one_that_the_target_of_a_moving_slot_refuses(stage):
     site = Sharded(stage, cluster)
     (_, source, target), key = cluster.nodes, site.keys[1]
     source.refusals = [f"-ASK {slot_of(key)} {target.host}:{target.port}\r\n".encode()] * 3
-    target.refusals, target.lies = [b":0\r\n", UNSERVED], {b"ASKING": b"+OK\r\n"}  # the first call comes alone
+    # Azimuth sends the first redirected INCR alone, so let that one succeed. The second is refused, and the third,
+    # which is pipelined behind it, runs.
+    target.refusals, target.lies = [b":0\r\n", UNSERVED], {b"ASKING": b"+OK\r\n"}
     _, refused, accepted = site.connect(errors=True).pipeline(*[["INCR", key]] * 3)
     expect_error(refused, "CLUSTERDOWN azimuth", "overtaken", "did not run")
     expect(accepted, 1)
@@ -387,7 +397,8 @@ def a_reply_of_azimuths_own_overtakes_nothing(stage):
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
     for node in cluster.nodes:
-        # The second refusal confirms that the first came from the server, not from the script.
+        # A script could have returned this error itself, so azimuth probes the server. The second refusal answers that
+        # probe, and confirms that the script has not run.
         node.refusals = [DOWN, DOWN]
     result, refusal = site.connect().pipeline(["EVAL", "return 1", 0], ["RENAME", *site.keys[:2]])
     expect(result, 1)
@@ -398,8 +409,10 @@ def a_reply_of_azimuths_own_overtakes_nothing(stage):
 @only_plain
 @needs(redis=(6, 2))
 def a_primary_that_was_given_up_and_is_back_may_pause(stage):
-    """A primary pauses like this in a planned failover. Azimuth waits only a second for a primary that it still
-    considers dead."""
+    """Once a failed primary has recovered, azimuth must wait for it when it pauses writes, as in a planned failover.
+
+    If azimuth still considered the primary dead, it would give the write up after one second.
+    """
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster, workers=1)
     client, key = site.connect(), site.keys[1]
@@ -460,7 +473,8 @@ def sigterm_waits_for_a_command_that_is_being_redirected(stage):
 @only_azimuth
 def a_dead_or_frozen_shard_delays_only_its_own_clients(stage):
     for index, fault in ((1, "freeze"), (2, "kill"), (0, "kill"), (0, "freeze")):
-        site = Sharded(stage, hold_ms=120_000, workers=1)  # one client waits through all that follows
+        # The hold timeout is long, because the client `waiting` must be held until the failover at the end.
+        site = Sharded(stage, hold_ms=120_000, workers=1)
         waiting, old = site.connect(), site.connect()
         others = [key for key in site.keys if key != site.keys[index]]
         expect([client.cmd("EXISTS", *site.keys) for client in (waiting, old)], [0, 0])

@@ -1,4 +1,7 @@
-"""Reads at the replicas of a Redis Cluster in azimuth's zone: never older than the session (I4)."""
+"""Tests reads at those replicas of a Redis Cluster that are in azimuth's zone.
+
+A read must never return older data than its session has already written or read (invariant I4).
+"""
 # load: 25 s, 25 % of a core
 import contextlib
 import random
@@ -31,7 +34,7 @@ def fill(client, keys, value):
 
 
 def wait_for_local_reads(site, client, keys):
-    """Until a read of each key, which must exist, is answered without its primary."""
+    """Waits until the client's reads of each key are answered by a replica alone. The keys must exist."""
     def local(key):
         primary = site.cluster.shard_of(key).primary
         before = primary.calls("strlen")
@@ -42,7 +45,7 @@ def wait_for_local_reads(site, client, keys):
 
 @contextlib.contextmanager
 def lagging(cluster):
-    """The replicas apply nothing, while their links stay up and they answer reads."""
+    """Keeps the replicas from applying writes during the block. They stay connected, and still answer reads."""
     replicas = [shard.replicas[0] for shard in cluster.shards]
     for shard, replica in zip(cluster.shards, replicas):
         shard.wait_in_sync()
@@ -190,7 +193,7 @@ def quorum_and_strong_wait_for_the_replicas_of_their_shard(stage):
 @only_azimuth
 @harness.needs(redis=(6, 2))
 def i4_a_key_that_has_moved_is_neither_missing_nor_old(stage):
-    """A Redis replica reports a key as missing once the key has migrated away from its primary."""
+    """A replica reports a migrated key as missing instead of redirecting, so azimuth must not trust that reply."""
     for read, reply in ((["GET", "a"], b"v"), (["TTL", "a"], -1), (["TYPE", "a"], "string"), (["EXISTS", "a"], 1),
                         (["MGET", "a", "b"], [b"v", b"v"]), (["GETRANGE", "a", 0, 9], b"v")):
         site = beside_replicas(stage)
@@ -239,7 +242,10 @@ def route_names_the_replica_until_the_session_watches(stage):
 
 @only_azimuth
 def i4_no_connection_reads_less_than_another_was_shown(stage):
-    """Counters are incremented both through azimuth and directly. Two workers read them in pipelines."""
+    """Four clients, spread over two worker threads, read counters that grow both through azimuth and directly.
+
+    No client may read a lower value than any client has seen before.
+    """
     site = beside_replicas(stage)
     keys, shown = site.keys[:2], {}
     fill(site.connect(), keys, 1)
@@ -358,7 +364,8 @@ def i3_what_a_lost_primary_alone_had_is_never_confirmed(stage):
     expect(waiter.cmd("INCR", key), 1)
     writer.send("INCR", key)
     wait_until(lambda: shard.primary.do("GET", key) == b"2", what="the write has run")
-    expect(session(site).cmd("INCRBY", key, 0), 2)  # so azimuth has the write's reply, too
+    # This round trip follows the writer's INCR, so afterwards azimuth has received Redis's reply to that INCR too.
+    expect(session(site).cmd("INCRBY", key, 0), 2)
     shard.primary.kill()
     replica.thaw()
     site.cluster.fail_over(1, "takeover")
@@ -401,7 +408,8 @@ def wait_notices_a_restart_behind_a_watched_transaction(stage):
 
 @only_azimuth
 def wait_outlasts_a_broken_connection_and_a_planned_failover(stage):
-    # In a new cluster, shard 1 is not the home server, which is asked for INFO for other reasons too.
+    # The test watches for an INFO from azimuth at shard 1. It needs a new cluster, in which shard 1 is certain not to
+    # be the home server. That server answers commands without keys, and gets INFO for other reasons too.
     site = Sharded(stage, RedisCluster.of(stage, replicas=1), workers=1)
     first, second, third = (site.connect() for _ in range(3))
     key, primary = site.keys[1], site.cluster.primaries[1]
@@ -409,7 +417,8 @@ def wait_outlasts_a_broken_connection_and_a_planned_failover(stage):
         monitor.cmd("MONITOR")
         expect([client.cmd("INCR", key) for client in (first, second, third)], [1, 2, 3])
         wait_until(lambda: '"infO" "replication"' in monitor.read(), what="azimuth asks for the writes' copies")
-    # On a stalled machine the failover may look like a crash, after which only acknowledged writes count as kept.
+    # Wait until the replica has acknowledged the writes. On a stalled machine azimuth may take the failover for a
+    # crash, and would then regard unacknowledged writes as possibly lost.
     wait_until(lambda: (role := primary.do("ROLE"))[1] == int(role[2][0][2]), what="the replica acknowledges")
     writers = [line for line in primary.do("CLIENT", "LIST").splitlines() if b" cmd=incr " in line]
     expect([primary.do("CLIENT", "KILL", "ID", line.split()[0][3:]) for line in writers], [1])
@@ -422,7 +431,9 @@ def wait_outlasts_a_broken_connection_and_a_planned_failover(stage):
 @only_azimuth
 def wait_fails_if_a_replica_that_was_down_is_promoted(stage):
     cluster = RedisCluster.of(stage, shards=2, replicas=2)
-    (primary, absent, _), key = cluster.shards[1].nodes, cluster.key(1)  # not the home server
+    # Use shard 1, because the test watches for an INFO from azimuth. Shard 0 is the home server, which answers commands
+    # without keys and gets INFO for other reasons too.
+    (primary, absent, _), key = cluster.shards[1].nodes, cluster.key(1)
     absent.kill()
     cluster.everywhere("CONFIG", "SET", "cluster-node-timeout", 1000)
     wait_until(lambda: absent.id not in str(cluster.everywhere("CLUSTER", "SLOTS")), 60, "the replica is given up")
@@ -454,7 +465,8 @@ def quorum_does_not_wait_for_a_replica_that_loads(stage):
     loader = shard.replicas[1]
     loader.kill()
     loads = loader.log().count(b"Loading DB in memory")
-    loader.options += ["--key-load-delay", "50000", "--dbfilename", "none.rdb"]  # so it takes a full copy, slowly
+    # Without its RDB file the replica needs a full resync, and the delay makes loading that data slow.
+    loader.options += ["--key-load-delay", "50000", "--dbfilename", "none.rdb"]
     loader.start(wait=False)
     wait_until(lambda: loader.log().count(b"Loading DB in memory") > loads, 60, "the replica loads")
     expect(client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["INCR", "n"]), ["OK", 1])

@@ -338,7 +338,7 @@ def large_values_pass_in_order(stage):
 
 @contextlib.contextmanager
 def in_little_memory(stage, *settings):
-    """A site whose keys have 256 KiB each, and whose azimuth must not grow by more than 100 MiB."""
+    """Yields a Sharded whose keys hold 256 KiB each, then checks that azimuth's peak memory grew by under 100 MiB."""
     site = Sharded(stage, settings=[f"limits.client_output_bytes_max={8 * MIB}", *settings], workers=1)
     site.connect().pipeline(*(["SET", key, key.ljust(MIB // 4)] for key in site.keys))
     before = memory_kib(site.front.pid, "VmHWM")

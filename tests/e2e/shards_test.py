@@ -1,4 +1,7 @@
-"""A Redis Cluster at rest is one Redis behind azimuth: conversations, commands over all shards, and their order."""
+"""Tests that a Redis Cluster behind azimuth behaves like a single Redis, while no slots move and no shard fails over.
+
+This covers the typical commands of applications, commands that span all shards, and the order of replies.
+"""
 # load: 20 s, 40 % of a core
 # checks: dev
 # checks: release --server valkey-9 --only no_command
@@ -19,7 +22,7 @@ from sharded import Sharded, expect, expect_cross_slot, expect_error
 
 
 def converse(server, commands, resp, pipelined):
-    """The bytes of each reply, on an emptied server."""
+    """Flushes the server's keys and scripts, runs the commands, and returns the raw bytes of each reply."""
     with server.connect(resp=resp) as client:
         expect([client.cmd("FLUSHALL"), client.cmd("SCRIPT", "FLUSH")], ["OK", "OK"])
         if not pipelined:
@@ -41,7 +44,8 @@ def compare_with_a_single_redis(stage, conversations):
 
 @test
 def conversations_are_answered_as_by_a_single_redis(stage):
-    same_words = harness.server_version()[1][:2] == (7, 0)  # azimuth refuses mistakes as Redis 7.0 does
+    # Azimuth words its errors as Redis 7.0 does, so conversations with mistakes are compared only on that version.
+    same_words = harness.server_version()[1][:2] == (7, 0)
     compare_with_a_single_redis(stage, {name: steps(text) for name, text in ANSWERED.items()
                                         if same_words or "mistakes" not in name})
 
@@ -97,11 +101,14 @@ def random_commands_of_every_type_are_answered_as_by_a_single_redis(stage):
 
 @test
 def no_command_that_the_server_lists_shows_a_redirect(stage):
-    """Newer servers have commands that azimuth does not know, and more arguments for those that it does."""
+    """Tries every command with keys that the server lists, and checks that the client never sees MOVED.
+
+    Newer servers have commands that azimuth does not know, and new arguments for commands that it does know.
+    """
     client, shown = Sharded(stage).connect(), set()
     for name, arity, flags, first_key, *_ in client.cmd("COMMAND"):
         if (first_key or "movablekeys" in flags) and name != b"migrate" and b"subscribe" not in name:
-            # Each number is valid as a key, a count and a timeout.
+            # Use a number for every argument, because a number is valid as a key, as a count and as a timeout.
             for word, more in itertools.product((1, 4), range(3)):
                 reply = client.pipeline(["SET", word, 1], [name, *[word] * (abs(arity) - 1 + more)])[1]
                 if str(reply).startswith("MOVED"):
@@ -248,7 +255,8 @@ def it_calls_itself_a_single_server(stage):
         expect((info["cluster_enabled"], info.get("redis_mode") or info["server_mode"]), ("0", "standalone"))
         expect(fields(client.cmd("INFO", "cluster"))["cluster_enabled"], "0")
         expect(client.cmd("HELLO", 3)[b"mode"], b"standalone")
-        expect_error(client.cmd("CLUSTER", "SLOTS"), "ERR")  # or a library that probes would go past azimuth
+        # If CLUSTER SLOTS worked, a library that detects clusters would connect to the shards and bypass azimuth.
+        expect_error(client.cmd("CLUSTER", "SLOTS"), "ERR")
 
 
 @only_azimuth

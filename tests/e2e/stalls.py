@@ -16,13 +16,20 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 TICK_S = 0.1
-SEARCH_EVERY_S = 0.3  # finding new threads costs more than reading the known ones
+# The interval of the search for new threads. It is longer than TICK_S, the sampling interval, because the search costs
+# more than sampling the known threads.
+SEARCH_EVERY_S = 0.3
 LOST_S_MIN = 0.01  # shorter waits are not recorded
-UNBROKEN = 0.9  # a stall continues through each tick in which the thread loses at least this fraction
+# If a thread waits for at least this fraction of a sampling interval, its wait in the next interval counts as part of
+# the same stall.
+UNBROKEN = 0.9
 
 
 class Stall(NamedTuple):
-    """Between `began` and `ended`, one thread has lost `seconds`."""
+    """Records that one thread was kept waiting for a total of `seconds` between the times `began` and `ended`.
+
+    A Stall that covers a single sampling interval is called a tick.
+    """
     seconds: float
     began: float
     ended: float
@@ -37,7 +44,11 @@ class Stall(NamedTuple):
 
 
 def joined(ticks: Iterable[Stall]) -> Iterator[Stall]:
-    """Yields each tick merged with the directly preceding ticks in which the same thread hardly ran."""
+    """Joins ticks, the samples of single intervals, into longer stalls.
+
+    For each tick it yields the stall so far: that tick, plus the directly preceding ticks in which the same
+    thread hardly ran.
+    """
     going_on: dict[str, Stall] = {}
     for tick in ticks:
         before = going_on.pop(tick.what, None)
@@ -48,7 +59,7 @@ def joined(ticks: Iterable[Stall]) -> Iterator[Stall]:
 
 
 def totals(ticks: Iterable[Stall]) -> list[Stall]:
-    """The sum of each thread's ticks."""
+    """Adds up the samples in `ticks`, and returns one Stall for each thread and cause."""
     sums: dict[str, Stall] = {}
     for tick in ticks:
         sums[tick.what] = sums[tick.what].plus(tick) if tick.what in sums else tick
@@ -56,7 +67,7 @@ def totals(ticks: Iterable[Stall]) -> list[Stall]:
 
 
 class Watcher:
-    """Starts the watching process. That process exits when this program ends and so closes its stdin."""
+    """Starts the process that measures stalls. That process exits with the test program, when its stdin closes."""
 
     def __init__(self) -> None:
         self.process = subprocess.Popen([sys.executable, "-IS", __file__], stdin=subprocess.PIPE,
@@ -64,7 +75,8 @@ class Watcher:
         self.take()
 
     def take(self) -> list[Stall]:
-        """The ticks in which a thread has lost time since the last call, oldest first."""
+        """Returns the waits measured since the last call, oldest first. Each covers one thread and
+        sampling interval."""
         assert self.process.stdout
         print(file=self.process.stdin, flush=True)
         return [Stall(*each) for each in json.loads(self.process.stdout.readline())]
@@ -79,8 +91,8 @@ def read(path: str) -> bytes:
 
 
 def thread_folders(pid: int) -> Iterator[str]:
-    """The folders in /proc of the threads of a process, and of the processes that its main thread has started."""
-    with contextlib.suppress(OSError):  # the process has ended
+    """Yields the /proc folder of each thread of process `pid`, and recurses into the children of its main thread."""
+    with contextlib.suppress(OSError):  # An OSError means that the process has exited meanwhile, which is fine.
         yield from (f"/proc/{pid}/task/{thread}" for thread in os.listdir(f"/proc/{pid}/task"))
         for child in read(f"/proc/{pid}/task/{pid}/children").split():
             yield from thread_folders(int(child))
@@ -99,7 +111,8 @@ class Thread:
     def losses(self, now: float, disk_is_busy: bool) -> Iterator[Stall]:
         queued_s = int(os.pread(self.schedstat.fileno(), 100, 0).split()[1]) / 1e9
         at_disk = disk_is_busy and read(f"{self.folder}/stat").rpartition(b") ")[2].startswith(b"D")
-        # The kernel counts a wait for a core when the wait ends, so it may have begun before this tick.
+        # The kernel adds a wait for a core to its counter only when the wait ends. The wait may therefore have begun
+        # before the previous sample, at `read_at`.
         if (lost_s := queued_s - self.queued_s) >= LOST_S_MIN:
             yield Stall(lost_s, min(self.read_at, now - lost_s), now, f"{self.name} waited for a core")
         if at_disk and self.at_disk:
@@ -108,12 +121,13 @@ class Thread:
 
 
 class Machine:
-    """The cores, the disk, and the threads of one program."""
+    """Samples the stalls of the whole machine, and of each thread of the process `program` and its descendants."""
 
     def __init__(self, program: int) -> None:
         self.program = program
         self.threads: dict[str, Thread] = {}
-        self.stolen_s: dict[str, float] = {}  # by core: the time that a hypervisor has given to other machines
+        # Maps each core to its steal time so far, which is the time that a hypervisor gave to other machines.
+        self.stolen_s: dict[str, float] = {}
         self.read_at = self.searched_at = time.monotonic()
 
     def find_threads(self, now: float) -> None:

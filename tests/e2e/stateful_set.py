@@ -1,4 +1,7 @@
-"""A StatefulSet on loopback: real nodes as its pods, and an HTTPS mock of the one route that they read."""
+"""Simulates a Kubernetes StatefulSet on loopback.
+
+Its pods are real azimuth nodes. An HTTPS server mocks the only API route that they use, the StatefulSet's scale.
+"""
 import http.server
 import json
 import os
@@ -20,14 +23,18 @@ ROUTE = "/apis/apps/v1/namespaces/shop/statefulsets/orders/scale"
 
 
 class ScaleApi(http.server.ThreadingHTTPServer):
-    """Nodes that start from now on ask this server. `account` is the folder of their service account."""
+    """A mock of the Kubernetes API that reports the StatefulSet's number of replicas.
+
+    The constructor sets the environment variables that direct all nodes started later to this server. `account` is the
+    folder with the files of their service account.
+    """
 
     def __init__(self, replicas: int, host: str = "127.0.0.1") -> None:
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
         super().__init__((host, 0), ScaleHandler)
         self.replicas = replicas
         self.status = 200
-        self.raw: bytes | None = None  # sent instead of a reply
+        self.raw: bytes | None = None  # If a test sets these bytes, they are sent instead of the normal HTTP response.
         self.answering = threading.Event()
         self.answering.set()
         self.questions = 0
@@ -98,7 +105,10 @@ class ScaleHandler(http.server.BaseHTTPRequestHandler):
 
 
 class StatefulSet:
-    """`written` is the bootstrap_expect of pods that start from now on. A pod keeps its files when it stops."""
+    """Starts and stops azimuth nodes like the pods of a StatefulSet. A pod keeps its files when it stops.
+
+    `written` is the value of cluster.bootstrap_expect that is written to a pod's settings when the pod starts.
+    """
 
     def __init__(self, stage: harness.Stage, replicas: int, redis: tuple[str, ...] = (),
                  host: str = "127.0.0.1") -> None:
@@ -128,7 +138,10 @@ class StatefulSet:
             self.pods[ordinal].process.send_signal(signal.SIGTERM)
 
     def wait_ended(self, *ordinals: int, seconds: float = 40) -> None:
-        """Waits until these pods have ended. Redis is a native sidecar, so it stops after its azimuth."""
+        """Waits until the azimuth of each of these pods has exited, and then stops the pod's Redis.
+
+        Kubernetes uses the same order, because Redis runs as a native sidecar container.
+        """
         for pod in map(self.pod, ordinals):
             wait_until(lambda: not pod.runs(), seconds, f"{pod.id} has ended")
             assert pod.process.returncode == 0, pod.log()[-3000:]

@@ -1,5 +1,9 @@
 #!/usr/bin/python3
-"""A node that stops hands over every reply that Redis has given, and lets its Sentinel and DNS clients move first."""
+"""Tests a node's graceful shutdown.
+
+The node must deliver every reply that Redis has already sent. Clients that found it by Sentinel or DNS must get time to
+move to another node.
+"""
 # load: 25 s, 15 % of a core
 # checks: dev --only over_shards over_sidecar
 import contextlib
@@ -20,7 +24,8 @@ from sharded import Sharded
 PATIENT = "limits.drain_timeout_ms=600000"
 PATIENT_TEXT = PATIENT.replace("limits.", "[limits]\n")
 WITHOUT_UNBLOCK = ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
-# Redis pops the jobs for the blocked clients right after this script, before it reads any other command.
+# This script pushes jobs after a busy loop, during which the test stops azimuth. Redis pops the jobs for the blocked
+# clients right after the script, before azimuth can cancel their BLPOPs.
 PUSH_SLOWLY = """
 redis.log(redis.LOG_WARNING, 'pushing')
 for _ = 1, 2e7 do end
@@ -56,7 +61,10 @@ def wait_blocked(redis: RedisServer, count: int) -> None:
 
 
 def every_popped_job_is_handed_over(mode: str, stage: Stage) -> None:
-    """Half of the workers may not send CLIENT UNBLOCK, and half get no job."""
+    """Stops azimuth while Redis is about to pop four jobs for eight blocked workers. All four jobs must arrive.
+
+    Every second worker logs in as a user who may not run CLIENT UNBLOCK.
+    """
     with node_in(mode, stage) as (process, connect, redis), redis.connect() as producer:
         workers = [connect() for _ in range(8)]
         for index, worker in enumerate(workers):
@@ -98,7 +106,10 @@ def no_kind_of_wait_holds_up_the_stop(stage: Stage) -> None:
 
 @only_azimuth
 def a_popped_job_can_be_recorded_on_another_connection(stage: Stage) -> None:
-    """Celery records each popped job on a second connection, and loses the job if that fails."""
+    """A stopping node keeps other connections open for a while after a job was popped.
+
+    Celery needs this, because it records each popped job on a second connection, and loses the job if that fails.
+    """
     front = stage.azimuth(stage.redis(), workers=2)
     with front.connect() as worker, front.connect() as idle, front.connect() as recorder:
         idle.send("BLPOP", "empty", 0)
@@ -118,7 +129,7 @@ def a_popped_job_can_be_recorded_on_another_connection(stage: Stage) -> None:
 
 @only_azimuth
 def clients_without_a_job_get_no_more_time(stage: Stage) -> None:
-    """An idle client is disconnected before a WAIT of half a second has ended."""
+    """If no job was popped, a stopping node disconnects idle clients at once. A WAIT of 500 ms serves as the timer."""
     redis = stage.redis(*WITHOUT_UNBLOCK)
     front = stage.azimuth(redis, workers=1, settings=[PATIENT])
     with front.connect() as idle, front.connect() as reader, front.connect() as waiter:
@@ -149,7 +160,10 @@ def a_paused_pop_ends_without_harm_to_redis(stage: Stage) -> None:
 @only_azimuth
 @harness.only_plain
 def requests_that_come_too_late_cost_no_reply(stage: Stage) -> None:
-    """A socket that is closed with unread requests is reset, and loses what it has not sent."""
+    """A stopping node must deliver a large reply in full, even if the client has sent another request meanwhile.
+
+    If azimuth closed the socket with that request unread, the kernel would reset it and discard the unsent bytes.
+    """
     redis, value = stage.redis(), b"x" * 500_000
     front = stage.azimuth(redis, settings=[PATIENT])
     with front.connect() as client, front.connect() as idle:
@@ -162,7 +176,8 @@ def requests_that_come_too_late_cost_no_reply(stage: Stage) -> None:
         client.send_raw(encode(["PING"]))
         redis.thaw()
         with contextlib.suppress(harness.Late):
-            wait_until(lambda: front.process.poll() is not None, 0.3)  # gives azimuth the chance to close too early
+            # Give a faulty azimuth time to close the socket too early. It is fine if this wait times out.
+            wait_until(lambda: front.process.poll() is not None, 0.3)
         held(client.read() == value, "the reply is whole")
     assert front.process.wait(60) == 0
 
@@ -180,14 +195,15 @@ def a_reply_in_the_kernel_survives_a_later_request(stage: Stage) -> None:
         front.process.terminate()
         assert idle.read_to_end() == b""
         with contextlib.suppress(harness.Late):
-            wait_until(lambda: front.process.poll() is not None, 0.3)  # gives azimuth the chance to close too early
+            # Give a faulty azimuth time to close the socket too early. It is fine if this wait times out.
+            wait_until(lambda: front.process.poll() is not None, 0.3)
         client.send("PING")
         held(client.read() == value, "the reply is whole")
     assert front.process.wait(60) == 0
 
 
 def masters_named_at(port: int) -> set[int]:
-    """The ports to which this Sentinel sends clients of many addresses."""
+    """Asks the Sentinel listener at `port` for the master from many source addresses. Returns the ports it names."""
     named = set()
     for host in range(1, 30):
         with Client(("127.0.0.1", port)) as client:
@@ -200,7 +216,7 @@ def masters_named_at(port: int) -> set[int]:
 
 @only_azimuth
 def a_sentinel_names_another_node_before_it_disconnects_its_clients(stage: Stage) -> None:
-    """A replica stops, and then the primary."""
+    """The first round stops a replica's node, and the second round stops the primary's node."""
     with Cluster(stage, start=False) as cluster:
         ports = {node: free_port() for node in cluster.nodes}
         for node, port in ports.items():

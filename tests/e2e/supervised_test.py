@@ -250,7 +250,9 @@ def a_snapshot_wins_until_the_first_rewrite_has_ended(stage: Stage) -> None:
     node = Alone(stage).start()
     for command in ("SET k old", "CONFIG SET appendonly no", "SET k new", "SAVE"):
         assert node.ask(*command.split()) == "OK"
-    with Client(f"{node.data}/redis/redis.sock") as redis:  # only this one rewrite is to be slow
+    # Start an AOF rewrite that never finishes. The delay is set directly at Redis and reset at once, so that the
+    # rewrite after the restart runs at normal speed.
+    with Client(f"{node.data}/redis/redis.sock") as redis:
         assert redis.cmd("CONFIG", "SET", "rdb-key-save-delay", 600_000_000) == "OK"
         assert redis.cmd("CONFIG", "SET", "appendonly", "yes") == "OK"
         assert redis.cmd("CONFIG", "SET", "rdb-key-save-delay", 0) == redis.cmd("CONFIG", "REWRITE") == "OK"
@@ -279,7 +281,8 @@ def a_snapshot_that_lacks_writes_does_not_replace_the_aof(stage: Stage) -> None:
     node = Alone(stage).start()
     assert node.ask("SET", "a", "1") == "OK"
     node.stop()
-    os.remove(f"{node.data}/redis/dump.rdb")  # as after a power failure
+    # Simulate a power failure, in which Redis would not have saved a snapshot on its way down.
+    os.remove(f"{node.data}/redis/dump.rdb")
     node.write("redis-server", "--appendonly", "no")
     assert "the latest writes are only in" in node.refusal()
     node.write()
@@ -352,7 +355,9 @@ def a_redis_that_keeps_dying_is_started_less_and_less_often(stage: Stage) -> Non
 @only_azimuth
 def the_redis_of_a_killed_azimuth_saves_before_another_starts(stage: Stage) -> None:
     node = Alone(stage)
-    script = node.dir / "start"  # without exec, so that the parent-death signal misses Redis
+    # This wrapper starts Redis without `exec` on purpose. Redis is then not azimuth's direct child, and gets no signal
+    # from the kernel when azimuth dies.
+    script = node.dir / "start"
     script.write_text('#!/bin/sh\nredis-server "$@"\nexit $?\n')
     script.chmod(0o700)
     for program in ("redis-server", str(script)):

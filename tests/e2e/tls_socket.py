@@ -32,7 +32,10 @@ class TlsSocket:
                 self.plain.sendall(self._outgoing.read())
 
     def _fill(self):
-        """Takes one record from the socket and no more, so that select() sees the rest."""
+        """Reads exactly one TLS record from the socket. Returns False if the peer has closed the connection.
+
+        Later records are left in the socket on purpose, so that select() still reports it as readable.
+        """
         while missing := self._missing():
             more = self.plain.recv(missing)
             if not more:
@@ -57,7 +60,10 @@ class TlsSocket:
             self.plain.sendall(self.encrypt(data[start:start + (1 << 20)]))
 
     def send(self, data):
-        """After BlockingIOError it must be called with the same data again."""
+        """Sends up to 16 KiB of `data`, and returns the number of bytes sent.
+
+        After a BlockingIOError the caller must pass the same data again, because that data is already encrypted.
+        """
         data = data[:1 << 14]
         self._unsent = self._unsent or self.encrypt(data)
         while self._unsent:

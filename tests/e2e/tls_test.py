@@ -97,7 +97,8 @@ def the_wrong_protocol_is_closed_and_logged_once(stage):
     own, plain = authority().issue(), ("127.0.0.1", harness.free_port())
     front = tls_front(stage, own, f'listen.1.address="127.0.0.1:{plain[1]}"', workers=2)
     for _ in range(8):
-        socket.create_connection(front.address).close()  # a health check
+        # Connect and close without sending anything, like a TCP health check. This must not be logged as a refusal.
+        socket.create_connection(front.address).close()
         assert served(front.address, context_of(own)) and served(plain, None)
         assert not served(front.address, None) and not served(plain, context_of(own))
     assert logged(front, "plain text to a TLS port") == logged(front, "TLS to a plain port") == 1
@@ -191,7 +192,8 @@ def a_redis_that_cannot_be_used_is_explained(stage):
     for its, settings, reason in [
         (ca.issue("old", days=-1), usual, "its certificate has expired"),
         (foreign, usual, "no trusted CA"),
-        # Reading the system's CAs may outlast the usual timeout, which is then given as the reason.
+        # The connect timeout is raised because loading the system's CAs can be slow. With the default, azimuth might
+        # report a timeout instead of the untrusted certificate.
         (good, ["tls=true", "connect_timeout_ms=15000"], "no trusted CA"),
         (named, usual, "is not for the host name 127.0.0.1"),
         (good, [*usual, 'tls_server_name="redis.test"'], "is not for the host name redis.test"),
@@ -226,7 +228,10 @@ def the_systems_cas_are_the_default(stage):
 
 @only_azimuth
 def a_crowd_gets_its_own_connections_whether_redis_resumes_sessions_or_not(stage):
-    """Without session caching Redis still hands out tickets, and then fails handshakes that offer one."""
+    """With `tls-session-caching no`, Redis still issues session tickets, but fails every handshake that presents one.
+
+    Azimuth must be able to open its connections in that case too.
+    """
     own = authority().issue()
     for protocol, caching in itertools.product(("TLSv1.2", "TLSv1.3"), ("yes", "no")):
         redis = stage.redis("--tls-protocols", protocol, "--tls-session-caching", caching, identity=own)
@@ -292,7 +297,8 @@ def a_cluster_whose_redises_listen_by_tls_only(stage):
     ca = authority()
     both, client_only = ca.issue(), ca.issue("client", usage="clientAuth")
     server_only = ca.issue("server", usage="serverAuth")
-    # Redis's certificate, azimuth's, and tls-replication as configured and as azimuth must set it.
+    # Each tuple holds Redis's certificate, azimuth's certificate, the value of tls-replication with which Redis starts,
+    # and the value to which azimuth must set it.
     members = [(both, both, "yes", "yes"), (server_only, both, "no", "yes"), (both, client_only, "yes", "no")]
     value = stage.random.randbytes(3 << 20)
     with Cluster(stage, start=False) as cluster:

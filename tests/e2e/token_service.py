@@ -1,4 +1,4 @@
-"""A service that takes only short-lived tokens, and an application that knows of none."""
+"""A mock of a managed Redis service whose passwords are short-lived tokens, and an application that never logs in."""
 import select
 import socket
 import threading
@@ -29,7 +29,9 @@ class Connection:
     since: float
     token: str = ""
     logins: int = 0
-    for_clients: bool = False  # azimuth's own connections log in by AUTH, not by HELLO, or send ACL GETUSER
+    # True if azimuth uses this connection for its clients, which shows in a login by HELLO. The connections that
+    # azimuth uses for itself either log in by AUTH or send ACL GETUSER.
+    for_clients: bool = False
     reads: bool = False
     writes: bool = False
     listens: bool = False
@@ -37,9 +39,11 @@ class Connection:
 
 
 class TokenService(MockServer):
-    """A proxy for a real server that replaces a valid token with USER's password. It closes a connection between
-    commands when the connection's latest token is revoked or `life` seconds old, or when the connection itself is `age`
-    seconds old."""
+    """A proxy in front of a real server. In each login, it replaces a valid token with USER's real password.
+
+    It closes a connection when the token of its latest login is revoked or `life` seconds old, or when the connection
+    is `age` seconds old. It does so only between commands.
+    """
 
     def __init__(self, stage: Stage, server: Any, life: float = 1e6, age: float = 1e6) -> None:
         self.server, self.life, self.age = server, life, age

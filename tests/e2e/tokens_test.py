@@ -1,4 +1,7 @@
-"""A listener logs in for its clients with tokens that expire; a server is trusted by its certificate's fingerprint."""
+"""Tests listeners that log in to Redis on behalf of their clients, with tokens that expire.
+
+It also tests trusting a server by the fingerprint of its certificate.
+"""
 # load: 55 s, 65 % of a core
 # checks: dev --only is_renewed begin_as command_that anybody refused_token fingerprint
 # checks: tsan --only is_renewed_over_shards
@@ -71,7 +74,7 @@ class Front(Node):
         return str(self.status().get("why", ""))
 
     def kill(self) -> None:
-        """What the stage calls at the end of a test."""
+        """Stops the node, and checks that its status and log show no token. harness.Stage calls this after the test."""
         said = self.get("/status")[1]
         self.stop()
         assert "token-" not in said + self.log()
@@ -97,7 +100,9 @@ def lives_through_rotations(front: Front, login: str, token: File, services: Seq
         assert application.missed == 0 and [each.logins >= 3 for each in serving() if each.listens] == [True] * 3
         assert ordinary.cmd("PING") == [b"pong", b""]
 
-        # Connections that may carry a write are replaced before the service ends them; subscriptions are restored.
+        # With a maximum age set, azimuth must replace the connections that carry writes before the service closes them.
+        # The service then closes the subscribers' connections, and azimuth restores the subscriptions of clients that
+        # asked for errors.
         first = set(serving())
         front.write(login + "connection_age_ms_max = 700")
         front.reload()
@@ -187,7 +192,8 @@ def clients_begin_as_the_listeners_user_and_may_be_another(stage: Stage) -> None
         assert queuing.pipeline(["MULTI"], ["ECHO", "one"]) == ["OK", "QUEUED"]
         assert bystander.cmd("INCR", "n") == 1
 
-        # The new token must neither undo the client's own login nor join the transaction.
+        # When azimuth sends AUTH with the new token, that must neither replace the login that `client` has made itself,
+        # nor be queued in the open transaction of `queuing`.
         fresh = token.write(new_token())
         wait_until(lambda: any(each.token == fresh for each in service.serving()), what="the new token")
         assert client.cmd("ACL", "WHOAMI") == b"default" and queuing.cmd("EXEC") == [b"one"]
@@ -259,7 +265,8 @@ def a_login_that_anybody_could_use_is_refused(stage: Stage) -> None:
         assert done.returncode == 2 and cause in done.stderr.decode(), done
         front.reload("reload_refused")
         assert any(cause in line for line in front.events("reload_error"))
-    # The running login would be open to all whom the new file lets in without one.
+    # This file removes both the listener's login and the check of client certificates. Removing the login takes a
+    # restart, so a reload would leave it open to clients without a certificate, and must be refused.
     front.address = running
     front.write(tls)
     front.reload("reload_refused")
@@ -274,7 +281,8 @@ def a_server_is_trusted_by_its_fingerprint(stage: Stage) -> None:
                       for each in (its, other))
     port = harness.free_port()
     stage.redis("--tls-port", str(port), "--tls-auth-clients", "no", *its.server_options())
-    # Reading the system's CAs may outlast the usual timeout, which is then given as the reason.
+    # The connect timeout is raised because loading the system's CAs can be slow. With the default, azimuth might report
+    # a timeout instead of the untrusted certificate.
     servers = f'[redis]\naddress = "rediss://127.0.0.1:{port}"\nconnect_timeout_ms = 15000\n'
     seen = "; its SHA-256 fingerprint is " + printed.split("=")[1]
     Front(stage, "", servers).wait_not_ready("comes from no trusted CA: see tls_ca_file" + seen)
@@ -293,7 +301,10 @@ def a_server_is_trusted_by_its_fingerprint(stage: Stage) -> None:
 
 @only_azimuth
 def an_application_keeps_working_at_a_service_with_a_clock(stage: Stage) -> None:
-    """Tokens last 5 s and connections 20 s, before one Redis, a followed service and shards at the same time."""
+    """The service expires tokens after 5 s, and closes connections after 20 s.
+
+    Three azimuths run at the same time, in front of a single Redis, a followed service and a Redis Cluster.
+    """
     times = {"life": 5.0, "age": 20.0}
     single, followed = one_redis(stage, **times), one_redis(stage, **times)
     sharded, shard_servers = shards(stage, **times)

@@ -13,7 +13,8 @@ from harness import Stage, only_azimuth, wait_until
 JARGON = re.compile(r"was not expected|were not expected|is required|Run with --help|UINT|TEXT|REQUIRED|Excludes|"
                     r"Needs:|[sS]ubcommand|Positionals|Could not convert|not in range|At Most|At least")
 
-# (the line, what its output holds). FILE and ADMIN are those of a running node.
+# Each entry is a command line and a text that its output must contain. FILE and ADMIN stand for the settings file and
+# the admin address of a running node.
 WORKING = [
     ("help", "Examples:"), ("-h", "Examples:"), ("-help", "Examples:"), ("help run", "--redis"),
     ("--help run", "--redis"), ("run help", "--redis"), ("run -h", "--redis"), ("help member remove", "NODE"),
@@ -88,7 +89,9 @@ def the_settings_file_gives_the_admin_password(stage: Stage) -> None:
         node.start()
         assert typed(node, "status").returncode == 0
         assert typed(node, "status -c FILE --addr ADMIN").returncode == 0
-        done = typed(node, "status --addr ADMIN")  # another node must not be sent this one's password
+        # With --addr alone, the command must not use the password from the default settings file, because the address
+        # might belong to another node.
+        done = typed(node, "status --addr ADMIN")
         assert done.returncode == 1 and "admin.password" in done.stderr, done
 
 

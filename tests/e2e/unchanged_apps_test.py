@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""Real applications with their libraries' defaults and azimuth's miss no job and no session, though the replicas stall.
+"""Tests that real applications miss no job and no web session while replicas lag, with default settings throughout.
 
-With --all, more queues take part, and web servers at different nodes share sessions. That holds only while no node
-stalls for tens of milliseconds, so it needs a quiet machine.
+With --all, more queues take part, and web servers at different nodes share sessions. Sharing works only while no node
+stalls for tens of milliseconds, so that option needs a quiet machine.
+
 With --restarts, job queues and a client-side cache work behind a sidecar while every member is restarted.
 """
 # load: 10 s, 50 % of a core
@@ -45,7 +46,7 @@ def other_writes(primary: ClusterNode) -> Repeater:
 
 
 def stall(replica: Client) -> None:
-    """The replica applies nothing for a while, and still answers reads."""
+    """Keeps the replica from applying writes for STALL_MS. It still answers reads meanwhile."""
     assert replica.cmd("CLIENT", "PAUSE", STALL_MS, "WRITE") == "OK"
 
 
@@ -56,7 +57,10 @@ def wait_read_at_a_replica(node: ClusterNode) -> None:
 
 
 def on_a_busy_cluster(stage: Stage, play: Callable[..., None]) -> None:
-    """Calls `play` with the primary's node, the two other members, and with --all a client node."""
+    """Runs `play` on a cluster that has background writes, and whose replicas are paused again and again.
+
+    The arguments of `play` are the primary's node, the two other members and, with --all, a sidecar.
+    """
     with Cluster(stage, sidecars=int(stage.options.all)) as cluster:
         primary = cluster.wait_whole()
         epoch = primary.status()["epoch"]
@@ -73,7 +77,8 @@ def on_a_busy_cluster(stage: Stage, play: Callable[..., None]) -> None:
             return
         except Exception as error:
             trouble = error
-        # A machine that stalls for a second loses its primary, and that may cost a job.
+        # The test has failed. If the machine stalled for a second, a failover may have rightly lost a job. Report that
+        # case as a missed deadline, so that the runner may retry the test.
         cluster.check_lease()
         in_time(cluster.agreed() == (epoch, primary.id), f"the primary was lost, and then: {trouble!r}")
         raise trouble
@@ -101,12 +106,16 @@ def work_off(queue: JobQueue, producer: ClusterNode, first_database: int) -> Non
 @only_plain
 @needs(redis=(6, 2))
 def no_job_is_missed(stage: Stage) -> None:
-    """A producer at another node needs no pause. A worker takes a job with a write, so its later reads see that job."""
+    """Workers must find each job's data, even right after a producer has added the job through another node.
+
+    This holds because a worker takes a job with a write, and its later reads see everything before that write.
+    """
     count, modules = stage.options.count, node_modules.modules_directory(stage.options)
 
     def play(primary: ClusterNode, member: ClusterNode, *_: ClusterNode) -> None:
         workers = address_of(member)
-        for producer, first_database in ((member, 0), (primary, 8)):  # a killed worker may pop once more
+        # Each round uses its own databases, because a killed worker of the first round may still pop one more job.
+        for producer, first_database in ((member, 0), (primary, 8)):
             queues: list[JobQueue] = [BeeQueue(workers, count, modules)]
             if stage.options.all:
                 queues += [BullMq(workers, count, modules), Celery(workers, count), Sidekiq(workers, count)]
@@ -172,7 +181,7 @@ def restart_each_member(cluster: Cluster, between: Callable[[], None]) -> None:
 @only_plain
 @needs(redis=(6, 2))
 def a_rolling_restart_costs_no_reconnect_no_error_and_no_job(stage: Stage) -> None:
-    """Jobs come one by one, so at any moment some workers block and others work."""
+    """Jobs are added one by one, so that each restart finds some workers blocked in a pop and others running a job."""
     if not stage.options.restarts:
         raise Skipped("it runs in tests/run.sh checks: --restarts")
     modules = node_modules.modules_directory(stage.options)
@@ -202,7 +211,8 @@ def a_rolling_restart_costs_no_reconnect_no_error_and_no_job(stage: Stage) -> No
         restart_each_member(cluster, lambda: loops.progress(30))
         loops.stop()
         cluster.check_lease()
-        # A node that stalls for a second may disconnect a subscriber.
+        # No connection may have closed. The check uses promptly(), which allows a retry after a stall of the machine,
+        # because a stalled node may disconnect a subscriber.
         after = connections()
         closed = [line for number, line in before.items() if number not in after]
         promptly(not closed, f"connections have ended: {closed}")

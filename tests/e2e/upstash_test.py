@@ -1,4 +1,7 @@
-"""@upstash/redis from npm, unchanged, and libraries on top; sync tokens in a cluster (I4), and a failover (I6)."""
+"""Tests the REST listener with the unmodified npm package @upstash/redis, and with libraries that are built on it.
+
+It also covers sync tokens in a cluster (invariant I4), and a failover (invariant I6).
+"""
 # load: 20 s, 80 % of a core
 import contextlib
 import json
@@ -16,13 +19,14 @@ from sharded import Sharded
 
 TOKEN = "app:secret"
 USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
-LAGGING = "[reads]\nlag_ms_max = 60000\n"  # a replica that a test holds back is read all the same
+# With this high limit on lag, azimuth keeps reading at a replica that a test has paused.
+LAGGING = "[reads]\nlag_ms_max = 60000\n"
 # Each connection is its own session, so only a token guarantees that a request sees another's writes.
 TOKENS_ONLY = 'session_scope = "connection"\n'
 
 
 def play(stage, scenario, ports, token=TOKEN, **given):
-    """What that scenario of tests/clients/upstash.mjs returns."""
+    """Runs a scenario of tests/clients/upstash.mjs against the REST `ports`, and returns its parsed JSON output."""
     given.update(urls=[f"http://127.0.0.1:{port}" for port in ports], token=token)
     done = subprocess.run(["node", "upstash.mjs", scenario, json.dumps(given)], capture_output=True, text=True,
                           cwd=node_modules.modules_directory(stage.options), timeout=300)
@@ -77,7 +81,9 @@ def commands_pipelines_transactions_scripts_and_subscriptions(stage):
 def rate_limiters_and_a_session_store(stage):
     single = Single(stage, workers=1)
     play(stage, "libraries", [single.port], PASSWORD)
-    assert single.calls("eval") == 3  # once for each limiter; then EVALSHA finds the adapted script
+    # Each of the three limiters needs EVAL only once. After that EVALSHA must find the script, although azimuth has
+    # changed its text by removing a flag that Redis rejects.
+    assert single.calls("eval") == 3
 
 
 @only_azimuth

@@ -1,6 +1,7 @@
-"""Users and passwords follow cluster.users_dir, which changes as a Kubernetes Secret does: at each member in its time.
+"""Tests that users and passwords follow the files in cluster.users_dir.
 
-Each Redis starts with `--requirepass` from the Secret as it is then. `--previous` is an earlier release's binary.
+The folder changes like a mounted Kubernetes Secret, so each member sees an update at a different time. Each Redis gets
+`--requirepass` from the Secret's content at the time of its start. `--previous` is an earlier release's binary.
 """
 # load: 55 s, 40 % of a core
 # checks: dev --only twice faulty opened says_so
@@ -36,7 +37,10 @@ def with_password(password: str) -> dict[str, str]:
 
 
 def at_redis(node: ClusterNode, *command: str) -> Any:
-    """The reply, which is an error while Redis lacks the application's user."""
+    """Sends a command directly to the node's Redis as the user APP, and returns the reply.
+
+    A failed login is ignored, so the reply may be an error while Redis does not have that user yet.
+    """
     with node.redis.connect() as client:
         client.cmd("AUTH", *APP)
         return client.cmd(*command)
@@ -56,7 +60,10 @@ def assert_refused(node: ClusterNode, command: str, login: Login, error: str) ->
 
 
 class Pods(Cluster):
-    """Three members as the chart has them. `secret` is what a container that starts now gets."""
+    """A cluster of three members that are set up like the pods of the Helm chart.
+
+    `secret` maps the Secret's file names to their contents. A pod sees a change when it starts, or after deliver().
+    """
 
     def __init__(self, stage: Stage, secret: dict[str, str], binary: str | None = None) -> None:
         super().__init__(stage, start=False)
@@ -79,8 +86,11 @@ class Pods(Cluster):
         node.redis.restart()
 
     def start_pod(self, node: ClusterNode, binary: str | None = None, frozen: bool = False) -> None:
-        """Starts or restarts a pod. `binary` is a release without cluster.users_dir. With `frozen`, the pod's Redis
-        does not answer yet."""
+        """Starts or restarts a pod with the current Secret.
+
+        If `binary` is given, the pod runs that program, without the setting cluster.users_dir. With `frozen`, the pod's
+        Redis is suspended before azimuth starts.
+        """
         if node.runs():
             node.end()
         self.deliver(node)
@@ -119,7 +129,7 @@ class Pods(Cluster):
 
 
 class Door:
-    """A node for Writers, whose clients log in as the application."""
+    """Wraps a node for the load generator Writers, so that each new client logs in as the user APP."""
 
     def __init__(self, node: ClusterNode) -> None:
         self.node = node
@@ -154,7 +164,7 @@ def users_come_change_and_go(stage: Stage) -> None:
     secret = {**with_password(FIRST), "reader.password": "of-the-reader", "reader.rules": "~r:* +get"}
     with Pods(stage, secret) as pods:
         for node in pods.nodes:
-            with contextlib.suppress(Closed):  # there may be no primary yet
+            with contextlib.suppress(Closed):  # A disconnect is fine too, because the cluster may have no primary yet.
                 assert refused(ask(node, "GET k"), "NOAUTH", "CLUSTERDOWN")
         pods.wait_passwords("of-the-reader", user="reader")
         node = replica_of(pods)
@@ -185,7 +195,7 @@ def the_secret_changes_twice_while_things_restart(stage: Stage) -> None:
             primary = pods.wait_whole()
             early, late = replicas_of(pods, primary)
             pods.secret = with_password(SECOND)
-            pods.restart_redis(late)  # with a password that no azimuth knows
+            pods.restart_redis(late)  # This Redis restarts with the new password, which no azimuth has received yet.
             pods.deliver(early)
             pods.wait_passwords(SECOND)
             pods.restart_redis(early, FIRST)
@@ -204,7 +214,7 @@ def the_secret_changes_twice_while_things_restart(stage: Stage) -> None:
             wait_reported(late, "limits", "behind", "default")
             pods.wait_passwords(THIRD)
 
-            pods.secret = with_password(FIRST)  # a rollback
+            pods.secret = with_password(FIRST)  # Roll the Secret back to its first version.
             pods.deliver(*pods.nodes)
             pods.wait_passwords(FIRST)
             wait_alike(pods)
@@ -225,7 +235,9 @@ def the_secret_and_the_key_change_while_all_are_stopped(stage: Stage) -> None:
             for node in pods.nodes:
                 node.key = key
                 pods.start_pod(node)
-                pods.wait_passwords(password, among=[node])  # the first one is alone, and has no old password
+                # Each pod must apply the new password by itself, even the first, which has no running peer and no file
+                # with the old password.
+                pods.wait_passwords(password, among=[node])
             pods.wait_passwords(password)
             assert change(replica_of(pods), "GET kept", [password]) == b"yes"
             wait_alike(pods)
@@ -253,7 +265,9 @@ def missing_files_open_nothing_and_an_empty_folder_deletes_nobody(stage: Stage) 
         mount(pods.folder(node), {})
         wait_reported(node, "limits", "users_dir is empty")
         pods.wait_passwords("old", user="old")
-        for name, rules in (("mark", ""), ("other", "~* +@all")):  # `default` is sent before that user
+        # Azimuth applies users in the order of their names. Once the user `name` has arrived, any change to `default`
+        # would have arrived too.
+        for name, rules in (("mark", ""), ("other", "~* +@all")):
             files = {**APP_FILES, f"{name}.password": "mark", f"{name}.rules": "+ping"}
             mount(pods.folder(node), files | {"default.rules": rules} if rules else files)
             pods.wait_passwords("mark", user=name)
@@ -330,12 +344,14 @@ def a_new_member_joins_although_its_redis_answers_late(stage: Stage) -> None:
 
 @only_azimuth
 def faulty_files_change_nothing_for_their_users(stage: Stage) -> None:
-    names = "typo", "empty", "huge", "leak", "inline", "misnamed", "pipe"  # the log takes ten lines a second
+    # Keep this list short. Each fault must appear in the log, which is limited to ten such lines a second.
+    names = "typo", "empty", "huge", "leak", "inline", "misnamed", "pipe"
     good = with_password(FIRST)
     for name in names:
         good |= {f"{name}.password": f"old-of-{name}", f"{name}.rules": "+ping"}
     with Pods(stage, good) as pods:
-        pods.wait_passwords("old-of-typo", user="typo")  # "typo" is the last user in name order
+        # Users are applied in the order of their names, so all of them exist once "typo" does.
+        pods.wait_passwords("old-of-typo", user="typo")
         faults = {"typo.rules": ("+gte", '"+gte": Unknown command'), "empty.password": ("\n", "it is empty"),
                   "huge.rules": ("+get " * 500_000, "it is longer than"), "leak.rules": (THIRD, "a word in it"),
                   "inline.rules": (f"+get >{THIRD}", "a rule for passwords"),
@@ -374,7 +390,7 @@ def a_member_with_another_password_says_so(stage: Stage) -> None:
     with Pods(stage, {}) as pods:
         node = replica_of(pods)
         pods.secret = with_password(FIRST)
-        pods.start_pod(node, stage.binary)  # without users_dir
+        pods.start_pod(node, stage.binary)  # Passing a binary makes the pod start without cluster.users_dir.
         wait_until(lambda: all(words in command_line(node, "status").stdout for words in (
             "has another password than", "other members serve its clients")), 40, "status says why")
         assert node.events("password_differs")

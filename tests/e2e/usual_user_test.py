@@ -1,6 +1,9 @@
-"""Users who may not ask ROLE or INFO read next door, and get `quorum`, `strong` and tokens (I3, I4, I9).
+"""Tests users who may not run ROLE or INFO, the commands from which azimuth learns replication offsets.
 
-Under load: faults/consistency_test.py. `--previous` is the binary of a release that cannot ask in their place.
+Azimuth asks with its own login instead. Such users must still get reads at replicas, `quorum` writes, `strong` reads
+and session tokens (invariants I3, I4, I9). faults/consistency_test.py tests this under load.
+
+`--previous` is the binary of an earlier release that cannot ask on a user's behalf.
 """
 # load: 25 s, 40 % of a core
 # full: tsan
@@ -18,7 +21,7 @@ from reading import USUAL_USERS, is_told_of_loss, lagging, lose_a_write, reads, 
 from resp import Client
 from rest import Rest
 
-HOLD_MS = 1000  # for the test that waits until the hold time is over
+HOLD_MS = 1000  # A short hold timeout, for tests that wait for it to expire.
 
 
 def log_in(node: ClusterNode, user: str = "app", protocol: int = 2) -> Client:
@@ -37,7 +40,9 @@ def i4_they_read_their_own_writes_at_replicas(stage: Stage) -> None:
     with Cluster(stage, sidecars=1, redis=USUAL_USERS) as cluster:
         primary = cluster.wait_whole()
         replicas = replicas_of(cluster, primary)
-        large = b"$5\r\nproto\r\n" * 100_000  # like many replies to HELLO
+        # For these users azimuth sends HELLO in place of ROLE, and looks for the reply. This value resembles many such
+        # replies, and must not be mistaken for one.
+        large = b"$5\r\nproto\r\n" * 100_000
         for node, reason in ((replicas[0], "read-local"), (cluster.by_id("s1"), "read-region")):
             for user, protocol in (("app", 2), ("narrow", 3)):
                 with log_in(node, user, protocol) as client:
@@ -55,7 +60,7 @@ def i4_they_read_their_own_writes_at_replicas(stage: Stage) -> None:
                     for command in ("ROLE", "INFO"):
                         held(str(client.cmd(command)).startswith("NOPERM"), f"I9: {user} may run {command}")
             assert not node.events("role_denied")
-        # Redis's own log of denials is not flooded.
+        # Azimuth must not keep trying ROLE as these users, because the denials would flood Redis's ACL LOG.
         assert all(calls(each.redis, "role", "rejected_calls") < 30 for each in cluster.members())
 
 
@@ -68,7 +73,8 @@ def i4_their_tokens_take_the_floor_to_another_node(stage: Stage) -> None:
             node.start()
         here, there = replicas_of(cluster, cluster.wait_whole())
         with log_in(here) as writer, log_in(there) as reader:
-            assert isinstance(writer.cmd("AZIMUTH", "TOKEN"), bytes)  # the first question of its user
+            # A token must be available even on the user's first request, before azimuth has learnt that ROLE is denied.
+            assert isinstance(writer.cmd("AZIMUTH", "TOKEN"), bytes)
             reads_next_door(reader)
             with lagging(there.redis):
                 token = writer.pipeline(["SET", "k", "new"], ["AZIMUTH", "TOKEN"])[1]
@@ -91,7 +97,10 @@ def i4_their_tokens_take_the_floor_to_another_node(stage: Stage) -> None:
 
 @only_azimuth
 def i3_what_only_the_primary_has_is_confirmed_to_none_of_them(stage: Stage) -> None:
-    """Azimuth cannot rely on WAIT. These users may not run it, and newer servers answer it at once after a read."""
+    """Azimuth must confirm `quorum` writes and `strong` reads without the command WAIT.
+
+    These users may not run WAIT. Newer servers also answer it at once if it follows only a read.
+    """
     text = f"hold_timeout_ms = {HOLD_MS}"
     with Cluster(stage, sidecars=1, text=text, redis=[each + " -wait" for each in USUAL_USERS]) as cluster:
         primary = cluster.wait_whole()

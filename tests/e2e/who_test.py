@@ -1,4 +1,7 @@
-"""Who causes the load: rankings, MONITOR with replicas, the log of refusals and operators' commands, and counts."""
+"""Tests the features that show which client causes load.
+
+They are the rankings, MONITOR for reads at replicas, the log of refusals and administrative commands, and the counters.
+"""
 # load: 20 s, 20 % of a core
 # checks: dev
 # checks: tsan --only a_hammering_client monitor_shows

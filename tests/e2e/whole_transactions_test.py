@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""Transactions that arrive whole and share a connection to Redis with other clients. Names invariants I6, I7 and I9."""
+"""Tests transactions that arrive in one piece, from MULTI to EXEC (invariants I6, I7 and I9).
+
+Azimuth sends such transactions over a Redis connection that is shared with other clients.
+"""
 # checks: dev
 # checks: release --server redis-6.0
 # checks: release --server valkey-9
@@ -28,13 +31,16 @@ def send(client: Client, *commands: Command) -> None:
 
 
 def begin_sharing(client: Client) -> None:
-    """The first transaction takes a dedicated connection, and the second travels alone on the shared one."""
+    """Runs two warm-up transactions, after which azimuth pipelines transactions on the shared connection.
+
+    Azimuth sends the first on a dedicated connection, and the second on the shared one with nothing behind it.
+    """
     for _ in range(2):
         assert client.pipeline(*whole(["DEL", "none"])) == ["OK", "QUEUED", [0]]
 
 
 def paused_connection(admin: Client) -> bytes:
-    """The id of the connection that CLIENT PAUSE has stopped."""
+    """Waits until CLIENT PAUSE has blocked a connection at Redis, and returns that connection's client id."""
     found = wait_until(lambda: re.search(rb"id=(\d+) .* flags=\w*b", admin.cmd("CLIENT", "LIST")), what="the pause")
     return bytes(found[1])
 
@@ -143,7 +149,8 @@ def i6_a_lost_transaction_is_not_repeated_and_stops_the_next(stage: Stage) -> No
 def a_second_loss_in_a_stopped_transaction_is_an_error_too(stage: Stage) -> None:
     redis = stage.redis()
     with stage.azimuth(redis).connect(timeout=20) as client, redis.connect() as admin:
-        # WATCH leaves a connection for the transaction, which could not be opened during the pause.
+        # WATCH and UNWATCH leave an idle dedicated connection for the transaction below. Azimuth could not open a new
+        # one while Redis is paused.
         assert client.pipeline(["AZIMUTH", "ERRORS", "on"], ["WATCH", "n"], ["UNWATCH"]) == ["OK"] * 3
         assert admin.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"
         send(client, INCR, *whole(INCR))
@@ -173,7 +180,8 @@ def i6_a_lost_write_behind_a_refused_multi_is_not_repeated_and_stops_the_next(st
 @only_azimuth
 def i6_they_wait_while_redis_loads_and_run_once(stage: Stage) -> None:
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])  # loading may take longer than 5 s
+    # Loading the data may take longer than the default hold timeout of 5 s.
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])
     with front.connect(timeout=60) as client:
         begin_sharing(client)
         client.pipeline(*[["SET", f"key{n}", os.urandom(1024)] for n in range(200)], ["SAVE"])
@@ -188,7 +196,10 @@ def i6_they_wait_while_redis_loads_and_run_once(stage: Stage) -> None:
 @shares
 @only_azimuth
 def i6_they_wait_at_the_fence_and_run_once(stage: Stage) -> None:
-    """The test makes the primary's Redis refuse writes (the fence). Azimuth lifts the fence again within a second."""
+    """The test sets the fence, a setting that makes the primary's Redis refuse writes.
+
+    Azimuth resets that setting within a second. The refused transactions must then run exactly once.
+    """
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.nodes if node is not primary)

@@ -1,6 +1,6 @@
-"""What keeps transactions, pops, logins and `quorum` pipelines fast in all four modes, judged by counts at Redis.
+"""Tests the optimisations that keep transactions, blocking pops, logins and `quorum` pipelines fast, in all four modes.
 
-tests/bench/workloads.py measures their speed.
+The tests count connections and requests at Redis instead of measuring time. tests/bench/workloads.py measures speed.
 """
 # load: 10 s, 45 % of a core
 import contextlib
@@ -50,7 +50,8 @@ class Primaries(contextlib.ExitStack):
 
 
 def transactions(clients: list[Client], primaries: Primaries) -> None:
-    with frozen(primaries.servers):  # so that all are under way together
+    # Freeze Redis while the clients send, so that all transactions are in flight at the same time.
+    with frozen(primaries.servers):
         for client, key in zip(clients, KEYS):
             client.send_raw(b"".join(map(encode, (["MULTI"], ["SET", key, 1], ["EXEC"]))))
     for client in clients:
@@ -78,11 +79,14 @@ def check_waves(mode: Mode, wave: Callable[[list[Client], Primaries], None], con
         for _ in range(WAVES):
             wave(clients, primaries)
         accepted = primaries.count("total_connections_received") - before
-    in_time(accepted <= connections_max, f"Redis has accepted {accepted} connections")  # idle ones expire in a stall
+    # This uses in_time(), which allows a retry after a stall of the machine. In a stall, idle connections expire and
+    # have to be opened again.
+    in_time(accepted <= connections_max, f"Redis has accepted {accepted} connections")
 
 
 def whole_transactions_share_connections(mode: Mode) -> None:
-    with connected(mode) as clients:  # each worker must have seen one transaction end
+    # Warm up first. A worker thread sends transactions on shared connections only after it has seen one complete.
+    with connected(mode) as clients:
         for client in clients:
             assert client.pipeline(["MULTI"], ["SET", KEYS[0], 1], ["EXEC"])[-1] == ["OK"]
     check_waves(mode, transactions, CLIENTS / 4)
@@ -104,7 +108,10 @@ def unread_bytes(servers: Sequence[RedisServer]) -> list[int]:
 
 
 def logins_travel_side_by_side_and_each_alone(mode: Mode) -> None:
-    """The test recognises a login by its size while it waits in the socket of a frozen server."""
+    """Azimuth must check many logins in parallel, but never two on the same Redis connection.
+
+    The password is long, so that the unread bytes in each socket of a frozen server show how many logins wait there.
+    """
     password, primaries = "p" * 8000, with_role(mode, "master")
 
     def side_by_side() -> bool:
@@ -121,7 +128,7 @@ def logins_travel_side_by_side_and_each_alone(mode: Mode) -> None:
 
 
 def a_long_login_outlasts_a_busy_redis(mode: Mode) -> None:
-    """Azimuth replaces a connection whose login has had no answer for a second."""
+    """Azimuth replaces a connection whose login is unanswered for a second. The client must still get its reply."""
     login = ["AUTH", "own", "p" * 8000]
     with mode.connect() as client:
         assert client.cmd(*login).startswith("WRONGPASS")
@@ -132,7 +139,7 @@ def a_long_login_outlasts_a_busy_redis(mode: Mode) -> None:
 
 
 def a_quorum_pipeline_waits_once(mode: Mode) -> None:
-    """All its writes reach the primary before a replica has confirmed the first."""
+    """All writes of the pipeline must reach the primary before any replica has acknowledged the first one."""
     keys, primaries = [f"{key}:quorum" for key in KEYS[:10]], with_role(mode, "master")
     with mode.connect() as client:
         assert client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["DEL", *keys]) == ["OK", 0]
@@ -144,7 +151,7 @@ def a_quorum_pipeline_waits_once(mode: Mode) -> None:
 
 
 def a_storm_of_logins_leaves_room(mode: Mode) -> None:
-    """Each WATCH needs a new connection to Redis while the logins are under way."""
+    """A flood of logins must not use up Redis's maxclients. Meanwhile, each WATCH must still get a new connection."""
     with connected(mode, 3 * CLIENTS) as storm, connected(mode, WAVES) as others, Primaries(mode) as primaries:
         for other in others:
             with frozen(primaries.servers):

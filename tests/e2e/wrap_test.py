@@ -17,12 +17,12 @@ from harness import Stage, free_port, only_azimuth, spawn, terminate, wait_until
 from resp import TLS_PORTS, Client, Closed, RespError
 
 MANUAL = pathlib.Path(__file__).parents[2] / "examples/manual/docker.md"
-# Root may write to any folder, unless it gives up that right.
+# A command prefix that makes file permissions apply to root too. Root could otherwise write to any folder.
 AS_ANYBODY = ["setpriv", "--bounding-set=-dac_override"] if os.geteuid() == 0 else []
 
 
 class Folder:
-    """A working directory, in which the server runs wrapped or by itself."""
+    """A working directory in which redis-server runs, either under `azimuth wrap` or by itself."""
 
     def __init__(self, stage: Stage) -> None:
         self.stage = stage
@@ -50,8 +50,11 @@ class Folder:
         sanitizer.check(self.log())
 
     def starts(self, *options: str, wrapped: bool) -> bool:
-        """Whether the server comes up with these options. It is killed then, since it may be unable to save."""
-        (self.path / "empty.conf").touch()  # a Sentinel needs a file
+        """Returns whether the server starts with these options.
+
+        The server is then killed instead of shut down, because the options may keep it from saving its data.
+        """
+        (self.path / "empty.conf").touch()  # With --sentinel, redis-server starts only if it has a configuration file.
         words = [*AS_ANYBODY, *(self.wrap if wrapped else []), "redis-server", "empty.conf", *self.local, *options]
         with open(self.path / "log", "wb") as log:
             process = spawn(words, log, stdout=log, cwd=self.path)
@@ -202,7 +205,8 @@ def redis_decides_whether_shutdown_is_allowed(stage: Stage) -> None:
         assert client.cmd("PING") == "PONG"
         wait_until(lambda: re.search("level=warn .*Error trying to save", folder.log()), what="a warning")
 
-        client.send("EVAL", "redis.call('SET', 'a', 1) while true do end", 0)  # only SHUTDOWN NOSAVE ends this
+        # The script has written, so SCRIPT KILL cannot stop it. Only SHUTDOWN NOSAVE can.
+        client.send("EVAL", "redis.call('SET', 'a', 1) while true do end", 0)
         wait_until(lambda: "low script detected" in folder.log(), what="Redis is busy")
         with Client(("127.0.0.1", folder.port)) as other:
             assert other.cmd("AUTH", "x") == "OK"
@@ -239,12 +243,14 @@ def lacks_ipv6(folder: Folder, wrapped: bool) -> bool:
     try:
         return bool(folder.ask("PING", address=("::1", folder.port)) != "PONG")
     except (OSError, Closed):
-        addresses = pathlib.Path("/proc/net/if_inet6")  # a machine without IPv6 shows no difference
+        # On a machine without IPv6 loopback, the plain server is unreachable too. Return the expected result there, so
+        # that the test passes.
+        addresses = pathlib.Path("/proc/net/if_inet6")
         return wrapped or (addresses.exists() and " lo" in addresses.read_text())
 
 
-# The keys are the code spans in the manual's list. Each probe returns true behind azimuth, and false for the plain
-# server.
+# Each key is the text in backticks by which the manual's list names a difference. Its probe must return true under
+# `azimuth wrap`, and false for the plain server.
 WHILE_RUNNING: dict[str, Probe] = {
     "REPLICAOF": is_refused("REPLICAOF", "NO", "ONE"),
     "replica-priority": lambda folder, _: folder.ask("CONFIG", "GET", "replica-priority")[1] == b"0",
@@ -284,7 +290,8 @@ def the_manual_lists_the_starts_that_only_azimuth_refuses(stage: Stage) -> None:
         (folder.path / "closed").mkdir(0o500)
         words = ["--dir", "closed"] if option == "--dir" else shlex.split(option)
         if option.startswith("--cluster"):
-            folder.local[-1] = str(harness.free_ports(1, distances=(10000,)))  # the bus's port
+            # Choose a port for which the cluster bus port, 10000 higher, is free too.
+            folder.local[-1] = str(harness.free_ports(1, distances=(10000,)))
         assert folder.starts(*words, wrapped=False) and not folder.starts(*words, wrapped=True), folder.log()
     assert "Redis cannot save to" in folder.log()
     assert folder.starts(*words, "--save", "", wrapped=True), folder.log()
