@@ -19,7 +19,7 @@ if (part === "work") {
 } else {
   for (let number = 0; number < Number(count); number++) {
     await queue.createJob({ number }).save();
-    await sleep(10); // so that a worker waits for the next one
+    await sleep(10); // Pause, so that a worker is already blocked on the empty queue when the next job arrives.
   }
   await queue.close();
 }

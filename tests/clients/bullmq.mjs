@@ -27,7 +27,8 @@ const sent = new WeakSet();
 const { sendCommand } = Redis.prototype;
 Redis.prototype.sendCommand = function (command, ...rest) {
   if (this.status === "ready") {
-    if (sent.has(command)) recordRepeat(command.args.join(" ")); // on a new connection
+    // If ioredis has sent this command before, it is now resending it after a reconnect.
+    if (sent.has(command)) recordRepeat(command.args.join(" "));
     sent.add(command);
   }
   command.promise.catch((error) => {
@@ -54,7 +55,8 @@ if (part === "work") {
     worker.on("failed", (job, error) => console.error("failed", job?.data.number, String(error)));
   }
 } else if (count === "-") {
-  const streams = { events: { maxLen: 10 } }; // The event stream fills up quickly, as it does in any real queue.
+  // Keep BullMQ's event stream short, so that it soon reaches its maximum length, as in a long-running queue.
+  const streams = { events: { maxLen: 10 } };
   const queues = new Map(names.map((name) => [name, new Queue(name, { connection, prefix, streams })]));
   for await (const line of createInterface({ input: process.stdin })) {
     const [number, name] = line.split(" ");

@@ -1,6 +1,7 @@
-"""The Celery application of tests/e2e/queues.py. Run with a number, it adds so many jobs.
+"""The Celery application of tests/e2e/queues.py.
 
-Run with "-", it reads lines that begin with a number, and prints each number when its job is added.
+With a number N as its argument, this script adds N jobs. With "-", it adds a job for each input line, which must begin
+with the job's number, and prints the number once the job is added.
 """
 import os
 import sys
@@ -26,7 +27,8 @@ class QoS(transport.QoS):
 
 
 class RecordingChannel(transport.Channel):
-    """Records the jobs that it sends a second time, or puts back after the visibility timeout."""
+    """A channel that records the jobs that may run twice through Celery's own doing: jobs that it sends a second time,
+    and jobs that it puts back into the queue after the visibility timeout."""
 
     QoS = QoS
     sent = set()
@@ -44,7 +46,7 @@ class RecordingChannel(transport.Channel):
 
 
 def record(name, headers):
-    if "task" in headers:  # workers send each other messages, too
+    if "task" in headers:  # Skip the messages that workers send each other, which are not jobs.
         queue_tasks.record(name, headers["id"])
 
 
@@ -67,7 +69,8 @@ if "LIBRARY_DEFAULTS" not in os.environ:
     app.conf.broker_transport_options = {"visibility_timeout": int(os.environ.get("VISIBILITY_S", 5))}
     app.conf.broker_connection_max_retries = None
     app.conf.worker_prefetch_multiplier = 1
-if tag := os.environ.get("QUEUE_TAG"):  # kombu 5.2 omits the prefix when it watches `unacked_key`
+# kombu 5.2 omits `global_keyprefix` when it WATCHes `unacked_key`, so that key needs the hash tag in its own name.
+if tag := os.environ.get("QUEUE_TAG"):
     app.conf.broker_transport_options.update(global_keyprefix=tag, unacked_key=f"{tag}unacked")
 note = app.task(name="note")(queue_tasks.note)
 

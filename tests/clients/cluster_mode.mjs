@@ -1,4 +1,5 @@
-// The cluster clients of ioredis and node-redis at one port. Each adds 1 to the keys a, b and c.
+// Connects the Redis Cluster clients of ioredis and node-redis to the port given as the argument. Each client
+// increments the keys a, b and c once.
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 

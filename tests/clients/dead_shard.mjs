@@ -1,5 +1,7 @@
 // usage: dead_shard.mjs PORT DEAD_KEY HEALTHY_KEY ROUNDS
-// One ioredis connection asks for both keys at once. Prints how that went.
+// In each round, one ioredis connection uses a key of a dead shard and a key of a healthy shard at the same time.
+// Prints, as JSON, how often it connected, was refused for the dead shard, and got the right reply from the healthy
+// one.
 import Redis from "ioredis";
 
 const [port, dead, healthy, rounds] = process.argv.slice(2);

@@ -1,4 +1,5 @@
-// Valkey GLIDE against HOST PORT, in RESP2 and RESP3: prints a transcript as ioredis.mjs does.
+// Runs the Valkey GLIDE client against the server at the arguments HOST PORT, in RESP2 and in RESP3. Prints a
+// transcript of the replies, as ioredis.mjs does.
 import { Batch, GlideClient, GlideClientConfiguration, Logger, ProtocolVersion, Script } from '@valkey/valkey-glide';
 import { host, note, play, port, settle, until } from './transcript.mjs';
 

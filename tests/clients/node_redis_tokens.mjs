@@ -1,11 +1,12 @@
-// node-redis against HOST PORT while its token is replaced three times. The ports of the servers behind it follow;
-// they close idle connections. Prints what its three clients have seen, as JSON.
+// Runs three node-redis clients against azimuth while their password (a token) is replaced three times. The arguments
+// are azimuth's HOST and PORT, followed by the ports of the Redis servers behind it. Those servers must be set up to
+// close idle connections. Prints the received messages and each client's number of logins, as JSON.
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createClient } from 'redis';
 
 const [host, port, ...servers] = process.argv.slice(2);
-const KEYS = ['a', 'b', 'c']; // one for each of three shards
+const KEYS = ['a', 'b', 'c']; // These keys hash to three different shards.
 
 async function open(at, options = {}) {
   const client = createClient({ socket: { host, port: Number(at), reconnectStrategy: 20 }, ...options });
@@ -25,7 +26,8 @@ async function atServers(...command) {
   }));
 }
 
-// The user's connections that neither read nor subscribe.
+// Returns the id and address of each idle connection of the user `app` at the Redis servers. Subscribers do not count
+// as idle, nor do connections whose last command was GET or INFO.
 async function idleConnections() {
   const lines = (await atServers('CLIENT', 'LIST', 'TYPE', 'normal')).join('').split('\n');
   return lines.filter((line) => / user=app\b/.test(line) && !/ cmd=(get|info) /.test(line))

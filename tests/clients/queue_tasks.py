@@ -1,13 +1,15 @@
-"""The job that Celery and RQ work off for tests/e2e/queues.py. Importing it makes redis-py log its error replies."""
+"""Defines the job that the Celery and RQ workers of tests/e2e/queues.py run. As a side effect, importing this module
+makes redis-py log every error reply."""
 import os
 import time
 
 try:
     from redis._parsers import BaseParser
-except ImportError:  # before redis-py 5
+except ImportError:  # Before redis-py 5, the class was in another module.
     from redis.connection import BaseParser
 
-_parse_error = vars(BaseParser)["parse_error"]  # a method, or since redis-py 5 a class method
+# This is a plain method before redis-py 5, and a class method since. The call through __get__() below suits both.
+_parse_error = vars(BaseParser)["parse_error"]
 
 
 def _log_and_parse_error(parser, reply):

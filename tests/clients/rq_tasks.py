@@ -1,4 +1,4 @@
-"""The RQ application of tests/e2e/queues.py. Run with a number, it adds so many jobs."""
+"""The RQ application of tests/e2e/queues.py. With a number N as its argument, this script adds N jobs."""
 import os
 import sys
 

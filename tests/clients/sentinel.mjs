@@ -10,7 +10,8 @@ async function connect() {
   if (library === 'ioredis') {
     const { Redis } = await import('ioredis');
     const redis = new Redis({ sentinels, name, password, sentinelPassword, failoverDetector: true });
-    // ioredis gives up for good if +switch-master arrives while it asks a Sentinel for the master.
+    // ioredis stops reconnecting if +switch-master arrives while it asks a Sentinel for the master. It then emits
+    // 'end', so connect again on that event.
     return redis.on('error', () => {}).on('end', () => redis.connect().catch(() => {}));
   }
   const { createSentinel } = await import('redis');

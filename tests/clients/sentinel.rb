@@ -1,4 +1,5 @@
-# sentinel.mjs for Ruby's redis gem.
+# The version of sentinel.mjs for Ruby's redis gem. It finds Redis through Sentinels, writes and reads in an endless
+# loop, and prints "ok" or the error for each round.
 require "redis"
 
 library, sentinel_password, *ports = ARGV

@@ -1,4 +1,5 @@
-"""sentinel.mjs for redis-py."""
+"""The redis-py version of sentinel.mjs. It finds Redis through Sentinels, writes and reads in an endless loop, and
+prints "ok" or the error for each round."""
 import sys
 import time
 

@@ -1,12 +1,12 @@
 <?php
-// sentinel.mjs for Predis, with its default options. One client lasts, as in a queue's worker; the
-// other is new in each round and reads first, as in a web application.
+// The Predis version of sentinel.mjs, with default options. It uses two clients. One stays connected, as in a queue
+// worker. The other is created in each round and begins with a read, as in a web application.
 require 'Predis/Autoloader.php';
 Predis\Autoloader::register();
 [, $library] = $argv;
 
 function connect(array $ports): Predis\Client {
-    // Its default of 0.1 s for connecting to a Sentinel is too short for a loaded machine.
+    // Raise the timeout for connecting to a Sentinel. Predis's default of 0.1 s is too short on a busy machine.
     return new Predis\Client(
         array_map(fn($port) => "tcp://127.0.0.1:$port?timeout=30", $ports),
         ['replication' => 'sentinel', 'service' => 'orders', 'parameters' => ['password' => 'sesame']]);

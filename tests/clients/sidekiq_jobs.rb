@@ -1,5 +1,5 @@
-# The Sidekiq application of tests/e2e/queues.py. Run with a number, it adds so many jobs.
-# Run with "-", it reads lines "NUMBER KIND", and prints each number when its job is added.
+# The Sidekiq application of tests/e2e/queues.py. With a number N as its argument, this script adds N jobs. With "-", it
+# adds a job for each input line "NUMBER KIND", and prints the number once the job is added.
 require "set"
 require "sidekiq"
 

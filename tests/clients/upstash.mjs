@@ -1,4 +1,5 @@
-// The unchanged Upstash SDK against REST listeners: node upstash.mjs SCENARIO JSON. Prints a line of JSON.
+// Runs the unmodified Upstash SDK against azimuth's REST listeners. Usage: node upstash.mjs SCENARIO JSON, where JSON
+// holds the scenario's parameters. Prints the scenario's result as a line of JSON.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { webcrypto } from "node:crypto";
@@ -7,7 +8,7 @@ import { Ratelimit } from "@upstash/ratelimit";
 import { Redis } from "@upstash/redis";
 
 process.env.UPSTASH_DISABLE_TELEMETRY = "1";
-globalThis.crypto ??= webcrypto; // Node.js 18
+globalThis.crypto ??= webcrypto; // Node.js 18 has no global `crypto`.
 const given = JSON.parse(process.argv[3]);
 const connect = (node = 0, options = {}) =>
   new Redis({ url: given.urls[node % given.urls.length], token: given.token, ...options });
@@ -81,7 +82,8 @@ const scenarios = {
   // Exercises every feature of the rate limiter, with a hash tag as the key prefix.
   async tagged() {
     const [redis, prefix] = [connect(), "{rl}"];
-    await redis.set(`${prefix}:ipDenyListStatus`, "disabled"); // or it would download a list of addresses
+    // Without this key, the rate limiter would download a list of denied IP addresses.
+    await redis.set(`${prefix}:ipDenyListStatus`, "disabled");
     await redis.sadd(`${prefix}:denyList:all`, "eve");
     const limiter = Ratelimit.slidingWindow(1, "100000 d");
     const limit = new Ratelimit({ redis, limiter, prefix, ephemeralCache: false, timeout: 0, analytics: true, enableProtection: true });
@@ -99,7 +101,8 @@ const scenarios = {
     assert.deepEqual((await limit.analytics.getUsage(Date.now() - 7_200_000)).user0, { success: 1, blocked: 1 });
   },
 
-  // Writes at one node and reads at another, with the token carried by hand.
+  // Writes at one node and reads at another, copying the read-your-writes token from the writing client to the reading
+  // one. Returns the number of stale reads.
   async pairs() {
     const { readYourWrites } = given;
     let [done, stale] = [0, 0];
@@ -131,7 +134,8 @@ const scenarios = {
     return redis.get("k");
   },
 
-  // Kills the primary in the middle. SET and GET must never fail; INCR may be uncertain, but never run twice.
+  // Kills the primary halfway through a series of writes. SET and GET must never fail. INCR may get an UNCERTAIN error,
+  // but must never run twice. Returns the number of those errors.
   async failover() {
     const subscriber = connect().subscribe(["c"]);
     await next(subscriber, "subscribe");

@@ -24,7 +24,7 @@ async function chatServer(adapter) {
   const visitor = visit(`http://127.0.0.1:${http.address().port}`);
   const [socket] = await once(io, "connection");
   await socket.join(users);
-  await subscriber.ping(); // its subscriptions are in force
+  await subscriber.ping(); // The reply shows that the earlier subscriptions on this connection have taken effect.
   return { io, visitor };
 }
 
