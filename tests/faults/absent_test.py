@@ -1,7 +1,7 @@
-"""Whom an election waits for: a member that may alone hold a write, and nobody else.
+"""Tests that an election waits for an absent member only if that member may hold the sole copy of a write.
 
-The absent one is a voter that left earlier, one that is still copying, a witness, a non-voting replica, or a primary
-with a longer lease than the others.
+Depending on the test, the absent node is a voter that left earlier, a voter in the middle of a full resync, a witness,
+a non-voting replica, or a primary with a longer lease than the others.
 """
 # load: 60 s, 15 % of a core
 import pathlib
@@ -49,7 +49,8 @@ def one_is_still_copying(stage: Stage, fault: Callable[[ClusterNode], None]) -> 
         ledger.write(cluster.lead_by(a.id), 300)
         wait_checkpointed(cluster.nodes, a)
         with a.redis.connect() as client:
-            assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", 300_000) == "OK"  # as for a large data set
+            # Slow down the snapshot, so that the full resync takes as long as with a large data set.
+            assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", 300_000) == "OK"
         cut_power([c])
         c.start()
         wait_until(lambda: a.redis_info("rdb_bgsave_in_progress") == "1", what="a full copy has begun")
@@ -104,7 +105,8 @@ def i3_the_advice_to_force_names_the_member_that_has_run_all_the_time(stage: Sta
         cut_power([a, c])
         put_back(flushed, a.redis.dir)
         boot([a])
-        # Until a has answered b's ballot with a promise, b knows of no other member to recommend.
+        # Wait until b's status mentions a's restart before taking its advice on whom to elect. Until a has answered b's
+        # election request, b knows of no other member that it could recommend.
         winner = wait_until(lambda: f"{a.id} has restarted" in why(b) and advised(b), 30, "an advice")
         force(b, cluster.by_id(winner))
         goes_on(cluster, ledger, epoch)
@@ -115,7 +117,8 @@ def remembers(voter: ClusterNode, member: ClusterNode) -> bool:
 
 
 def the_replica_without_a_vote_is_heard(stage: Stage, voters: int, persistence: Sequence[str]) -> None:
-    """The voters lose power and their latest writes. They restart before the non-voting replica's azimuth does."""
+    """Checks that the voters wait for a non-voting replica that has more data than they do. The voters lose their
+    latest writes in a power cut, and restart while the replica's azimuth is still down."""
     with Cluster(stage, members=voters, redis=persistence) as cluster:
         others = list(cluster.nodes)
         cluster.wait_whole()

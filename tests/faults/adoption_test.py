@@ -1,4 +1,5 @@
-"""Azimuth arrives beside Redises that an application is writing to, and no write fails or is lost (I13)."""
+"""Tests starting azimuth next to Redis servers that an application is already writing to. No write may fail or be lost
+(I13 in session/invariants.md)."""
 # load: 45 s, 30 % of a core
 # run: --rounds 1
 # checks: release --rounds 1 --server redis-6.0 --only any_order replicas
@@ -65,7 +66,8 @@ class Machine(PlacedNode):
 
 
 class Application(threading.Thread):
-    """Appends 1, 2, 3, ... to a list from a machine of its own, and tries nothing twice."""
+    """A client on a machine of its own that appends 1, 2, 3, ... to a list. It records every error, so that no retry
+    can hide a failed write."""
 
     def __init__(self, cluster: PlacedCluster, connect: Callable[[], Any]) -> None:
         super().__init__(daemon=True)
@@ -134,7 +136,8 @@ def start(machine: Machine) -> None:
 
 @only_azimuth
 def a_live_redis_is_elected_in_any_order_of_starting(stage: Stage) -> None:
-    """In the last start order, b founds a cluster alone, and the others join it."""
+    """Each string below is an order in which the nodes start. The string "b" is special: b founds a cluster alone, and
+    then a and c join it."""
     for _, order in itertools.product(range(stage.options.rounds), ("bac", "abc", "acb", "b")):
         with PlacedCluster(stage, members=0) as cluster:
             nodes = dict(zip("abc", machines(cluster)))
@@ -257,7 +260,8 @@ def sentinels_for(nodes: list[Machine], primary: Machine) -> list[Sentinel]:
 
 @only_azimuth
 def azimuth_takes_the_places_of_the_sentinels(stage: Stage) -> None:
-    """The application keeps its list of Sentinels, and is restarted once."""
+    """Each azimuth takes over the address of a Sentinel, so the application's configuration does not change. The
+    application is restarted once, to end its direct connection to Redis."""
     for _ in range(stage.options.rounds):
         with PlacedCluster(stage, members=0) as cluster:
             first, live, last = nodes = machines(cluster, "--repl-diskless-sync-delay", "0")

@@ -1,10 +1,10 @@
-"""Small applications that write in units and have invariants across their keys, and what plays them side by side.
+"""Small simulated applications for the merge tests, and a driver that runs many of them together. The applications
+write in units, which are transactions or scripts, and have invariants that span several keys.
 
-An application yields a command to send it alone and get its reply, or a list of commands to run them as a transaction
-or a script. All values are numbers.
+An application is written as a generator. It yields one command to send that command and get its reply, or a list of
+commands to run them as a unit. All stored values are numbers.
 
-A unit is a transaction or a script. The winner is the side of a split whose data stays, and the loser is the side whose
-writes are merged into it.
+The loser is the side of a split whose writes are merged, and the winner is the side that they are merged into.
 """
 import collections
 import itertools
@@ -23,14 +23,16 @@ class Key(NamedTuple):
 # A key and a part of its value. The part is a field, a member, a list element or a stream entry's payload. It is "" for
 # a string, and None for the whole key.
 Cell = tuple[Key, str | None]
-Data = collections.Counter[Cell]  # An absent cell has the value 0. A list element's value is how often it occurs.
+# Maps each cell to its value. An absent cell has the value 0. The value of a list element is the number of times that
+# it occurs in the list.
+Data = collections.Counter[Cell]
 Command = tuple[Any, ...]
 Play = Generator[Command | list[Command], Any, None]
 
 
 class Effect(NamedTuple):
-    # One of put, add, push, take, edit, trim, expire and ttl. The kinds add, push, take and edit add `value` to the
-    # cell.
+    # The kind of change: "put", "add", "push", "take", "edit", "trim", "expire" or "ttl". A "put" sets the cell to
+    # `value`. The kinds "add", "push", "take" and "edit" change the cell by `value`, which may be negative.
     how: str
     key: Key
     part: str | None = None
@@ -83,7 +85,8 @@ class Application:
 
 
 class Bank(Application):
-    """Transfers between strings or between fields, by reading and setting, by increments, or by both."""
+    """Transfers money between accounts, which are strings or hash fields. Depending on `style`, a transfer reads and
+    then sets the balances, uses increments, or picks one of these ways at random."""
 
     def accounts(self) -> list[Cell]:
         if self.style % 2:
@@ -112,7 +115,8 @@ class Bank(Application):
 
 
 class Shop(Application):
-    """A guard keeps an order from being booked twice. Both sides get the same few orders."""
+    """Books and cancels orders. Each booked order has a guard (a key, set member or hash field), which keeps it from
+    being booked twice. Both sides of the split choose from the same few orders, so that they conflict."""
     ORDERS = "abcdefgh"
 
     def guard(self, order: str) -> Cell:
@@ -180,7 +184,8 @@ class Jobs(Application):
 
 
 class Consumers(Application):
-    """A group reads a stream. It acknowledges an entry alone, or together with its result."""
+    """A consumer group reads a stream. Depending on `style`, a consumer sends XACK by itself, or in one transaction or
+    script with a write of the entry's result."""
 
     def begin(self) -> Play:
         yield "XGROUP", "CREATE", self.key("stream"), "group", 0, "MKSTREAM"
@@ -219,7 +224,8 @@ class Log(Application):
 
 
 class Journal(Application):
-    """An entry's id is its version, so that no version can be written twice."""
+    """Appends to a stream with version numbers as entry ids, so that Redis refuses a second entry for the same
+    version."""
 
     def act(self, side: str) -> Play:
         version = (yield "XLEN", self.key("journal")) + 1
@@ -230,7 +236,7 @@ class Journal(Application):
 
 
 class Sessions(Application):
-    """Keys with TTLs, some of which run out on the loser."""
+    """Writes keys with TTLs. Some of the keys expire on the losing side of the split."""
 
     def act(self, side: str) -> Play:
         session, hits, cache = (self.key(f"{name}:{self.rng.randrange(2)}") for name in ("session", "hits", "cache"))
@@ -241,7 +247,8 @@ class Sessions(Application):
         yield self.rng.choice(ways)
         if side == "loser" and self.rng.random() < 0.4 and (yield "PEXPIRE", key, 1):
             began = yield "TIME",
-            while microseconds((yield "TIME",)) < microseconds(began) + 3000:  # the next write may find it expired
+            # Wait 3 ms on Redis's clock, so that the key has expired before the next write.
+            while microseconds((yield "TIME",)) < microseconds(began) + 3000:
                 pass
 
 
@@ -250,7 +257,8 @@ def microseconds(time: list[bytes]) -> int:
 
 
 class Tokens(Application):
-    """Things that one command moves from place to place: a key among names and databases, members among sets."""
+    """Moves data with single commands: a key between names and databases, and members between sets. The key and each
+    member must exist in exactly one place."""
 
     def slots(self) -> list[Key]:
         return [self.key(name, far) for name in "abc" for far in (False, True)]
@@ -275,7 +283,8 @@ class Tokens(Application):
 
 
 class Records(Application):
-    """No invariant: single writes and units follow each other on few strings, fields or lists, or on all of them."""
+    """Mixes single writes with transactions and scripts on a few keys. `style` selects strings, hash fields, lists, or
+    all three. This application has no invariant."""
 
     def write(self) -> Command:
         name, other = self.rng.sample("ab", 2)
@@ -295,13 +304,13 @@ KINDS = (Bank, Bank, Shop, Jobs, Jobs, Consumers, Log, Journal, Sessions, Tokens
 
 
 class Applications:
-    """`count` applications side by side, each with keys of its own."""
+    """Runs `count` applications together. No two of them share a key."""
 
     def __init__(self, rng: random.Random, count: int) -> None:
         self.turn = 0
         self.all: list[Application] = [
             KINDS[number % len(KINDS)](random.Random(rng.random()), number) for number in range(count)]
-        self.payloads: dict[tuple[Key, str], str] = {}  # by the entry's id
+        self.payloads: dict[tuple[Key, str], str] = {}  # Maps a stream's key and an entry id to the entry's payload.
 
     def play(self, client: Any, side: str, length: int) -> None:
         """Continues each application's history. Every unit also writes a key of its own, which later shows whether the
@@ -384,7 +393,8 @@ class Applications:
 
 
 def run(client: Any, requests: dict[Application, list[Command]]) -> Iterator[list[Any]]:
-    """Returns the replies to each request's commands. Several commands are a unit."""
+    """Sends each application's commands, and yields one list of replies per application. If an application has several
+    commands, they run as one transaction or script."""
     groups = []
     for application, commands in requests.items():
         plain = [each for command in commands for each in with_database(command)]

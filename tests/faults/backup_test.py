@@ -1,4 +1,5 @@
-"""`azimuth backup`: a whole, checked file from a replica or no file, and only for those whom Redis lets copy (I9)."""
+"""Tests `azimuth backup`. It must take the snapshot from a replica, and write either a complete, verified file or none.
+It must work only for users whom Redis allows to replicate (I9 in session/invariants.md)."""
 # load: 24 s, 40 % of a core
 # checks: dev
 # checks: tsan --only every_node
@@ -64,8 +65,9 @@ def every_node_takes_it_from_a_replica_with_the_last_write(stage: Stage) -> None
 
 
 def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServer) -> None:
-    """Makes `source` start a snapshot for another client, then writes at `node` and takes a backup as a user with
-    minimal rights."""
+    """Checks that a backup has the latest write even if Redis attaches it to a snapshot that began before that write.
+    Another client starts the snapshot at `source`. Then the test writes through `node`, and takes the backup as a user
+    with minimal rights."""
     with node.client() as client, source.connect() as admin, source.connect() as other:
         assert client.cmd("SET", "before", "1") == "OK"
         wait_until(lambda: admin.cmd("EXISTS", "before"), what="a key that takes time")
@@ -113,14 +115,15 @@ def it_never_hides_that_the_replica_may_be_behind(stage: Stage) -> None:
         ask(primary, "ACL SETUSER copier +info")
         done = azimuth(stage, sidecar, *backup, env=login)
         assert done.returncode == 0 and b"may lack" not in done.stderr, done
-        at_redis(primary, "ACL SETUSER copier off")  # so only the replica answers
+        # Disable the user at the primary only, so that the backup cannot ask for the primary's offset.
+        at_redis(primary, "ACL SETUSER copier off")
         succeeds(azimuth(stage, sidecar, *backup, env=login), "may lack the latest writes")
 
 
 @only_azimuth
 def a_slow_reader_gets_the_end_of_another_nodes_copy(stage: Stage) -> None:
-    """Redis closes its connection before the reader has finished. How much data is still in flight then depends on the
-    snapshot's size."""
+    """Redis closes its connection before the backup's output has been read to the end. The amount of data still in
+    flight at that moment depends on the snapshot's size, so the test tries ten sizes."""
     with Cluster(stage, members=2) as cluster:
         primary = wait_seen_whole(cluster)
         with primary.client() as client:
@@ -314,7 +317,8 @@ def the_nodes_passwords_go_to_no_other_users_listener(stage: Stage) -> None:
                 heard, said = heard_by_listener(stage, listener, *words, "--config", settings)
                 assert heard and b"Authorization" not in heard and b"sesame" not in heard, (words, heard, said)
                 assert f"belongs to the user {stranger}".encode() in said, (words, said)
-                os.chown(data, stranger, 0)  # now the listener is the node's
+                # Now the listener's user owns the data directory, so the command trusts the listener as the node.
+                os.chown(data, stranger, 0)
                 heard, said = heard_by_listener(stage, listener, *words, "--config", settings)
                 assert b"Authorization" in heard and (b"sesame" in heard) == (b"/transfer" in heard), (words, said)
 
@@ -322,7 +326,8 @@ def the_nodes_passwords_go_to_no_other_users_listener(stage: Stage) -> None:
         said = heard_by_listener(stage, listener, "switchover", "--config", settings, answer=b"403 Forbidden")[1]
         assert b"cluster key was not sent" in said, said
 
-        # This file is world-readable, which exposes a password only if the file itself contains it.
+        # The next settings file is world-readable. A password written in it is no secret, so the command may send it to
+        # another user's listener. A password that the file takes from the environment must not be sent.
         with tempfile.NamedTemporaryFile("w", dir="/tmp") as public:
             os.chmod(public.name, 0o644)
             for password, is_sent in (("sesame", True), ("env:SECRET", False)):

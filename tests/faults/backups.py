@@ -1,4 +1,4 @@
-"""`azimuth backup` and `azimuth restore` as an operator runs them, and what the files hold."""
+"""Helpers that run `azimuth backup` and `azimuth restore` as an operator would, and that inspect RDB files."""
 import os
 import pathlib
 import subprocess
@@ -19,7 +19,8 @@ def folder() -> pathlib.Path:
 
 
 def command_line(stage: Stage, node: Any, *words: Any) -> list[str]:
-    """`node` is a node, or its admin address."""
+    """Returns the command line for running `azimuth WORDS` against `node`, which is a node object or an admin
+    address."""
     if not isinstance(node, str):
         node = f"127.0.0.1:{node.admin_port() if callable(node.admin_port) else node.admin_port}"
     return [stage.binary, *map(str, words), "--addr", node]
@@ -69,7 +70,7 @@ def saved_file(count: int, *commands: Any, options: tuple[str, ...] = ()) -> tup
 
 
 def wait_alike(cluster: Cluster) -> str:
-    """Returns the digest of all members, once they are in sync."""
+    """Waits until all members have the same data, and returns its DEBUG DIGEST."""
     primary = cluster.wait_whole(60)
     cluster.wait_same_data()
     return digest(primary.redis)

@@ -1,4 +1,8 @@
-"""Checkpoints decide an election in each of their forms, and stale ones decide none."""
+"""Tests that checkpoints decide the election after a crash of all members, unless the checkpoints are stale.
+
+A checkpoint is a replication position that the primary's azimuth writes into the data, so that a Redis which restarts
+from its files shows how recent they are. It is stored in one of two forms: as a function library or as a key.
+"""
 # load: 30 s, 20 % of a core
 # full: release --server redis-6.0
 # full: release --server redis-8.8
@@ -19,7 +23,8 @@ def ask(node: ClusterNode, *command: Any) -> Any:
 
 
 def lose_the_end_of_the_primary(cluster: Cluster, *writes: list[str]) -> ClusterNode:
-    """The first member leads. Only the last one keeps `writes` through a crash of all. Returns the new primary."""
+    """Runs `writes` and then crashes all members, in such a way that only the last member's files keep those writes.
+    The first member must be the primary. Returns the primary that is elected after the restart."""
     a, b, _ = cluster.nodes
     wait_checkpointed(cluster.nodes, a)
     older = copy_of(a.redis.dir)
@@ -67,8 +72,9 @@ def an_idle_cluster_writes_nothing(stage: Stage) -> None:
 
 
 def write_without_checkpoints(cluster: Cluster) -> Ledger:
-    """Writes while checkpoints are forbidden. The second member misses the writes, but has the same checkpoint as the
-    others."""
+    """Uses an ACL rule to keep azimuth from writing checkpoints, and then writes keys while the second member's azimuth
+    is down. That member thus has less data than the others, but the same checkpoint. Returns the written keys'
+    Ledger."""
     a, b, _ = cluster.nodes
     wait_checkpointed(cluster.nodes, cluster.lead_by(a.id))
     assert ask(a, "ACL", "SETUSER", "default", "-function", "resetkeys", "~written:*") == "OK"
@@ -86,7 +92,7 @@ def i5_stale_checkpoints_decide_no_election(stage: Stage) -> None:
         ledger = write_without_checkpoints(cluster)
         a, b, c = cluster.nodes
         wait_until(lambda: "no_checkpoints" in str(a.status()), what="a finding")
-        cut_power([a, c])  # the Redis of b runs on, with an offset behind its checkpoint
+        cut_power([a, c])  # The Redis of b is left running, so it still knows its replication offset.
         boot([a, c])
         b.start()
         wait_until(lambda: cluster.agreed() or "unknown age" in str(a.status()) and advised(a), 30, "a decision")

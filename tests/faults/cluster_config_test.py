@@ -1,4 +1,5 @@
-"""A cluster's users and settings outlive failovers and restarts, and no right is given back (I12)."""
+"""Tests that a cluster's ACL users and Redis settings survive failovers and restarts, and that a revoked right never
+comes back (I12 in session/invariants.md)."""
 # load: 58 s, 20 % of a core
 import os
 import pathlib
@@ -87,12 +88,15 @@ def a_member_that_was_away_gets_the_change_before_it_reads(stage: Stage) -> None
 
 @only_azimuth
 def a_member_that_returns_judges_nobody_by_older_users(stage: Stage) -> None:
-    """The returning member finds no primary at first. After two seconds it considers itself cut off, and uses its own
-    record of the users."""
+    """A member restarts after it has missed the disabling of a user, and cannot reach the primary. For two seconds it
+    must hold logins while it looks for the primary. Then it considers itself cut off, and checks logins against its own
+    saved users."""
     with reused(stage) as (cluster, primary, (away, other)):
         for name in ("stayer", "leaver"):
             change(primary, f"ACL SETUSER {name} on >{name} +@all")
-        change(primary, "CONFIG SET timeout 700")  # A restarted Redis gets this setting back only after an election.
+        # A restarted Redis gets this setting back only after an election. Logins below must work without waiting for
+        # that.
+        change(primary, "CONFIG SET timeout 700")
         away.kill(redis=True)
         change(primary, "ACL SETUSER leaver off")
         for node in (primary, other):
@@ -137,7 +141,8 @@ def a_frozen_member_does_not_read_by_a_right_that_is_gone(stage: Stage) -> None:
 def a_frozen_member_with_a_longer_lease_does_not_read_by_it_either(stage: Stage) -> None:
     with Cluster(stage, start=False) as cluster:
         node = cluster.nodes[-1]
-        node.more_text = "lease_ms = 3000\n[reads]\nlag_ms_max = 60000"  # so that only the permission stops it
+        # Allow a large lag, so that only the expiry of the member's permission to read locally can stop the read below.
+        node.more_text = "lease_ms = 3000\n[reads]\nlag_ms_max = 60000"
         for each in cluster.nodes:
             each.start()
         primary = cluster.lead_by("a1")
@@ -152,7 +157,8 @@ def a_frozen_member_with_a_longer_lease_does_not_read_by_it_either(stage: Stage)
 
 
 class Operator(Loop):
-    """Makes one user after the other at a node, each on a new connection, and keeps the replies."""
+    """A client that keeps creating ACL users through one node, each on a new connection. It records the reply for each
+    user."""
 
     def __init__(self, node: ClusterNode, errors: str) -> None:
         super().__init__(node.id, pause=0.002)
@@ -211,7 +217,8 @@ def a_direct_change_at_each_redis_is_not_undone(stage: Stage) -> None:
             assert not user_everywhere(cluster.members(), "dismissed")
             assert setting_everywhere(cluster.members(), "maxmemory") == str(3 << 30)
 
-        restart_redis(cluster, one)  # The restart most likely comes before azimuth has seen the change.
+        # Restart at once, so that azimuth has most likely not yet noticed the direct changes above.
+        restart_redis(cluster, one)
         wait_until(lambda: "~public:*" in users_at(one).get("narrowed", []) and "dismissed" not in users_at(one)
                    and setting_at(one, "maxmemory") == str(3 << 30), 20, "the direct change follows the older values")
         check()
@@ -253,7 +260,7 @@ def an_edited_file_wins(stage: Stage) -> None:
         restart_redis(cluster, primary)
         for node in cluster.members():
             check(node)
-        wait_serving(cluster)  # now that all are alike
+        wait_serving(cluster)  # All members have now loaded the edited files, so they agree again and can serve reads.
         restart_all(cluster)
         for node in cluster.members():
             check(node)
@@ -262,7 +269,8 @@ def an_edited_file_wins(stage: Stage) -> None:
 
 @only_azimuth
 def a_config_set_that_overrides_an_argument_is_shown(stage: Stage) -> None:
-    """The new argument is Redis's default, so Redis starts with the same value as before."""
+    """Redis is restarted with a new command-line argument for a setting that CONFIG SET has changed. The argument
+    equals Redis's default, so Redis starts with the same value as before, and azimuth sees no edit."""
     with Cluster(stage, members=1) as cluster:
         node = cluster.wait_whole()
         change(node, "CONFIG SET maxmemory-policy allkeys-lru")
@@ -319,8 +327,9 @@ def a_deleted_user_is_forgotten_and_does_not_return(stage: Stage) -> None:
         change(primary, "ACL SETUSER leaver on >leaver ~* +@all")
         wait_until(lambda: b"leaver" in records[stale].read_bytes(), what="the user on the disk")
         old_disk = records[stale].read_bytes()
-        change(primary, "ACL DELUSER leaver founder")  # the files still have the founder
-        for letter in "abc":  # enough to be worth forgetting
+        change(primary, "ACL DELUSER leaver founder")  # The members' ACL files still define the user `founder`.
+        # Azimuth drops deleted users from its record only once they take 64 KiB, so delete some very long names.
+        for letter in "abc":
             change(primary, ["ACL", "DELUSER", letter * 30_000])
         wait_until(lambda: not any(b"leaver" in each.read_bytes() for each in records.values()), 30, "forgotten")
 
@@ -395,7 +404,7 @@ def a_witness_hands_a_change_on_and_a_new_member_gets_it(stage: Stage) -> None:
         for command in ("ACL SETUSER witnessed on", "ACL SETUSER founder resetkeys", "CONFIG SET maxmemory 1gb"):
             change(witness, command)
         first.kill(redis=True)
-        witness.kill()  # only its disk has the changes now
+        witness.kill()  # Now the changes are in no running process, and must come from the witness's disk.
         witness.start()
         second.start()
         never_reads_the_salary(second, ["founder", "founder"], until=cluster.agreed)
@@ -419,7 +428,8 @@ def nothing_is_changed_without_a_majority(stage: Stage) -> None:
             assert client.cmd("PING") == "PONG"
             for node in replicas:
                 node.kill()
-            reply = client.cmd("ACL", "SETUSER", "early", "on")  # the lease has not run out yet
+            # This command arrives while the primary's lease is still valid.
+            reply = client.cmd("ACL", "SETUSER", "early", "on")
             held(refused(reply, "UNCERTAIN", "CLUSTERDOWN"), f"I12: answered {reply} by one of three")
             wait_until(lambda: primary.status()["primary"] is None, what="no primary")
             for command in ("ACL SETUSER late on", "CONFIG SET maxmemory 1gb"):

@@ -1,7 +1,8 @@
-"""A sample of every write command, for merge_commands_test.py.
+"""Samples of every write command, for merge_commands_test.py.
 
-Commands are parted by `;`, samples by `|` or a line's end. A sample stands for its last command. `$list` and `$list2`
-are two keys of the sample's own, which begin as FIXTURES says.
+Samples are separated by `|` or a line break, and the commands of one sample by `;`. A sample tests its last command;
+earlier commands are setup. A word such as `$list` stands for a key that is private to the sample, and is created by the
+entry "list" in FIXTURES. `$list2` is a second key of the same kind.
 """
 import re
 from collections.abc import Iterable
@@ -11,7 +12,7 @@ from splits import run_all
 from harness import server_has
 from resp import Client
 
-FAR = 9_000_000_000_000  # a deadline, in ms
+FAR = 9_000_000_000_000  # An expiry time in the far future, as a Unix time in milliseconds.
 KEY = re.compile(r"\$(([a-z]+)\d?)")
 
 FIXTURES = {
@@ -85,7 +86,8 @@ ARSET $array 5 v | ARMSET $array 1 v 7 w | ARDEL $array 0 | ARDELRANGE $array 0 
 ARRING $new 3 v | ARSEEK $array 7
 """
 
-# Options and forms that came later than their commands, by the versions of Redis and Valkey that have them.
+# Samples of options that are newer than their commands. Each dict key holds the first Redis version and the first
+# Valkey version that can run the samples. None means that no version can.
 NEWER_SAMPLES = {
     ((7, 4), (9, 0)): "HSET $fading a 5 | HINCRBY $fading a 5 | HINCRBY $fading c 5 | HINCRBYFLOAT $fading a 1.5",
     ((8, 4), (8, 1)): "SET $text v IFEQ hello",

@@ -1,4 +1,5 @@
-"""Append-only files with a torn end are trimmed, and a member sets worse damage aside if it can take a copy."""
+"""Tests recovery from damaged append-only files. An incomplete write at the end of a file is cut off. With worse
+damage, the member moves the files aside, but only if it can get a full resync from a primary."""
 # load: 20 s, 15 % of a core
 # checks: release --server redis-6.0 --only trim
 # full: release --server redis-6.0
@@ -72,7 +73,8 @@ def a_torn_end_is_trimmed_and_later_writes_outlast_the_next_start(stage: Stage) 
 
 @only_azimuth
 def doctor_names_trim_aof_which_spares_an_rdb_part_and_a_running_redis(stage: Stage) -> None:
-    """The RDB part has each kind of value, and zeros for a checksum."""
+    """The RDB part of the append-only data holds every type of value. With `rdbchecksum no` it ends in zero bytes,
+    which trim-aof must not mistake for damage."""
     with RedisServer(*AOF, "--rdbchecksum", "no", "--maxmemory-policy", "allkeys-lfu") as redis:
         with redis.connect() as client:
             for value in (7, 7000, 70000, "a" * 100, stage.random.randbytes(20000)):

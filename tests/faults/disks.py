@@ -1,4 +1,9 @@
-"""Members with disks: `redis.command`, power cuts, orderly stops, and the `quorum` writes that must outlast them."""
+"""Helpers for tests of persistence. They provide members that start their own Redis (`redis.command`), power cuts,
+orderly stops, and a record of the `quorum` writes that must survive these.
+
+A checkpoint is a replication position that the primary's azimuth writes into the data, so that a Redis which restarts
+from its files shows how recent they are.
+"""
 import contextlib
 import json
 import os
@@ -19,7 +24,9 @@ from harness import Stage, held, wait_until  # noqa: E402
 from resp import Client, Closed, RespError  # noqa: E402
 
 AOF = ("--appendonly", "yes")
-UNBUFFERED_AOF = (*AOF, "--appendfsync", "no")  # each write is in the file before its reply: see wait_written()
+# With these options, Redis writes each command to the file before it replies. wait_written() explains why the default
+# does not ensure that.
+UNBUFFERED_AOF = (*AOF, "--appendfsync", "no")
 # With these options, the RDB file dates from the last full resync, SAVE or orderly stop.
 OLD_RDB = ("--save", "3600 1")
 
@@ -85,7 +92,8 @@ def owning_cluster(stage: Stage, members: int = 3, options: Sequence[str] = (), 
 
 
 def start_with(cluster: Cluster, *persistences: Sequence[str]) -> None:
-    """Starts a cluster whose members' servers get these options, in order."""
+    """Starts the cluster with different persistence settings for each member. The Nth item of `persistences` holds the
+    additional redis-server options of the Nth member."""
     for node, persistence in zip(cluster.nodes, persistences):
         node.redis.kill()
         node.redis.options += persistence
@@ -171,7 +179,8 @@ def wait_checkpointed(nodes: Sequence[ClusterNode], primary: ClusterNode) -> Non
     """Waits until each node's append-only file has a checkpoint that covers the primary's current offset."""
     before = checkpoint_of(primary)
     with primary.redis.connect() as client:
-        offset = client.pipeline(["PUBLISH", "nobody", ""], ["ROLE"])[1][1]  # an idle primary writes no checkpoint
+        # An idle primary writes no checkpoint, so advance its replication offset with a PUBLISH.
+        offset = client.pipeline(["PUBLISH", "nobody", ""], ["ROLE"])[1][1]
     goal = wait_until(lambda: (at := checkpoint_of(primary)) > before and at[1] >= offset and at, what="a checkpoint")
 
     def has_it(node: ClusterNode) -> bool:
@@ -182,8 +191,8 @@ def wait_checkpointed(nodes: Sequence[ClusterNode], primary: ClusterNode) -> Non
 
 
 def wait_behind(voter: ClusterNode, primary: ClusterNode) -> None:
-    """Waits until the primary has recorded on disk that `voter` is behind, so that its copies of writes no longer
-    count."""
+    """Waits until the primary has recorded on disk that `voter` is behind. From then on, that voter does not count
+    towards the quorum of a write."""
     wait_until(lambda: re.search(rf"^behind .* {voter.id}$", members_file(primary), re.M), what=f"{voter.id} is behind")
 
 
@@ -216,7 +225,8 @@ def with_quorum(node: ClusterNode, *commands: Sequence[Any]) -> list[Any]:
 
 
 class Ledger:
-    """Writes new keys with `quorum`, and knows which were acknowledged."""
+    """Writes new keys with `quorum` durability, and records the acknowledged ones so that a test can look for them
+    later."""
 
     def __init__(self) -> None:
         self.keys: list[bytes] = []

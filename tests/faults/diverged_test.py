@@ -1,5 +1,5 @@
-"""I15: a replica that fails to apply a write is not read until it has taken a full copy, and gets none
-that it cannot load."""
+"""Tests replicas that fail to apply a replicated write (I15 in session/invariants.md). Such a replica must get no reads
+until it has done a full resync. Azimuth must not start a resync that the replica could not load."""
 # load: 20 s, 25 % of a core
 # checks: release --server valkey-9
 import contextlib
@@ -136,8 +136,8 @@ def i15_a_missing_module_counts_and_a_modules_own_error_does_not(stage: Stage) -
         wait_until(lambda: "lacks a module" in shown(replica), what="the cause is named")
         assert not healthy.events("redis_diverged")
 
-        # After a restart the replica would need a full resync, which would contain a key of a module type that it does
-        # not know.
+        # Create a key of the module's type, which the replica cannot load. After its restart the replica needs a full
+        # resync, and azimuth must leave it with its old data instead.
         with primary.client() as client:
             assert client.cmd("TALLY.BUMP", "tally") == 1
         assert ask(replica.redis, "SAVE") == "OK"
@@ -167,7 +167,7 @@ def check_is_left_until_it_copies(front: Any, client: Client, primary: RedisServ
     assert client.cmd("SET", "other", "new") == "OK"
     wait_in_sync(primary, replica)
     assert not any(is_read(replica, client) for _ in range(20))
-    # A primary with another history gives only full copies.
+    # Force a full resync, by changing the primary's replication id and disconnecting the replica.
     assert ask(primary, "DEBUG", "CHANGE-REPL-ID") == "OK" and ask(primary, "CLIENT", "KILL", "TYPE", "replica") == 1
     wait_until(lambda: not shown(front), what="the copy is noticed")
     assert ask(replica, "DBSIZE") == 1

@@ -1,4 +1,5 @@
-"""Connections to a primary in another region: for megabytes, for transactions, and through a switchover."""
+"""Tests a node's connections to a primary in another region. Large writes get a separate connection, connections for
+transactions are reused, and writes survive a switchover."""
 # load: 30 s, 10 % of a core
 import contextlib
 import itertools
@@ -12,7 +13,8 @@ from netns import PlacedNode
 from regions import Regions
 from resp import Client
 
-IDLE_MAX = 16  # dedicated connections that a worker keeps for long
+# The number of idle dedicated connections that a worker keeps open. It closes any further ones after a short time.
+IDLE_MAX = 16
 
 
 def connections(primary: PlacedNode, flags: str = "") -> set[str]:
@@ -35,7 +37,8 @@ def push(client: Client, monitor: Client, key: str, sizes: list[int]) -> str:
 
 
 def megabytes_go_apart(primary: PlacedNode, far: PlacedNode) -> str:
-    """Returns the address of the bulk connection."""
+    """Checks that large pipelines use a separate connection to the primary (the bulk connection), while small ones
+    share one. Returns the bulk connection's address."""
     with far.client(timeout=60) as heavy, far.client(timeout=60) as small, primary.redis.connect(timeout=60) as monitor:
         assert monitor.cmd("MONITOR") == "OK"
         keys = (f"list{number}" for number in itertools.count())
@@ -110,7 +113,8 @@ def large_writes_from_far_away_survive_a_switchover(stage: Stage) -> None:
 
 @only_azimuth
 def a_write_is_sent_again_when_the_news_of_a_switchover_overtakes_its_refusal(stage: Stage) -> None:
-    """The sidecar is far from the old primary, and next to the new one."""
+    """The sidecar is far from the old primary and close to the new one. So it learns of the new primary before the old
+    primary's refusal of a write arrives."""
     with Regions(stage, voters=["eu1", "eu2", "us1"], sidecars=["ap1s"]) as cluster, ThreadPoolExecutor() as threads:
         primary, sidecar = cluster["eu1"], cluster["ap1s"]
 
@@ -118,8 +122,10 @@ def a_write_is_sent_again_when_the_news_of_a_switchover_overtakes_its_refusal(st
             return sum("its node begins a switchover" in line for line in sidecar.events("upstream_lost"))
 
         with sidecar.client(timeout=60) as client, cluster["us1"].redis.connect() as successor:
-            assert client.cmd("LLEN", "list") == 0  # opens the stream for reads, which will be idle
-            # The switchover cannot end while the successor lacks a write.
+            # This read opens the sidecar's connection for reads. That connection will be idle, and its closing shows
+            # the test that the sidecar has heard of the switchover.
+            assert client.cmd("LLEN", "list") == 0
+            # Pause the successor, so that it does not apply the next write. This keeps the switchover from finishing.
             assert successor.cmd("CLIENT", "PAUSE", "60000", "WRITE") == "OK"
             assert client.cmd("RPUSH", "list", "first") == 1
             cluster.shape("ap", to="eu", round_trip_ms=600)

@@ -1,4 +1,5 @@
-"""Full disks stop no reads, and a primary leaves a bad disk only for an election that a majority can save."""
+"""Tests that full disks do not stop reads. A primary whose disk fails hands over its role, but only if a majority of
+the voters can still save the election's result on disk."""
 # load: 10 s, 25 % of a core
 # full: release --server redis-8.8
 import contextlib
@@ -15,7 +16,7 @@ import harness
 from cluster import Cluster, ClusterNode
 from harness import LIBC, Stage, only_azimuth, wait_until
 
-SNAPSHOTS = ("--save", "3600 1")  # so that a failed snapshot stops writes
+SNAPSHOTS = ("--save", "3600 1")  # Redis refuses writes after a failed snapshot only if it has a save point.
 MNT_DETACH = 2
 
 
@@ -73,7 +74,8 @@ def elections_are_saved_on_full_disks(stage: Stage) -> None:
 
 @only_azimuth
 def a_primary_stays_until_a_majority_can_save(stage: Stage) -> None:
-    """The other members' Redis servers notice nothing."""
+    """Two of the three nodes cannot save their election state. Snapshots fail only at the primary, so the other Redis
+    servers report no disk trouble."""
     with Cluster(stage, redis=SNAPSHOTS, errors=True) as cluster:
         primary = cluster.wait_whole()
         other = next(node for node in cluster.nodes if node is not primary)
@@ -93,8 +95,8 @@ def a_primary_stays_until_a_majority_can_save(stage: Stage) -> None:
 
 
 def blocks(obstacle: pathlib.Path) -> bool:
-    """Creates a directory where the new file belongs, which makes every save fail, even for root. Returns whether the
-    directory exists."""
+    """Creates a directory at `obstacle`, the path of the temporary file that the node saves its state to. Every save
+    then fails, even for root. Returns False if a save is using that path right now."""
     with contextlib.suppress(FileExistsError):
         obstacle.mkdir()
     return obstacle.is_dir()

@@ -1,8 +1,9 @@
-"""Clients that are in the middle of something while the primary moves, and what each of them may notice.
+"""Client scenarios that are in progress while the primary changes, with checks of what each client may notice.
 
-A habit is a generator: it begins something, yields for the move, and then judges what its client gets. A `Crowd` plays
-habits at several nodes at once, in RESP2 and RESP3. A wrong reply fails at once. Who was disconnected is returned, for
-the test to judge.
+A scenario is called a habit, and a change of primary a move. A habit is a generator that starts something, such as a
+BLPOP, yields while the test moves the primary, and then checks its client's replies. A `Crowd` runs habits at several
+nodes at once, in RESP2 and RESP3. A wrong reply fails the test immediately. Disconnects are only reported, because the
+test decides whether they are acceptable.
 """
 import contextlib
 import dataclasses
@@ -18,7 +19,7 @@ from harness import RedisServer, held, server_has, wait_until  # noqa: E402
 from load import DISCONNECTED, Loop, Loops, reply_or_disconnect  # noqa: E402
 from resp import Client, Closed, RespError, encode  # noqa: E402
 
-# Keyspace events, and keys that expire every few milliseconds.
+# These options enable keyspace events, and make Redis look for expired keys every 5 ms.
 REDIS_OPTIONS = ("--notify-keyspace-events", "K$gx", "--hz", "200")
 GONE = (Closed, ConnectionError)
 
@@ -28,10 +29,11 @@ Habit = Callable[["Seat"], Play]
 
 @dataclasses.dataclass(frozen=True)
 class Move:
-    """What became of the primary."""
-    replaced: bool  # another Redis is the primary now
-    demoted: bool  # The old primary has ended the blocked commands itself, so they have popped nothing.
-    seamless: bool = True  # no message can have been missed
+    """Describes how a change of primary went, which determines what clients may notice."""
+    replaced: bool  # True if another Redis is the primary now.
+    # True if the old primary unblocked its blocked commands itself, which proves that they popped nothing.
+    demoted: bool
+    seamless: bool = True  # True if subscribers cannot have missed a message.
 
 
 SWITCHOVER, ABANDONED, FAILOVER = Move(True, True), Move(False, False), Move(True, False, seamless=False)
@@ -107,8 +109,8 @@ class Crowd:
         self.direct = primary.connect()
         self.move = SWITCHOVER
         self.blocked = 0
-        self.meanwhile: list[Callable[[], None]] = []  # what clients do in the middle of the move
-        self.on_arrival: list[Callable[[], Any]] = []  # what is written first at the new primary
+        self.meanwhile: list[Callable[[], None]] = []  # Client actions to run while the primary is changing.
+        self.on_arrival: list[Callable[[], Any]] = []  # Writes to run first at the new primary.
         self.broadcast = Broadcast(self.prefix, [])
         self.seats: list[Seat] = []
         for habit, (place, node) in itertools.product(habits, enumerate(nodes)):
@@ -123,7 +125,8 @@ class Crowd:
 
     @contextlib.contextmanager
     def publishing(self, nodes: Sequence[Any]) -> Iterator[None]:
-        """Messages flow before, during and after the block. A subscriber that misses one must be disconnected."""
+        """Keeps publishing messages through `nodes` from just before the `with` block until just after it. judge()
+        later checks that each subscriber either got all of them or was disconnected."""
         self.broadcast.clients = [self.connect(node) for node in nodes]
         with Loops([self.broadcast]) as loops:
             loops.progress(len(nodes))
@@ -185,7 +188,9 @@ def flat(reply: Any) -> list[Any]:
 
 
 def pop_once(seat: Seat, command: Sequence[Any], add: Callable[[str], Any], left: Callable[[], int]) -> Play:
-    """Of two elements, the client gets the first, and the second stays. A write waits behind the pop."""
+    """Blocks a client in the pop `command`, with an INCR pipelined behind it. After the primary has changed, `add` adds
+    two elements. The client must get only the first, and the INCR must run once. `left` returns the number of remaining
+    elements."""
     client = seat.block(command, ["INCR", f"{seat.key}:behind"])
     yield
     add("first")
@@ -338,7 +343,8 @@ def changes_its_subscriptions(seat: Seat) -> Play:
 
 
 def subscribes_and_changes_its_session(seat: Seat) -> Play:
-    """A subscribed RESP3 client changes its session state continuously. Each database has its own counter."""
+    """A subscribed RESP3 client keeps changing its database and its name. It increments the same key in two databases
+    in turn, so the replies show whether a SELECT was lost."""
     client = seat.client(resp=3)
     client.raw("SUBSCRIBE", seat.key)
     counts: list[int] = []
@@ -365,8 +371,8 @@ def begin(client: Client, *commands: Sequence[Any]) -> Client:
 
 
 def is_inside_multi(seat: Seat) -> Play:
-    """The client queues nearly as many bytes as azimuth keeps for a replay. It queues one more command during the move,
-    and one after it."""
+    """The client queues nearly the maximum number of bytes that azimuth keeps for replaying a transaction at a new
+    primary. It queues one more command while the primary changes, and one afterwards."""
     filler = [["SET", f"{seat.key}:filler", "v" * 3900]] * 15
     client = seat.client()
     expect(client.cmd("SELECT", seat.resp), "OK")
@@ -389,7 +395,8 @@ def is_inside_multi_and_watches(seat: Seat) -> Play:
 
 
 def is_inside_a_spoilt_multi(seat: Seat) -> Play:
-    """The commands that were queued must not run without the one that failed. The client may be disconnected."""
+    """Redis has refused one command of the open transaction. The other command must not run at the new primary, so EXEC
+    must end in EXECABORT or a disconnect."""
     client = begin(seat.client(), ["INCR", seat.key])
     held(client.cmd("INCR").startswith("ERR wrong number"), "INCR without a key")
     yield

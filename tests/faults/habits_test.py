@@ -1,7 +1,9 @@
-"""Clients that block, read streams, subscribe, are inside MULTI or keep a cache go on when the primary moves (I16).
+"""Tests that clients carry on through a change of primary while they block, read streams, subscribe, are inside MULTI
+or keep a cache (I16 in session/invariants.md). The client scenarios are in habits.py.
 
-They are at every member and at a sidecar, in a cluster and when following. The moves are planned, abandoned, repeated
-or overtaken by a failover. A primary of an earlier release is in releases_test.py.
+The clients connect to every member and to a sidecar of a cluster, or to an azimuth that follows externally managed
+servers. Switchovers are completed, abandoned, repeated, or interrupted by a failover. releases_test.py covers a primary
+of an earlier release.
 """
 # load: 30 s, 55 % of a core
 # checks: dev
@@ -37,8 +39,8 @@ def rounds_option(parser: argparse.ArgumentParser) -> None:
 
 
 def repeat(stage: Stage, play: Callable[[], list[Seat]]) -> None:
-    """Plays each round. `play` returns who was disconnected, which must be nobody.
-    A sanitizer's build may always be too slow to move a subscriber."""
+    """Calls `play` once per round, and checks that the list of disconnected clients that it returns is empty. In a
+    sanitizer build, subscribers are exempt, because that build may be too slow to move them to the new primary."""
     moving = (*habits.SUBSCRIBERS, *habits.CHANGING_SUBSCRIBERS)
     for _ in range(stage.options.rounds):
         began = time.monotonic()
@@ -62,7 +64,8 @@ ClusterPlay = Callable[[Cluster, ClusterNode, ClusterNode], list[Seat]]
 
 
 def once_in_a_cluster(stage: Stage, play: ClusterPlay) -> list[Seat]:
-    """Calls `play` with the cluster, its primary and a successor. Returns who was disconnected."""
+    """Calls `play` with the cluster, its primary, and a random replica as the successor. Returns the result of `play`,
+    which lists the disconnected clients."""
     with reused(stage) as (cluster, primary, others):
         lapses = [len(node.events("lease_lost")) for node in cluster.nodes]
         try:
@@ -71,7 +74,8 @@ def once_in_a_cluster(stage: Stage, play: ClusterPlay) -> list[Seat]:
             return cut
         except Exception as error:
             trouble = error
-        # If the machine stalls for a second, the lease expires and a planned move becomes a failover.
+        # If the machine stalls for a second, the lease expires and a switchover becomes a failover. So if a lease was
+        # lost, report the failure as a possible stall.
         in_time(lapses == [len(node.events("lease_lost")) for node in cluster.nodes],
                 f"a lease was lost, and then: {trouble!r}")
         raise trouble
@@ -98,8 +102,8 @@ def standing_still(server: ClusterNode | RedisServer) -> Iterator[None]:
 
 def switch_slowly(primary: ClusterNode, successor: ClusterNode, meanwhile: Callable[[], Any],
                   abandon: bool = False) -> str:
-    """The successor lags, so the primary stands fenced while `meanwhile` runs. With `abandon`, the successor never
-    catches up. Returns the reply to AZIMUTH SWITCHOVER."""
+    """Starts a switchover to a lagging successor, and calls `meanwhile` while the primary refuses writes and waits for
+    it. With `abandon`, the successor never catches up. Returns the reply to AZIMUTH SWITCHOVER."""
     def stands() -> bool:
         operator.send("AZIMUTH", "SWITCHOVER", successor.id)
         wait_until(lambda: setting_at(primary, "min-replicas-to-write") == "999999" or not operator.silent(0.001))
@@ -115,7 +119,8 @@ def switch_slowly(primary: ClusterNode, successor: ClusterNode, meanwhile: Calla
             wait_until(stands, what="a switchover that waits for the successor")
             meanwhile()
             if abandon:
-                # Freeze the successor, or the next attempt would give it a full resync.
+                # Freeze the successor's Redis. Otherwise azimuth's next attempt at the switchover would let it catch up
+                # through a full resync.
                 with standing_still(successor.redis):
                     return str(operator.read())
         return str(reply_or_disconnect(operator))
@@ -128,7 +133,8 @@ def switch_around(primary: ClusterNode, successor: ClusterNode, meanwhile: Calla
 
 
 def waits_briefly(client: Client) -> None:
-    """A timeout that runs out during the move does not become 0, which would mean no timeout."""
+    """Checks that blocking commands with very short timeouts return. Azimuth resends such a command to a new primary
+    with the remaining timeout, and must not send 0, which would block for ever."""
     expect(client.pipeline(["BLPOP", "nothing", 0.002], ["XREAD", "BLOCK", 1, "STREAMS", "nothing", "$"]), [None, None])
 
 
@@ -151,9 +157,12 @@ def nobody_notices_a_plain_switchover(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def no_race_hides_behind_second_tries(stage: Stage) -> None:
-    """A busy machine nearly always shows a brief stall, so one bad switchover earns the test above a second try.
-    Stalls seldom cost a client, though, and this test bounds how often. A race that strikes every second switchover
-    passes one of its two tries in 1 of 240 runs."""
+    """Checks that at most 2 of 16 switchovers disconnect a client.
+
+    The harness reruns a failed test if the machine stalled briefly, which a busy machine nearly always does. The rerun
+    could hide a race from the previous test. Real stalls rarely disconnect a client, so this test limits the rate
+    instead. A race that hits every second switchover would pass here in only 1 of 240 runs, even with the rerun.
+    """
     if stage.slow:
         raise harness.Skipped("a sanitizer's build may always be too slow to move a subscriber")
     bad_ones: list[list[str]] = []
@@ -199,7 +208,8 @@ def all_go_on_after_a_switchover_that_is_abandoned(stage: Stage) -> None:
 
 
 def leaves(seat: Seat) -> Play:
-    """Nothing is popped, and nothing runs, for clients that close in the middle of the move."""
+    """Several clients close their connections during the switchover. Their blocked pops and queued commands must not
+    run at the new primary."""
     clients = [seat.block(["BLPOP", seat.key, 0]), seat.block(["XREAD", "BLOCK", 0, "STREAMS", seat.key + "s", "$"]),
                begin(seat.client(), ["RPUSH", seat.key, "queued"]), Listener(seat, ("SUBSCRIBE", seat.key)).client,
                seat.client(resp=3)]
@@ -223,7 +233,8 @@ def clients_come_and_go_during_a_slow_switchover(stage: Stage) -> None:
         expect(listener.client.read(), [b"message", seat.key.encode(), b"new"])
 
     def has_unsubscribed(seat: Seat) -> Play:
-        """The reply to the QUIT that ends a subscriber's connection is not for the request that waits there."""
+        """A former subscriber sends INCR during the switchover. Azimuth ends the client's connection to the old Redis
+        with QUIT, and must not pass on the reply to QUIT as the reply to INCR."""
         client = seat.client(resp=3)
         for command in (["CLIENT", "TRACKING", "on"], ["SUBSCRIBE", seat.key], ["UNSUBSCRIBE", seat.key]):
             client.send(*command)
@@ -342,7 +353,9 @@ def loses_its_rights(seat: Seat) -> Play:
     for client in blocked:
         is_refused(client)
     is_refused(queuing, "EXEC")
-    is_refused(cache, "GET", "open")  # Otherwise the client would cache the value for ever.
+    # The user may no longer enable tracking. If this read succeeded, the client would cache a value for which it never
+    # gets an invalidation.
+    is_refused(cache, "GET", "open")
     expect(listener.client.read_to_end(), b"")
     expect(seat.ask("LRANGE", key, 0, -1), [b"secret"])
 
@@ -382,7 +395,8 @@ def a_failover_disconnects_only_who_may_have_popped_or_missed_a_message(stage: S
 @only_azimuth
 @needs((6, 2))
 def a_failover_in_the_middle_of_a_switchover_leaves_nobody_deaf(stage: Stage) -> None:
-    """A subscriber cannot be moved in this case, so it must be disconnected."""
+    """Azimuth cannot move a subscriber to the new primary without a gap once the old Redis is dead. So it must
+    disconnect the subscriber, instead of leaving it connected without messages."""
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
         with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
             cluster.wait_same_data()
@@ -399,7 +413,9 @@ def i6_a_transaction_does_not_go_on_without_a_lost_command(stage: Stage) -> None
         begin(client, ["SET", "gap:first", 1])
         harness.freeze(primary.redis.process)
         client.send("SET", "gap:second", "x" * 5000)
-        client.silent(0.05)  # If azimuth has not forwarded the command by now, it may run at the new primary.
+        # Give azimuth time to forward the command to the frozen Redis. If azimuth is slower than that, the whole
+        # transaction may run at the new primary, which the test also accepts.
+        client.silent(0.05)
         primary.redis.kill()
         client.read()
         client.cmd("EXEC")
@@ -413,8 +429,8 @@ def i6_a_transaction_does_not_go_on_without_a_lost_command(stage: Stage) -> None
 @only_azimuth
 @needs((6, 2))
 def the_same_when_following(stage: Stage) -> None:
-    """A blocked pop moves to the new primary only if the old Redis has unblocked it. Subscribers may miss messages, so
-    they are disconnected."""
+    """Here azimuth follows servers whose failovers it does not control. It resends a blocked pop to the new primary
+    only if the old Redis has unblocked that pop. It disconnects subscribers, because they may have missed messages."""
     servers = group(stage, 2)
     node = Follower(stage, servers)
 

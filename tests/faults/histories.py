@@ -1,10 +1,11 @@
-"""Random histories for both sides of a split, in which the loser makes only single writes, and a judge of each key.
+"""Generates random writes for both sides of a split, and checks each key's value after the merge.
 
-The judge shares nothing with azimuth. It never sees a replication stream: it goes by what the generator meant each
-command to do, by Redis's replies, and by snapshots at the fork, of both sides, and of the result.
+The checker (the judge) shares no code with azimuth, and never sees a replication stream. It uses the intended effect of
+each command, Redis's replies, and four snapshots: of the fork, of each side, and of the result.
 
-The fork is the last state that both sides share. The loser's later writes are merged into the winner's data. A value
-that the merge gives up is "filed" in the conflict log, the file of losers. A unit is a transaction or a script.
+The fork is the last state that both sides share. The loser is the side of a split whose writes are merged, and the
+winner is the side that they are merged into. A value that the merge discards is "filed" in the conflict log. A unit is
+a transaction or a script; in this module only the winner uses units.
 """
 import collections
 import itertools
@@ -44,8 +45,10 @@ class Write(NamedTuple):
 
 class State(NamedTuple):
     type: str = "none"
-    value: Any = None  # a dict for hashes, sets and sorted sets; a list for lists, and of a stream's payloads
-    expires: Any = None  # The expiry in hours, because Redis 6 reports it only approximately.
+    # The value is a dict for a hash, set or sorted set. For a list it is a list of the elements, and for a stream a
+    # list of the entries' payloads.
+    value: Any = None
+    expires: Any = None  # The expiry time, rounded to whole hours because Redis 6 reports it only approximately.
 
 
 class Case(NamedTuple):
@@ -57,17 +60,17 @@ class Case(NamedTuple):
     result: State
     ours: list
     theirs: list
-    filed: set  # (field, value) in the file of losers
-    displaced: set  # The (field, value) pairs of the winner that are in the file of losers.
+    filed: set  # The loser's (field, value) pairs that are in the conflict log.
+    displaced: set  # The winner's (field, value) pairs that are in the conflict log.
 
 
 class Histories:
-    """`count` histories side by side, each with keys of its own."""
+    """Generates `count` independent sequences of random writes. No two of them share a key."""
 
     def __init__(self, rng, count):
         self.rng = rng
         self.homes = {f"{number}:": rng.choice(DATABASES) for number in range(count)}
-        self.turn = 0  # each play() is later than the one before
+        self.turn = 0  # Counts the calls of play(). A write with a higher turn happened later.
         self.serial = itertools.count(1)
         self.done = collections.defaultdict(list)  # (side, key) -> [Write]
 
@@ -75,7 +78,8 @@ class Histories:
         return f"v{next(self.serial)}"
 
     def steps(self, prefix, name):
-        """A write that suits the key, or now and then one for a key of any type."""
+        """Returns the Steps of one random write to the key `prefix + name`. Usually the write suits the key's type,
+        which is `name`. Sometimes it deletes or replaces the key, or changes its TTL."""
         rng, key = self.rng, prefix + name
         luck = rng.random()
         if luck < 0.05:
@@ -116,7 +120,8 @@ class Histories:
         }[name]
 
     def play(self, client, side, length):
-        """Continues each history by up to `length` writes. Some of the winner's are units."""
+        """Adds up to `length` writes to each history. On the winner's side, some histories send them as one transaction
+        or script."""
         self.turn += 1
         sent = []
         for prefix, database in self.homes.items():
@@ -198,8 +203,8 @@ def hows(done):
 
 
 def last(done, kinds=None):
-    """Returns the turn of the last write of these kinds, by default of any that changes the value; 0 if there is
-    none."""
+    """Returns the turn of the last write in `done` whose kind is in `kinds`, or 0 if there is none. By default, all
+    kinds count except changes of the TTL."""
     return max((write.turn for write in done if write.how in (kinds or hows(done))), default=0)
 
 
@@ -305,12 +310,14 @@ def judge_parts(case):
         if may_be_expiry(case) and name not in loser:
             ours = since_replaced(ours)
         if name not in loser and hows(ours) == {"zset+"}:
-            ours = []  # it was popped
+            ours = []  # The loser incremented this member and then popped it, so ignore the increments.
         popped_here = not theirs and name not in loser and not may_be_expiry(case)
         overwrites = last(ours) > last(theirs) and not is_protected(theirs, {*WHOLE, kind})
         if may_be_expiry(case) and hows(theirs) == {kind + "+"}:
             overwrites = False
-        # A unit that writes to a new key may protect all of it, and a pop may have taken any member.
+        # The winner's state may also stay in two special cases. If the winner recreated the key and wrote to it in a
+        # transaction or script, the whole key may be protected. If the winner ran ZPOPMIN later, that may have removed
+        # this member.
         may_stand = (last(theirs, WHOLE) and is_protected(case.theirs)) or (
             theirs and name not in winner and last(case.theirs, {"zset-"}) > last(ours))
         if may_stand and result.get(name) == winner.get(name) != loser.get(name):

@@ -1,4 +1,5 @@
-"""`azimuth init`, `join` and `token` on bare machines: the way to a cluster, and each refusal (I13)."""
+"""Tests `azimuth init`, `join` and `token` on freshly installed machines: how they form a cluster, and each case in
+which they refuse (I13 in session/invariants.md)."""
 # load: 90 s, 15 % of a core
 import pathlib
 import re
@@ -115,14 +116,14 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         writes(b, password)
         assert c.ask("GET", "k", password=password) == b"v"
 
-        # A new machine replaces the dead one, using the dead one's token. A node's name is not free while the node is
-        # only suspected.
+        # A new machine takes the name of the dead machine a, using a token that a had issued. The name becomes free
+        # only when the others have declared a dead, not while they merely suspect it.
         wait_until(lambda: all("event=node_dead node=a " in each.journal() for each in (b, c)), what="a is dead")
         spare = machines.add("spare")
         assert "a is a member" in spare.run("azimuth", "join", founders, "--name", "a")
         assert spare.ask("GET", "k", password=password) == b"v"
 
-        # Without the first machine, the others find each other again.
+        # After a reboot, b and c must find each other although a, through which they joined, is gone.
         for machine in (spare, b, c):
             machine.power_off()
         for machine in (b, c):
@@ -131,7 +132,8 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         for machine in (b, c):
             wait_until(lambda: alive_at(machine) == {"b", "c"}, 60, "b and c meet")
 
-        # The last of three voters goes on alone, though no node has a region, and the cluster can grow again.
+        # With two of three voters lost, `azimuth region lost` lets b continue alone. This works even though no node has
+        # a configured region. Afterwards new members can join.
         c.power_off()
         wait_until(lambda: "`azimuth region lost a c`" in b.status().get("why", ""), 60, "the remedy is named")
         assert b.run("azimuth", "status").count("no majority") == 1
@@ -262,7 +264,8 @@ def an_ordinary_user_gets_a_node_in_the_foreground_and_no_open_port_without_a_pa
         first.says("Redis has no password")
         token = first.says(TOKEN)[1]
         assert token_in(a.run("azimuth", "token", user=ORDINARY_USER)) == token
-        second = b.start("azimuth", "join", token)  # root, as in a container
+        # This command runs as root without systemd, as it would in a container.
+        second = b.start("azimuth", "join", token)
         second.says(RUNS_HERE)
         joiner = child_of(second.process.pid)
         assert token[12:].encode() not in pathlib.Path(f"/proc/{joiner}/cmdline").read_bytes()
@@ -279,7 +282,8 @@ def an_ordinary_user_gets_a_node_in_the_foreground_and_no_open_port_without_a_pa
         assert first.interrupt() == 0, first.output()
         assert b.ask("PING") is None
 
-        # Even with its state lost, no node founds a second cluster: alone, or beside another such node.
+        # A node that has lost its data directory must not found a second cluster. That holds while it runs alone, and
+        # also when it meets another node that has lost its data.
         for machine, folder, data, user in ((b, "/etc/azimuth", "/var/lib/azimuth", SERVICE_USER),
                                             (a, "/run/home/.azimuth", "/run/home/.azimuth/data", ORDINARY_USER)):
             machine.run("sh", "-c", f"rm -r {data}/*")
@@ -301,7 +305,8 @@ def a_further_region_joins_without_votes(stage: Stage) -> None:
         assert "Voters: a." in b.run("azimuth", "join", token, "--region", "us", "--reader")
         b.start("azimuth", "status", "--addr", "127.0.0.1:9380").says("this node has an admin.password")
         assert "admin.password" not in b.run("azimuth", "doctor")
-        # Outside the primary region that an operator has named, no member waits for a vote.
+        # Once an operator has chosen the primary region, a member that joins elsewhere gets no vote. So `join` must
+        # finish without waiting for one.
         a.run("azimuth", "region", "move", "eu")
         assert "Voters: a." in c.run("azimuth", "join", token, "--region", "ap")
         assert {each["id"]: each["region"] for each in a.status()["members"]} == {"a": "eu", "b": "us", "c": "ap"}

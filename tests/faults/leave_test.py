@@ -1,4 +1,5 @@
-"""`azimuth leave`: a plain Redis with plain replicas and the settings they had, without a failed write (I13)."""
+"""Tests `azimuth leave`, which dissolves a cluster. It must leave a plain Redis primary and replicas with their
+original settings, and no write may fail meanwhile (I13 in session/invariants.md)."""
 # load: 20 s, 35 % of a core
 # full: tsan --only no_write_fails
 # full: release --rounds 10 --only no_write_fails
@@ -32,8 +33,8 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 
 class ConfiguredRedis(PlacedRedis):
-    """A Redis that other machines can reach. Its redis.conf has the settings in FOUND and the fence
-    (min-replicas-to-write)."""
+    """A Redis that other machines can reach. Its redis.conf has the settings in FOUND, and a min-replicas-to-write so
+    high that Redis starts out refusing writes (the fence)."""
 
     def argv(self) -> list[str]:
         file = pathlib.Path(self.dir, "redis.conf")
@@ -106,7 +107,8 @@ def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
         node.start()
     primary = cluster.lead_by(stage.random.choice(cluster.members()).id)
     killed, restarted = (node for node in cluster.members() if node is not primary)
-    assert (reply := ask(restarted.redis, "CONFIG", "REWRITE")) == "OK", reply  # with azimuth's settings
+    # This saves the settings that azimuth has changed into redis.conf. `leave` must still restore the original ones.
+    assert (reply := ask(restarted.redis, "CONFIG", "REWRITE")) == "OK", reply
     killed.kill()
     killed.start()
     restarted.redis.kill()
@@ -135,7 +137,7 @@ def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
             proxied.progress()
             proxied.stop()
 
-        # Restarted nodes serve as before, and change nothing.
+        # Nodes that restart after the leave must keep serving clients, and must not reconfigure their Redis.
         for node in cluster.nodes:
             node.kill() if stage.random.random() < 0.5 else node.end()
         direct.progress()
@@ -187,7 +189,8 @@ def what_cannot_work_is_refused_with_the_way_out(stage: Stage) -> None:
         fails(leave(stage, primary, "--yes"), f"{other.id} is away", f"azimuth member remove {other.id}")
         assert setting(primary, FENCE) == "1" and setting(one, FENCE) == "999999"
 
-        # A member that was taken out stays fenced, and its clients are served.
+        # A member that was removed before the leave keeps a Redis that refuses writes. Its azimuth still forwards
+        # clients to the primary.
         assert ask(primary, "AZIMUTH", "MEMBER", "REMOVE", other.id) == "OK"
         wait_told(stage, primary)
         succeeds(leave(stage, primary, "--yes"), f"remove `{FENCE} 999999` and set `replicaof", "command line")
@@ -215,7 +218,8 @@ def an_interrupted_leave_is_given_up_or_finished(stage: Stage) -> None:
             words = [stage.binary, "leave", "--yes", "--addr", f"127.0.0.1:{witness.admin_port}"]
             return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
 
-        # The primary's node dies before its decision is saved. The others must not elect, also after a restart.
+        # The primary's azimuth dies after the others have agreed to leave, but before it has saved the final decision.
+        # They cannot know the outcome, so they must not elect a new primary, even after a restart.
         unblock = block(primary, "left")
         with begin() as command:
             wait_why(primary, "cannot write")
@@ -235,7 +239,7 @@ def an_interrupted_leave_is_given_up_or_finished(stage: Stage) -> None:
         replica = next(node for node in cluster.members() if node is not primary)
         wait_told(stage, witness)
 
-        # All die after the decision, of which the replica knows nothing.
+        # All nodes die after the primary has saved the decision to leave, but before the replica has saved it.
         unblock = block(replica, "left")
         with begin() as command:
             wait_why(primary, f"{replica.id}: cannot write")
@@ -318,7 +322,8 @@ def the_former_login_outlives_a_change_of_the_cluster_key(stage: Stage) -> None:
         node.start()
         wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, "its return")
         node.end()
-        give_key(node, "3" * 64)  # No configured key can decrypt the file now.
+        # Now no configured key can decrypt redis.found, the file with Redis's original settings.
+        give_key(node, "3" * 64)
         node.start()
         wait_told(stage, node, env={"REDISCLI_AUTH": "sesame"})
         succeeds(leave(stage, node, "--yes", env={"REDISCLI_AUTH": "sesame"}), "primary at")
@@ -343,13 +348,14 @@ def a_redis_of_azimuths_own_becomes_a_plain_replica(stage: Stage) -> None:
         assert f"replicaof 127.0.0.1 {primary.redis.port}" in rewritten
         assert ask(primary.redis, "GET", "key") == b"value"
         owner.end()
-        shutil.rmtree(pathlib.Path(owner.data_dir, "redis"))  # as after the hand-over to another service
+        # Remove Redis's files, as if the operator had moved them to a separate Redis service.
+        shutil.rmtree(pathlib.Path(owner.data_dir, "redis"))
         fails(subprocess.run([owner.binary, "run", "--config", owner.file], capture_output=True, timeout=30),
               "has left its cluster")
 
 
 def ask_own_redis(node: Any, words: list[str], login: dict[str, str] | None = None) -> str:
-    """One command at the Redis that the node runs."""
+    """Runs one command at the Redis that the node has started itself, and returns the output of redis-cli."""
     return subprocess.run(["redis-cli", "-s", f"{node.data_dir}/redis/redis.sock", *words], capture_output=True,
                           text=True, timeout=30, check=True, env={**os.environ, **(login or {})}).stdout
 
@@ -418,7 +424,8 @@ def a_node_that_dies_before_the_hand_back_starts_its_redis_with_the_clusters_use
         wait_until(lambda: users_at(owner, login) == ["app-added"], 30, "the replica has the users")
         wait_told(stage, primary, env=login)
 
-        # The replica's Redis stands still from the pledge on, so that its node cannot hand it back.
+        # Freeze the replica's Redis after its node has agreed to leave. The node then cannot turn it into a plain
+        # replica (the hand-back) before the node is killed.
         unblock = block(primary, "left")
         words = [stage.binary, "leave", "--yes", "--addr", f"127.0.0.1:{primary.admin_port}"]
         with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
@@ -435,7 +442,7 @@ def a_node_that_dies_before_the_hand_back_starts_its_redis_with_the_clusters_use
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
 
-        # Without the primary's Redis, the hand-back cannot complete after the restart either.
+        # Freeze the primary's Redis, so that the restarted node still cannot finish making its Redis a plain replica.
         freeze(primary.redis.process)
         try:
             owner.start()

@@ -1,12 +1,14 @@
-// The lines between sites, for regions.py: carries IP packets between TUN devices, with delay,
-// jitter, loss, and limits on rate and size. netem would do most, but not every kernel has it.
+// Simulates the network links between sites, for regions.py. It forwards IP packets between TUN
+// devices, with delay, jitter, loss, and limits on rate and packet size. netem could do most of
+// this, but not every kernel has it.
 //
 //   line FD:SITE ...    the Nth device has the address X.X.X.N; sites are numbers below 8
 //
-// It obeys its standard input, answers each command with one line, and ends when the input does:
+// It reads these commands from standard input, answers each with one line, and exits at EOF:
 //   shape FROM TO DELAY_US JITTER_US LOSS_PPM BYTES_A_SECOND QUEUE_US PACKET_BYTES_MAX
 //   bytes FROM TO
-// A rate or size of 0 is no limit. The answer is the number of bytes delivered so far.
+// A rate or size of 0 means no limit. Both commands are answered with the number of bytes delivered
+// so far from site FROM to site TO.
 #define _GNU_SOURCE
 #include <poll.h>
 #include <stdio.h>
@@ -17,7 +19,7 @@
 
 enum { kHostsMax = 32, kSitesMax = 8, kPacketBytesMax = 1500, kPacketsMax = 1 << 17 };
 
-// One direction between two sites.
+// The settings and counters for one direction of the link between two sites.
 struct Way {
   long delay_us, jitter_us, loss_ppm, rate, queue_us, packet_bytes_max;
   double busy_until_us;
@@ -31,7 +33,8 @@ struct Packet {
 };
 
 static struct Way ways[kSitesMax][kSitesMax];
-static struct pollfd inputs[1 + kHostsMax];  // the commands, then the hosts
+// Entry 0 is the standard input, and entry N is the TUN device of host N.
+static struct pollfd inputs[1 + kHostsMax];
 static int site_of[1 + kHostsMax], hosts;
 static struct Packet* heap[kPacketsMax];  // the packet that is due first is on top
 static int packets;

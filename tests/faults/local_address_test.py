@@ -1,4 +1,5 @@
-"""Which addresses count as this machine's, in a network of its own that may bind to any address."""
+"""Tests which addresses azimuth takes for its own machine's. The result must not change with ip_nonlocal_bind, which
+lets a process bind to any address. The test runs in its own network namespace."""
 # load: 2 s, 50 % of a core
 import contextlib
 import os
@@ -32,7 +33,8 @@ def ip_nonlocal_bind_makes_no_address_local(stage: Stage) -> None:
             netns.ip("address", "add", address, "dev", "one")
         for address in ("fd77::1/64", "fd77::2/64", "fe80::1/64"):
             netns.ip("address", "add", address, "dev", "one", "nodad")
-        netns.ip("route", "add", "local", "10.78.0.0/24", "dev", "lo")  # local, though on no interface
+        # This route makes the addresses local although no interface has them.
+        netns.ip("route", "add", "local", "10.78.0.0/24", "dev", "lo")
         for allowed in ("0", "1"):
             for family in ("ipv4", "ipv6"):
                 with open(f"/proc/sys/net/{family}/ip_nonlocal_bind", "w") as setting:

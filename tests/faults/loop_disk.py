@@ -1,6 +1,7 @@
-"""Disks that lose what was not synced: ext4 on a loop device, which is backed by memory.
+"""Provides disks that lose unsynced data in a simulated power cut. Each is ext4 on a loop device backed by memory.
 
-The kernel frees the memory, the device and the mount namespace with their last process, also if the test is killed.
+A killed test leaves nothing behind: the kernel frees the memory, the device and the mount namespace when the last
+process that uses them ends.
 """
 import contextlib
 import ctypes
@@ -24,7 +25,8 @@ MNT_DETACH = 2
 
 
 def attach(image: int) -> int:
-    """Opens a free loop device for that file. Another program may take a free one first."""
+    """Attaches the file descriptor `image` to a free loop device, and returns a descriptor of the device. Retries if
+    another program takes the free device first."""
     with open("/dev/loop-control", "rb") as control:
         for _ in range(100):
             with open(f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}", "r+b", buffering=0) as device:
@@ -69,7 +71,7 @@ class LoopDisk:
         return bool(LIBC.mount(self.path.encode(), self.folder.encode(), b"ext4", 0, b"noinit_itable") == 0)
 
     def lose_power(self) -> None:
-        """From now on neither data nor the journal reaches the device."""
+        """Shuts the file system down without a flush, so that no more data or journal entries reach the device."""
         with contextlib.ExitStack() as stack:
             root = os.open(self.folder, os.O_RDONLY | os.O_DIRECTORY)
             stack.callback(os.close, root)

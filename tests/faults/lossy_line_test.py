@@ -1,4 +1,5 @@
-"""Long and lossy lines: clients are slower, but stay connected and read nothing stale (I4), with default settings."""
+"""Tests network links with high latency and packet loss, using default settings. Clients may be slower, but must stay
+connected and read nothing stale (I4 in session/invariants.md)."""
 # load: 170 s, 20 % of a core
 # run: --seconds 10
 # full: release --seconds 120
@@ -56,8 +57,8 @@ def replicate(client: Client, _key: str, turn: int) -> None:
 
 
 def under_load(cluster: Regions, seconds: float, begin: Callable[[], None]) -> None:
-    """Runs clients, and checks that each keeps its connection from before `begin()` to the end, and that the primary
-    does not change."""
+    """Starts clients, calls `begin()` to degrade the network, and lets the clients run for `seconds`. Checks that no
+    client is disconnected and that no election takes place."""
     epoch = cluster["eu1"].status()["epoch"]
     far = [cluster["ap1"], cluster["ap1s"]]
     jobs = [(node, step) for node in far for step in (write_and_read, transact, read_onward())]

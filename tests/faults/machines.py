@@ -1,5 +1,6 @@
-"""Bare machines with azimuth's package, as namespaces: each has its own network, host name, processes, /etc,
-/var/lib and /run. Nothing of this machine's is written. Owned by the test's main thread."""
+"""Simulates machines on which azimuth's package was just installed. Each is a set of namespaces with its own network,
+host name, processes, /etc, /var/lib and /run, so the real ones stay untouched. Use these classes only from the test's
+main thread."""
 import hashlib
 import json
 import os
@@ -28,7 +29,8 @@ echo "$3" > /proc/sys/kernel/hostname
 touch /run/booted
 while :; do sleep 1000 & wait; done
 """
-# systemd cannot run in here. This starts the command of the shipped unit, as its user.
+# A stand-in for systemctl, because systemd cannot run in these namespaces. It runs the command of the shipped
+# azimuth.service as the user `azimuth`.
 SYSTEMCTL = """#!/bin/sh
 echo "$*" >> /run/systemctl.log
 case "$*" in
@@ -48,7 +50,7 @@ def child_of(pid: int) -> int:
 
 
 class Program:
-    """Something that runs on a machine; its output and errors go to one file."""
+    """A process on a simulated machine. Its standard output and standard error go to the same file."""
 
     def __init__(self, machine: "Machine", words: tuple[str, ...], user: int = 0, stdin: str = "",
                  **variables: str) -> None:
@@ -121,7 +123,7 @@ class Machine:
         self.first_pid = child_of(self.holder.pid)
 
     def power_off(self) -> None:
-        """Kills all of its processes at once."""
+        """Kills all processes of the machine at once."""
         if self.holder.poll() is None:
             os.kill(self.first_pid, signal.SIGKILL)
             self.holder.wait(60)
@@ -139,7 +141,7 @@ class Machine:
         return path.read_text(errors="replace") if path.exists() else ""
 
     def reload(self) -> str:
-        """Returns the log once the node has read its settings again."""
+        """Makes the node reload its settings, waits until it has done so, and returns its log."""
         before = self.journal().count("event=reloaded")
         self.run("systemctl", "reload", "azimuth.service")
         wait_until(lambda: self.journal().count("event=reloaded") > before, what="the reload")
@@ -190,12 +192,13 @@ class Machine:
 
 
 class Machines:
-    """Machines on one bridge."""
+    """A set of simulated machines that are connected by one network bridge."""
 
     def __init__(self, stage: harness.Stage) -> None:
         os.umask(0o022)
         self.binary = stage.binary
-        if not os.stat(self.binary).st_mode & stat.S_IXOTH:  # other users run it, too
+        # The tests also run the binary as other users. If those may not execute it, use a copy that they may.
+        if not os.stat(self.binary).st_mode & stat.S_IXOTH:
             self.binary = shutil.copyfile(self.binary, os.path.join(harness.directory(), "azimuth"))
             os.chmod(self.binary, 0o755)
         self.hub = netns.new_hub()

@@ -1,4 +1,8 @@
-"""A merge has a rule for every write command that the server lists, and a module's commands do no harm (I10)."""
+"""Tests that the merge after a split has a rule for every write command that the server lists, and that a module's
+commands do no harm (I10 in session/invariants.md).
+
+The loser is the side of a split whose writes are merged, and the winner is the side that they are merged into.
+"""
 # load: 9 s, 35 % of a core
 # checks: release --server redis-8.8
 # checks: release --server valkey-9
@@ -20,7 +24,7 @@ FIELD_TTLS = ((7, 4), (9, 0))
 
 def winners_redis(split: Split) -> Client:
     """Connects directly to the winner's Redis, because azimuth does not forward some commands, such as MIGRATE."""
-    ask(split.winner, "DEL nothing")  # waits until it takes writes
+    ask(split.winner, "DEL nothing")  # This write changes nothing. It only waits until the winner accepts writes.
     return split.winner.redis.connect()
 
 
@@ -112,7 +116,11 @@ def after_both(fork: State, loser: State, winner: State) -> State:
 
 
 def merge_samples(cluster: Cluster, ours: list[Sample], theirs: list[Sample], values: dict[str, object]) -> None:
-    """The loser plays `ours`. It also sets each key of `theirs`, and a key for each other word in them."""
+    """Runs the samples `ours` on the loser and `theirs` on the winner, and checks the merged data.
+
+    The loser also sets every key that `theirs` use, to cause conflicts. And it sets a key named after every other word
+    in `theirs`, to reveal a merge that mistakes an argument for a key.
+    """
     keys = [key for sample in theirs for key in sample.fixtures]
     words = {word for sample in theirs for command in sample.commands(sample.text) for word in command} - set(keys)
     with cluster.wait_whole().redis.connect() as client:
@@ -153,7 +161,7 @@ def merge_nothing_of(cluster: Cluster, commands: list[list[Any]]) -> None:
 
 
 @only_azimuth
-@needs((7, 0))  # COMMAND lists subcommands
+@needs((7, 0))  # COMMAND lists subcommands only since Redis 7.0.
 def every_write_command_has_a_rule_on_either_side(stage: Stage) -> None:
     elsewhere = stage.redis()
     with elsewhere.connect() as client:
@@ -172,8 +180,8 @@ def every_write_command_has_a_rule_on_either_side(stage: Stage) -> None:
 # --- both sides write one key --------------------------------------------------------------------
 
 class Case(NamedTuple):
-    """A conflict, written in the notation of command_samples.py. `result` has the expected words of the replies to
-    `read`."""
+    """The commands that each side of a split runs, in the notation of command_samples.py. After the merge, the test
+    runs the commands in `read`. Their replies, joined by spaces, must equal `result`."""
     loser: str
     winner: str
     read: str
@@ -201,17 +209,17 @@ STREAMS = [
     *on_either_side(f"{READ}; XACKDEL $stream g IDS 1 3-1", f"1-1 n a 2-1 n b {BOTH} 2 1-1 2-1 c 2"),
     Case(OURS, f"{THEIRS}; {RELEASE}", ENTRIES, f"1-1 n a 2-1 n b 3-1 n c {BOTH} 2 1-1 2-1 c 1"),
     Case(f"{OURS}; {RELEASE}", THEIRS, ENTRIES, f"1-1 n a 2-1 n b 3-1 n c {BOTH} 2 1-1 2-1 c 2", not_carried="$stream"),
-    # These name an entry that they do not delete.
+    # In the next three cases, the command lists two entry ids but deletes only the first entry.
     Case(f"{OURS}; XACKDEL $stream g IDS 2 1-1 3-1", THEIRS, ENTRIES, f"2-1 n b 3-1 n c {BOTH} 1 2-1 2-1 c 1"),
     Case(f"{OURS}; XACKDEL $stream g IDS 2 1-1 7-1", THEIRS, ENTRIES, f"2-1 n b 3-1 n c {BOTH} 1 2-1 2-1 c 1"),
     Case(f"{OURS}; XACK $stream g 1-1; XDELEX $stream ACKED IDS 2 1-1 7-1", THEIRS, ENTRIES,
          f"2-1 n b 3-1 n c {BOTH} 1 2-1 2-1 c 1"),
-    # The same id names another entry on the winner.
+    # In the next two cases, each side adds its own entry 6-1. The loser's deletion must not hit the winner's entry.
     Case("XADD $stream 6-1 n loser; XDELEX $stream IDS 1 6-1", THEIRS, "XRANGE $stream 4 +", "6-1 n winner"),
     Case("XADD $stream 6-1 n loser; XREADGROUP GROUP g c STREAMS $stream >; XACKDEL $stream g IDS 1 6-1",
          f"{THEIRS}; XREADGROUP GROUP g d STREAMS $stream >", "XRANGE $stream 4 +; XACK $stream g 6-1",
          "6-1 n winner 1"),
-    # A duplicate adds nothing, but is replicated.
+    # A repeated XADD with the same IDMP id adds no entry, but Redis still replicates it.
     Case("XADD $stream IDMP p i * n v; XADD $stream IDMP p i * n v", THEIRS, "XLEN $stream", "5"),
     Case(OURS, "XADD $stream IDMP p i * n v; XADD $stream IDMP p i * n v", "XLEN $stream", "5"),
 ]
@@ -220,7 +228,8 @@ FIELD = "HGET $hash a; HPEXPIRETIME $hash FIELDS 1 a"
 PROLONG = f"HPEXPIREAT $hash {FAR} FIELDS 1 a"
 EXPIRE = "HPEXPIRE $hash 1 FIELDS 1 a"
 FIELDS = [
-    Case(PROLONG, "HSETEX $hash KEEPTTL FIELDS 1 a winner", FIELD, "winner -1"),  # it counts as an HSET
+    # The merge treats the winner's HSETEX like an HSET, so the loser's TTL is dropped despite KEEPTTL.
+    Case(PROLONG, "HSETEX $hash KEEPTTL FIELDS 1 a winner", FIELD, "winner -1"),
     Case(PROLONG, "HSET $hash a winner", FIELD, "winner -1"),
     Case(PROLONG, "HDEL $hash a", FIELD, "None -2"),
     Case(PROLONG, f"HPEXPIREAT $hash {FAR - 1} FIELDS 1 a", FIELD, f"1 {FAR - 1}"),
@@ -234,7 +243,8 @@ FIELDS = [
     Case(EXPIRE, "HSET $hash b winner", "HMGET $hash a b", "None winner"),
 ]
 
-# Valkey replicates the sum instead, once a field of the hash has a TTL.
+# These cases run only on Redis. Once a field of the hash has a TTL, Valkey replicates the result of HINCRBY instead of
+# the increment, so the two sides' increments cannot be added up.
 COUNTERS = [
     Case(f"HINCRBY $hash a 10; {PROLONG}", "HINCRBY $hash a 100", FIELD, f"111 {FAR}"),
     Case("HINCRBY $hash a 10", f"{PROLONG}; HINCRBY $hash a 100", FIELD, f"111 {FAR}"),

@@ -1,6 +1,7 @@
-"""The judges of the random histories catch deliberate defects in the rules of a merge.
+"""Checks that the merge tests with random histories catch bugs that are put into the merge rules on purpose.
 
-A copy of health/merge gets all defects, each behind a switch, and is linked in front of the build's own libraries.
+The test patches all bugs into a copy of the sources in health/merge, and links a binary in which that copy overrides
+the original. The variable AZIMUTH_MERGE_DEFECT then enables one bug at a time.
 """
 # load: 120 s, 70 % of a core
 # full: release --compile

@@ -1,4 +1,5 @@
-"""Random histories on a former primary and on its successor are merged by the rules (I3, I10, I11)."""
+"""Runs random writes on a former primary and on its successor, and checks that the merge follows its rules (I3, I10 and
+I11 in session/invariants.md)."""
 # load: 10 s, 60 % of a core
 # checks: dev
 # checks: tsan --only applications
@@ -23,7 +24,9 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 
 def merge(stage: harness.Stage, histories: Histories | Applications, before: int, after: int) -> tuple:
-    """Returns the snapshots, the file of losers and the status. Azimuth has the login that the manual gives."""
+    """Runs `histories` before a split and on both of its sides, and then heals the split. Returns the data snapshots,
+    the lines of the conflict log, and the merge status. Azimuth's Redis user has only the rights that the manual
+    lists."""
     with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
         with cluster.wait_whole().client() as client:
             histories.play(client, "fork", before)

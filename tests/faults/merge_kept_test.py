@@ -1,4 +1,5 @@
-"""Before a member's Redis is overwritten, data that no other member has is saved, and nothing else is (I5, I10)."""
+"""Tests what azimuth saves before a full resync overwrites a member's Redis. It must save data that no other member
+has, and must save nothing otherwise (I5 and I10 in session/invariants.md)."""
 # load: 50 s, 28 % of a core
 # checks: release --server redis-8.8 --only a_crash
 # full: release --server valkey-9
@@ -36,7 +37,8 @@ def assert_nothing_kept(cluster: Cluster) -> None:
 
 
 def in_snapshot(node: ClusterNode, command: str) -> object:
-    """Returns the reply of a server that has loaded the file which status names."""
+    """Loads the snapshot that the node reports as kept into a temporary Redis, and returns that server's reply to
+    `command`."""
     redis = RedisServer(start=False)
     shutil.copy(wait_until(lambda: finding(node, "data_kept"), 60, "a snapshot")["subject"], f"{redis.dir}/dump.rdb")
     with redis.start(), redis.connect() as client:
@@ -198,7 +200,7 @@ def data_that_cannot_be_kept_stays_until_there_is_room_or_it_is_discarded(stage:
 
         discard = shlex.split(blocked()["advice"].split("`")[1])
         third.kill()
-        elect(primary)  # there is no majority without the member's vote
+        elect(primary)  # Force the election. With `third` down and `member` not voting, there is no majority.
         third.start()
         subprocess.run([stage.binary, *discard[1:]], check=True, timeout=60)
         wait_settled(cluster)
@@ -256,7 +258,8 @@ def a_primary_whose_file_lost_its_end_and_an_orderly_stop_leave_nothing(stage: S
 
 @only_azimuth
 def a_redis_that_outlives_all_voters_with_the_same_data_leaves_nothing(stage: Stage) -> None:
-    """The surviving Redis has an offset beyond the checkpoint from which the voters resume."""
+    """The non-voting member's Redis survives the power cut. Its replication offset is higher than the one that the
+    voters recover from their files, although its data is the same. So no snapshot of it should be kept."""
     with Cluster(stage, redis=AOF) as cluster:
         cluster.wait_whole()
         reader = cluster.add("r1", voter=False).start()

@@ -1,4 +1,5 @@
-"""A primary is cut off with its clients, in network namespaces: no acknowledged write disappears (I10)."""
+"""Cuts a primary and its clients off from the other members, using network namespaces. No acknowledged write may be
+missing after the partition has healed (I10 in session/invariants.md)."""
 # load: 45 s, 25 % of a core
 # full: release --rounds 20
 import itertools

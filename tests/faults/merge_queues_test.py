@@ -1,8 +1,9 @@
-"""BullMQ, Celery and Sidekiq on both sides of a cut: the merge runs no job twice or empty (I11).
+"""Runs BullMQ, Celery and Sidekiq on both sides of a network partition (a cut). The merge must not make a job run
+twice, or run without its data (I11 in session/invariants.md).
 
-The majority's clients start when it has elected, so no failover disturbs them. With the tail dropped they would run
-each job that the winner has exactly once, and no other. The minority's clients end before the healing. Second runs
-that no merge can prevent are counted as excused, job by job: see `Cut.runs_allowed`.
+The clients on the majority side start only after that side has elected a primary, so no failover disturbs them. Without
+a merge, they would run each of their side's jobs exactly once, and no other job. The clients on the minority side stop
+before the partition heals. Some jobs run twice for reasons that no merge can prevent; `Cut.runs_allowed` says which.
 """
 # load: 25 s, 80 % of a core
 # full: release --cuts 10
@@ -27,7 +28,8 @@ from queues import BullMq, Celery, JobQueue, Sidekiq
 
 KINDS = {"BullMq": ("default", "removed", "chosen", "delayed"), "Celery": ("default",),
          "Sidekiq": ("default", "scheduled")}
-NUMBER = re.compile(rb'(?:"number":|"args":\[|"argsrepr": "\[)(\d+)')  # in a job's data, for each library
+# Finds a job's number in the job's data. There is one alternative for each library's format.
+NUMBER = re.compile(rb'(?:"number":|"args":\[|"argsrepr": "\[)(\d+)')
 # A job without data records EMPTY as its number. ALL is a limit that lets the workers run every job.
 EMPTY, ALL = -1, 1 << 20
 ROUNDS, JOBS_A_ROUND = 5, sum(map(len, KINDS.values()))
@@ -68,18 +70,19 @@ def elections(cluster: PlacedCluster) -> int:
 
 
 class Side(contextlib.ExitStack):
-    """A producer and perhaps a worker of each library, at one node. Both sides number their jobs in one list."""
+    """The clients on one side of the partition, all at `node`. Each library has a producer and, if `works` is set, a
+    worker. Both sides share the list `jobs`, and a job's number is its index there."""
 
     def __init__(self, stage: Stage, node: PlacedNode, jobs: list[Job], works: bool, lock_ms: int) -> None:
         super().__init__()
         self.node, self.jobs, self.works = node, jobs, works
         self.elections_before = elections(node.cluster)
         self.ordered: set[int] = set()
-        self.stuck_at = ALL  # the first job that its workers do not finish during the cut
+        self.stuck_at = ALL  # The number of the first job that this side's workers may not finish during the partition.
         address = ("127.0.0.1", node.listen_port)
         self.celery = Celery(address, 0, processes=1, patched=True)
         sidekiq = Sidekiq(address, 0)
-        sidekiq.threads = 1  # so that its jobs end in order
+        sidekiq.threads = 1  # A single thread makes Sidekiq finish its jobs in order.
         self.queues = [BullMq(address, 0, node_modules.modules_directory(stage.options)), self.celery, sidekiq]
         for queue in self.queues:
             queue.environment.update(QUEUES=" ".join(KINDS["BullMq"]), LOCK_MS=str(lock_ms), VISIBILITY_S="3600",
@@ -121,7 +124,8 @@ class Side(contextlib.ExitStack):
         return not self.works or self.ordered <= set(self.read("done"))
 
     def is_stuck(self) -> bool:
-        """Celery's worker, the slowest to start, waits in one job and has prefetched the next, so it pops no more."""
+        """Returns whether the workers have stopped taking jobs. Only Celery's worker is checked, since it is the
+        slowest to start. It stops once it is blocked in one job and has prefetched the next."""
         return sum(number >= self.stuck_at for number in self.celery.recorded("taken")) >= 2
 
     def is_fenced(self) -> bool:
@@ -132,7 +136,8 @@ class Side(contextlib.ExitStack):
             return self.celery.postponed()
 
     def disconnects(self) -> int:
-        """How often a client may have lost its connection. One election can make Celery connect several times."""
+        """Returns an upper bound on how often a client has lost its connection. Counting elections is not enough,
+        because one election can make Celery reconnect several times."""
         return max(elections(self.node.cluster) - self.elections_before,
                    self.celery.log().count("Connection to broker lost"))
 
@@ -142,8 +147,8 @@ class Side(contextlib.ExitStack):
 
 
 def play(sides: dict[str, Side], pauses: bool = False) -> None:
-    """Adds jobs that the workers finish, and then jobs that stay queued. With `pauses`, a side is waited for only until
-    its Redis refuses writes."""
+    """Adds jobs that the workers finish, and then jobs that stay queued. Set `pauses` if a side will stop accepting
+    writes. The function then stops waiting for that side's jobs once its Redis refuses writes."""
     def wait(condition: Callable[[Side], bool], what: str) -> None:
         wait_until(lambda: all(condition(side) or pauses and side.is_fenced() for side in sides.values()), 90, what)
 
@@ -174,7 +179,8 @@ def kept_busy(side: Side) -> Iterator[None]:
 
 
 class Cut:
-    """Cuts the primary off, heals, drains the queues, and knows what became of each job."""
+    """One round of the test. It cuts the primary off, heals the partition, drains the queues, and records what became
+    of each job."""
 
     def __init__(self, stage: Stage, cluster: PlacedCluster, mode: str, variant: Variant) -> None:
         self.stage, self.cluster, self.mode, self.variant = stage, cluster, mode, variant
@@ -201,7 +207,8 @@ class Cut:
         return self.sides.enter_context(Side(self.stage, node, self.jobs, works, lock_ms))
 
     def prepare(self) -> None:
-        """Some cuts begin with jobs that both sides have."""
+        """Waits until the clients work. In two of three rounds, it then queues jobs before the partition, so that both
+        sides start with them."""
         side = self.minority
         side.allow(ALL)
         side.order("common")
@@ -231,14 +238,16 @@ class Cut:
             primary_of(self.cluster, [self.loser])
             play({"majority": self.majority, "minority": self.minority})
             self.minority.close()
-        if stuck:  # the healing disconnects the workers, and one that is just popping a job loses it
+        # Healing the partition disconnects the workers, and a worker that is popping a job at that moment loses the
+        # job. So wait until they have stopped popping.
+        if stuck:
             for queue in self.majority.queues:
                 queue.wait_for_workers()
             wait_until(self.majority.is_stuck, 90, "the workers are through their part")
 
     def drain(self) -> Counter[int]:
-        """Drains the queues, and returns how often the majority runs each job. Celery would deliver postponed jobs only
-        an hour later."""
+        """Drains the queues, and returns how often the majority side ran each job. A job that Celery has postponed
+        counts as run, because Celery would deliver it, but only an hour later."""
         side, last = self.majority, len(self.jobs)
         in_time(self.cluster.wait_primary() is side.node, "the majority keeps its primary")
         side.allow(ALL)
@@ -253,21 +262,26 @@ class Cut:
         if job.origin == "minority":
             return self.left[number] if number in self.minority.read("done") else max(self.left[number], 1)
         if self.mode == "merge" and (number >= self.healed_from or job.library == "Celery") and job.kind != "chosen":
-            # The election that ends a split disconnects clients. Each records the jobs that it sends or takes again.
+            # The election that ends a split disconnects the clients, which may then send or take a job again. They
+            # record each such repeat, and each repeat allows one more run.
             return 1 + self.repeats[number]
         return 1
 
     def must_run(self, number: int) -> bool:
         job = self.jobs[number]
         if job.origin == "majority":
-            return job.library == "BullMq"  # for the others, see vanished()
+            # Celery and Sidekiq may lose a job at a disconnect, so vanished() checks their jobs instead.
+            return job.library == "BullMq"
         ids_collide = job.origin == "minority" and job.library == "BullMq" and job.kind != "chosen"
         return not self.variant.workers_on_both_sides and not ids_collide
 
     def vanished(self, not_run: set[int]) -> set[int]:
-        """Jobs that a side still had at the healing, and that are not in the conflict log either.
+        """Returns the jobs in `not_run` that count as lost: a side still had them when the partition healed, and they
+        are not in the conflict log.
 
-        With each connection, Celery and Sidekiq may lose the one job of each kind that they have just popped."""
+        Celery and Sidekiq can lose a job that they have just popped when their connection breaks. So for them, one lost
+        job per kind and per disconnect is tolerated.
+        """
         by_kind: dict[tuple[str, str], set[int]] = defaultdict(set)
         for number in not_run - set(self.minority.read("done")):
             library, kind, origin = self.jobs[number]
@@ -325,5 +339,6 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 
 if __name__ == "__main__":
-    # Each module's run() skips the tests if its own prerequisites are missing.
+    # netns.available() returns the reason why namespaces cannot be used, if there is one. In that case netns.run()
+    # skips the tests. Otherwise node_modules.run() runs them, or skips them if its own prerequisites are missing.
     (netns if netns.available() else node_modules).run(__doc__, options)

@@ -1,4 +1,5 @@
-"""A former primary's Redis returns from a file: only what is surely past the fork is merged (I5, I10).
+"""Tests merges after a former primary's Redis has restarted from a file. Its data may be merged only if it is certain
+to be newer than the fork (I5 and I10 in session/invariants.md).
 
 The fork is the replication offset at which the histories of the former and the new primary diverge.
 """

@@ -21,7 +21,8 @@ from cluster import Cluster
 from harness import RedisServer, held, needs, only_azimuth, wait_until
 from load import Loops, Repeater
 
-FILLER = [["SET", "filler", "x" * 20_000]] * 150  # more than a small backlog holds
+# These writes add up to 3 MB, which overflows the 1 MiB backlog of cluster_with_small_backlogs().
+FILLER = [["SET", "filler", "x" * 20_000]] * 150
 
 
 def options(parser):
@@ -34,7 +35,8 @@ def cluster_with_small_backlogs(stage):
 
 
 def read_snapshot(node, *commands):
-    """Returns the replies of a server that has loaded the snapshot which the node's log names."""
+    """Loads the snapshot that the node saved after its merge failed into a temporary Redis. Returns that server's
+    replies to `commands`."""
     (line,) = wait_until(lambda: node.events("merge_failed"), 60, "logged")
     (snapshot,) = pathlib.Path(node.data_dir).glob("merge-*.rdb")
     assert str(snapshot) in line and snapshot.stat().st_mode & 0o077 == 0, line
@@ -115,7 +117,8 @@ def a_third_side_is_ordered_by_its_epoch(stage):
 
 @only_azimuth
 def what_no_quorum_client_was_promised_is_only_filed(stage):
-    """The write was never acknowledged, so its client has repeated it at the new primary."""
+    """With `quorum` durability, an unreplicated write was never acknowledged, so its client repeats it at the new
+    primary. Merging the write would apply it twice."""
     with Cluster(stage, listen='durability = "quorum"') as cluster:
         split = Split(cluster).write(loser=["INCR n"], winner=["INCR n"])
         split.heal()
@@ -151,7 +154,9 @@ STEPS = ("saving", "saved", "reading", "merging", "confirming")
 @only_azimuth
 def a_merge_counts_once_whichever_process_is_killed(stage):
     kills = list(itertools.product(STEPS, ("loser", "winner"), ("azimuth", "redis")))
-    kills.remove(("saving", "loser", "redis"))  # That Redis has the only copy of the writes, and keeps nothing on disk.
+    # Skip this kill, which must lose data: until the unreplicated writes are saved, they exist only in the memory of
+    # the loser's Redis.
+    kills.remove(("saving", "loser", "redis"))
     kills = kills * stage.options.rounds if stage.options.rounds else stage.random.sample(kills, 3)
     with Cluster(stage) as cluster:
         for turn, (step, side, process) in enumerate(kills):
@@ -159,7 +164,8 @@ def a_merge_counts_once_whichever_process_is_killed(stage):
             split = Split(cluster, wait_settled(cluster)).write(
                 loser=[f"HINCRBY {name} n 1" for name in names] + [f"HSET {name} f old" for name in names],
                 winner=[f"HINCRBY {name} n 10" for name in names] + [f"HSET {name} f new" for name in names])
-            ask(split.winner, "GET n")  # a strong read waits for the replica
+            # ask() reads with strong consistency, so this waits until a replica has the winner's writes.
+            ask(split.winner, "GET n")
             victim, loser = getattr(split, side), split.loser.start()
             wait_until(lambda: steps_begun(loser) > STEPS.index(step), 120, step)
             if process == "azimuth":
@@ -173,7 +179,8 @@ def a_merge_counts_once_whichever_process_is_killed(stage):
             values = collections.Counter(map(tuple, replies))
             held(values == {(b"11", b"new"): KILLED_KEYS},
                  f"the {side}'s {process}, while {step}: {values} {loser.events('merge_failed')}")
-            listed = azimuth_losers(loser, "--json", "--key", f"{turn}:*", check=False)  # a kill may have torn a line
+            # Ignore the exit code, because the kill may have left an incomplete line in the conflict log.
+            listed = azimuth_losers(loser, "--json", "--key", f"{turn}:*", check=False)
             assert sorted(json.loads(line)["key"] for line in listed.stdout.splitlines()) == sorted(names)
 
 
@@ -193,7 +200,8 @@ def is_over(node):
 
 @only_azimuth
 def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
-    """The winner is out of memory. A damaged copy of the tail's file is left alone."""
+    """The merge has to wait because the new primary is out of memory. The test also plants a truncated copy of the
+    .tail file, which holds the unreplicated writes. Azimuth must set that copy aside instead of merging it."""
     with Cluster(stage, members=2, witnesses=1) as cluster:
         wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
         split = Split(cluster).write(loser=["INCRBY n 5", "SET k loser"])
@@ -205,7 +213,8 @@ def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
         wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "it says why it waits")
         cluster.wait_whole()
         (saved,) = glob.glob(f"{loser.data_dir}/*.tail")
-        # The loser's backlog begins at its full resync, so only the spool file still has the winner's earlier writes.
+        # The merge needs the winner's writes since the split. The loser's backlog begins only at its full resync, so
+        # wait until the loser has stored the earlier writes in its .spool file.
         missed = int(loser.redis_info("repl_backlog_first_byte_offset")) - 1 - int(merge_of(loser)["id"].split("-")[1])
         wait_until(lambda: os.path.getsize(saved.replace(".tail", ".spool")) - 512 >= missed, 60, "spooled")
         with open(saved, "rb") as file, open(f"{loser.data_dir}/copy", "wb") as copy:
@@ -232,7 +241,8 @@ def without_rights_to_keys_the_commands_are_filed(stage):
 @only_azimuth
 def beyond_the_backlogs_nothing_later_is_overwritten(stage):
     with cluster_with_small_backlogs(stage) as cluster:
-        # The last SELECT is in no backlog either.
+        # The filler pushes the last SELECT out of the backlogs, so the merge cannot read there which database is
+        # selected.
         ask(cluster.wait_whole(), "SET elsewhere 1", "SELECT 7", *FILLER)
         split = Split(cluster).write(loser=["SELECT 7", "SET k loser"],
                                      winner=["SELECT 7", "SET k winner", "DEL k", *FILLER])
@@ -257,7 +267,8 @@ def beyond_its_own_backlog_the_losers_data_is_compared_and_counts_as_one_unit(st
 
 @only_azimuth
 def the_advice_fits_a_backlog_that_began_behind_the_fork(stage):
-    """The successor is replaced by a member that has taken a full copy since."""
+    """Before the merge, the primary moves to a member that did a full resync after the split. That member's backlog
+    cannot reach back to the split, whatever its size."""
     with Cluster(stage) as cluster:
         split = Split(cluster).write(loser=["SET k loser"], winner=["SET other 1"])
         copied = next(node for node in cluster.members() if node not in (split.loser, split.winner))
@@ -279,8 +290,9 @@ def data_that_is_too_much_to_compare_is_kept_as_a_snapshot(stage):
 
 @only_azimuth
 def a_tail_that_is_not_saved_in_time_is_kept_as_a_snapshot(stage):
-    """The cluster needs the member back, so it has little time to save its tail. Its record of its time as primary is
-    damaged, too."""
+    """The former primary is the only possible replica, so it gets little time to save its unreplicated writes before it
+    must rejoin. The test makes that save fail. It also damages merge.reign, the node's record of its time as
+    primary."""
     with Cluster(stage, members=2, witnesses=1) as cluster:
         wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
         split = Split(cluster).write(loser=["SET k loser"])

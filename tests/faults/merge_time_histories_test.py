@@ -1,4 +1,5 @@
-"""Random histories on both sides of a split are merged by time (I3, I10, I11)."""
+"""Runs random writes on both sides of a split, and checks that the merge resolves conflicts by the time of each write
+(I3, I10 and I11 in session/invariants.md)."""
 # load: 12 s, 40 % of a core
 # full: release --histories 5000
 import argparse
@@ -21,7 +22,9 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 
 def merge(stage: harness.Stage, histories: Histories | Applications, before: int, after: int) -> tuple:
-    """Returns the snapshots, the file of losers and the status. A replica goes on, so the winner never stopped."""
+    """Runs `histories` on the two sides of a split in turn, and then heals the split. Returns the data snapshots, the
+    lines of the conflict log, and the merge status. The side that is cut off is a replica, so the original primary
+    leads the winning side throughout."""
     with PlacedCluster(stage, text=MERGE) as cluster:
         primary, replica, _ = cast(cluster)
         with primary.client() as client:

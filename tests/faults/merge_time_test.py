@@ -1,4 +1,8 @@
-"""Both sides of a split take writes: the later one wins, and sessions get theirs back (I4, I10)."""
+"""Tests merges after both sides of a split have accepted writes. The later write to a key wins, and sessions can read
+their own writes after the merge (I4 and I10 in session/invariants.md).
+
+The loser is the side of a split whose writes are merged, and the winner is the side that they are merged into.
+"""
 # load: 40 s, 25 % of a core
 import contextlib
 import pathlib
@@ -27,13 +31,17 @@ def a_wrong_clock_a_small_backlog_and_restarts_change_nothing(stage):
                                    (loser, ["SET theirs-first loser", "SET ours-first loser"])):
                 write(side, *commands)
                 wait_marked(side)
-                time.sleep(0.5)  # far more than the error in comparing the clocks, and less than their difference
+                # This pause must be much longer than azimuth's error in comparing the two clocks, so that the order of
+                # the writes is clear. It must be shorter than AHEAD_MS, so that uncorrected timestamps would give the
+                # wrong order.
+                time.sleep(0.5)
             ask(winner, "SET ours-first winner")
             wait_until(lambda: all(node.redis_info("repl_backlog_size") == str(256 << 20) for node in cluster.nodes),
                        60, "larger backlogs")
             for side in (loser, winner):
                 write(side, "INCR n", *[["SET", "filler", "x" * 20_000]] * 150)
-            ask(winner, "GET n")  # a strong read waits for the replica
+            # ask() reads with strong consistency, so this waits until a replica has the winner's writes.
+            ask(winner, "GET n")
             winner.kill()
             winner.start()
         assert ask(hasty, "MGET theirs-first ours-first n") == [[b"loser", b"winner", b"2"]]
@@ -62,7 +70,8 @@ def an_idle_side_comes_to_rest_and_its_checkpoints_are_no_conflict(stage):
 
 @only_azimuth
 def later_edits_expiries_and_units_take_nothing_from_the_majority(stage):
-    """Each key has a write of the majority, and then one of the minority. Only `token` was replaced by a client."""
+    """The majority side writes each key first, and the minority side later. The later write must win only for `token`,
+    which a plain SET replaces. The other cases involve a partial edit, an expiry, a flush or a multi-key write."""
     with PlacedCluster(stage, text=MERGE) as cluster:
         primary, replica, _ = cast(cluster)
         write(primary, "RPUSH jobs a b", "RPUSH refilled old", "EXPIRE refilled 9000", "HSET short a 1", "SADD anew a")
@@ -103,7 +112,8 @@ def a_tail_that_waits_through_another_split_is_not_filed_as_well(stage):
         cluster.unplug(loser)
         for node in majority:
             at_redis(node, "CONFIG SET maxmemory 0")
-        if loser.redis_role() == "master":  # Otherwise the loser has already rejoined as a replica.
+        # The loser may have rejoined as a replica already. If it has not, wait until it leads its own side again.
+        if loser.redis_role() == "master":
             write(primary_of(cluster, [loser]), "PING")
         cluster.plug_in(loser)
         assert ask(wait_settled(cluster), "GET n") == [b"1"] and not losers_of(loser)
@@ -111,7 +121,8 @@ def a_tail_that_waits_through_another_split_is_not_filed_as_well(stage):
 
 @only_azimuth
 def a_restart_between_healing_and_saving_loses_nothing(stage):
-    """At the restart, the node's saved state already has the winner's history, which does not mention the loser's."""
+    """The loser restarts after it has adopted the winner's list of past primaries, but before it has saved its own
+    writes for the merge. That list does not mention the loser's time as primary, yet the writes must be merged."""
     with PlacedCluster(stage, text=MERGE) as cluster:
         loser = cast(cluster)[1]
         cluster.unplug(loser)

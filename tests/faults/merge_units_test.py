@@ -1,4 +1,10 @@
-"""A merge tears no transaction (I11), takes nothing that the majority was promised (I3), and can be limited."""
+"""Tests how a merge treats units, which are transactions, scripts and commands with several writes. It must never apply
+part of a unit, nor undo a write that was guaranteed on the majority side (I11 and I3 in session/invariants.md). The
+setting merge.keys can limit it to some keys.
+
+The loser is the side of a split whose writes are merged, and the winner is the side that they are merged into. A write
+is "filed" if it goes to the conflict log instead of being merged.
+"""
 # load: 40 s, 40 % of a core
 # checks: release --server redis-6.0 --only go_on_transferring
 # checks: release --server redis-8.8 --only by_their_rules
@@ -19,8 +25,11 @@ redis.call('SET', KEYS[1], from - 1) redis.call('SET', KEYS[2], to + 1)"""
 
 
 class Story(NamedTuple):
-    """Commands are separated by `;`, and `@` stands for a prefix of the story's own. `expected` is what `asked`
-    answers after the merge, flattened, with `-` for nil."""
+    """One merge scenario. The commands in `shared` run before the split, `loser` and `winner` run on its two sides, and
+    `asked` runs after the merge. `expected` holds the replies to `asked`, joined by spaces, with `-` for nil.
+
+    Commands are separated by `;`, and `@` stands for a key prefix that is unique to the scenario.
+    """
     shared: str
     loser: str
     winner: str
@@ -159,7 +168,9 @@ def a_filed_unit_is_restored_whole_and_nothing_that_was_merged(stage: Stage) -> 
 
 @only_azimuth
 def what_one_attempt_has_filed_is_not_merged_by_the_next(stage: Stage) -> None:
-    """The winner is out of memory, and the setting changes meanwhile."""
+    """The first attempt at the merge puts a transaction into the conflict log, because merge.keys excludes one of its
+    keys. The attempt then stalls, since the winner is out of memory. The second attempt runs without merge.keys, and
+    must not merge that transaction as well."""
     with Cluster(stage) as cluster:
         split = Split(cluster).write(["MULTI", "INCR n", "SET lock l", "EXEC", "SET k l"])
         at_redis(split.winner, "CONFIG SET maxmemory 1")
@@ -176,7 +187,9 @@ def what_one_attempt_has_filed_is_not_merged_by_the_next(stage: Stage) -> None:
 
 @only_azimuth
 def an_eviction_takes_no_key_from_a_winner_that_has_room(stage: Stage) -> None:
-    """If both sides evict, the data is treated as a cache, where keeping a deletion matters more than keeping a key."""
+    """Evictions look like deletions in the replication stream. So if only the loser has evicted keys, its deletions are
+    not merged. If both sides have, the data is treated as a cache, where keeping a deletion matters more than keeping a
+    key."""
     evict = ["CONFIG SET maxmemory-policy volatile-random", "CONFIG SET maxmemory 1", "PING", "CONFIG SET maxmemory 0"]
     with Cluster(stage) as cluster:
         for winner_evicts in (False, True):
@@ -204,7 +217,8 @@ def only_the_chosen_keys_are_merged(stage: Stage) -> None:
 
 @only_azimuth
 def a_forbidden_key_costs_only_its_units(stage: Stage) -> None:
-    """The loser may not read `secret`, and the winner may not write `there`."""
+    """Azimuth's Redis user may not read the key `secret` at the loser, and may not write the key `there` at the
+    winner."""
     with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
         split = Split(cluster).write(["SET cart:a l", "MULTI", "SET cart:b l", "INCR secret", "EXEC", "INCR secret",
                                       "MSET cart:c l there l", "MSET cart:d l cart:e l"])
@@ -237,7 +251,8 @@ def what_is_too_large_to_watch_or_to_read_in_parts_is_merged_whole(stage: Stage)
 
 @only_azimuth
 def clients_that_go_on_transferring_see_no_half_of_a_unit(stage: Stage) -> None:
-    """Each unit also counts itself in a key that is too busy for WATCH. The merge is killed once, and goes on."""
+    """Each transfer also increments a field of the hash `moves`, which clients change too often for the merge to guard
+    it with WATCH. The merging node is killed once, and must resume the merge after its restart."""
     pairs = 1500
 
     def transfer(source: int, target: int) -> list[Any]:
@@ -266,7 +281,8 @@ def clients_that_go_on_transferring_see_no_half_of_a_unit(stage: Stage) -> None:
             sent, got = (int(count or 0) for count in moves[at:at + 2])
             assert [int(each) for each in balances[at:at + 2]] == [100 - sent + got, 100 + sent - got], at
         unmerged = {account for account, count in zip(accounts[2::2], moves[2::2]) if count is None}
-        filed = {line["key"] for line in losers_of(loser, check=False)}  # the kill may have torn a line
+        # Ignore the exit code, because the kill may have left an incomplete line in the conflict log.
+        filed = {line["key"] for line in losers_of(loser, check=False)}
         assert unmerged == filed & set(accounts[2::2]) and len(unmerged) < pairs - 1
 
 

@@ -8,11 +8,12 @@ import netns
 from harness import RedisServer, Stage, only_azimuth, wait_until
 from netns import SUBNET, PlacedCluster, PlacedNode
 
-UNUSED = f"{SUBNET}.200"  # on the test's own bridge
+UNUSED = f"{SUBNET}.200"  # An address in the test's own subnet that no node has.
 
 
 class MistakenNode(PlacedNode):
-    """Its settings file is edited by `edit`: a pattern and its replacement."""
+    """A node with a mistake in its settings file. `edit` holds a regular expression and its replacement, which write()
+    applies to the file."""
     edit = ("^$", "")
 
     def write(self) -> None:

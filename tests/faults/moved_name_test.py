@@ -1,4 +1,5 @@
-"""The host name of a single Redis moves to another server, or only seems to."""
+"""Tests azimuth in front of a single Redis whose host name changes its address. Clients must move if the new address is
+another server, and stay if it is the same server or a dead address."""
 # load: 15 s, 10 % of a core
 import contextlib
 import random
@@ -16,7 +17,8 @@ OPEN = ("--protected-mode", "no")
 
 
 class Named:
-    """Two servers with one port, and an azimuth for the name, which at first leads to `old`."""
+    """Two Redis servers with the same port at different addresses, and an azimuth that connects to the host name
+    primary.test. At first that name resolves to the server `old`."""
 
     def __init__(self, stage: Stage, point_at: Callable[..., None]) -> None:
         self.point_at = point_at
@@ -45,7 +47,8 @@ def named(stage: Stage) -> Iterator[Named]:
 
 @only_azimuth
 def connected_clients_follow_while_the_old_server_takes_writes(stage: Stage) -> None:
-    """I6, I7: each write runs once, and none at the old server after one at the new."""
+    """No write may run twice. Once a write has run at the new server, no later one may run at the old server (I6 and
+    I7)."""
     with named(stage) as site:
         writer, subscriber, watcher = site.client("PING"), site.client("SUBSCRIBE", "news"), site.client("WATCH", "w")
         # With errors on, each write gets a reply instead of a disconnect.

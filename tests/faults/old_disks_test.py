@@ -1,7 +1,8 @@
-"""An old disk never overwrites a newer one, and a Redis with data of its own is not taken in.
+"""Tests that a member with outdated files never overwrites newer data, and that a Redis with data of its own is not
+made a replica.
 
-The old disk is that of a member that was away, a snapshot, an append-only file whose rewrite had not ended, or one that
-somebody has put back. Afterwards the cluster has every `quorum` write.
+Files can be outdated because their member was away, because they are only a snapshot, because an AOF rewrite had not
+finished, or because someone restored an older copy. In each case the cluster must end up with every `quorum` write.
 """
 # load: 90 s, 20 % of a core
 import os
@@ -74,20 +75,21 @@ def i5_the_last_primary_loses_if_its_file_is_from_before_its_full_copy(stage: St
         ledger.write(a, 300)
         c.redis.restart()
         with c.redis.connect() as client:
-            assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", 300_000) == "OK"  # as for a large data set
+            # Slow down the AOF rewrite that follows c's full resync, as a large data set would.
+            assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", 300_000) == "OK"
         try:
             c.start()
             state = pathlib.Path(c.data_dir, "group.state")
             wait_until(lambda: c.redis_info("run_id") in state.read_text(), 40, "c counts as intact")
             b.kill()
-            ledger.write(a)  # so that only c can succeed a
+            ledger.write(a)  # b misses these writes, so only c can become the next primary.
             a.kill()
             b.start()
             assert cluster.wait_primary(but=a) is c
             ledger.write(c)
             wait_checkpointed([b], c)
         finally:
-            cut_power(cluster.nodes)  # which also ends the rewrite
+            cut_power(cluster.nodes)  # This also kills c's slow AOF rewrite, which must not outlive a failed test.
         boot(cluster.nodes)
         ledger.check(cluster.wait_whole())
 
@@ -182,8 +184,8 @@ def i5_the_last_primary_loses_if_its_file_was_replaced_by_an_older_one(stage: St
 
 
 def grow(cluster: Cluster, ledger: Ledger) -> Callable[[], None]:
-    """Adds two voters to a cluster of one. Returns a function that restores the founder's disk to its state before
-    that."""
+    """Adds two voters to a cluster that so far has only its founder. Returns a function that rolls the founder's disk
+    back to the time when it was the only voter."""
     founder = cluster.wait_whole()
     ledger.write(founder)
     harness.freeze(founder.process)
@@ -212,7 +214,8 @@ def outbid(cluster: Cluster, founder: ClusterNode, epoch: int) -> None:
 
 @only_azimuth
 def i5_a_founder_from_an_old_disk_that_starts_first_does_not_overwrite_the_others(stage: Stage) -> None:
-    """The other members may wait for an operator, because the founder's current disk is lost."""
+    """The other members cannot know what was on the founder's lost, newer disk. So the test also accepts that they wait
+    for an operator to force an election."""
     with Cluster(stage, members=1, redis=AOF) as cluster:
         ledger = Ledger()
         roll_back = grow(cluster, ledger)
@@ -233,7 +236,8 @@ def i5_a_founder_from_an_old_disk_that_starts_first_does_not_overwrite_the_other
 
 @only_azimuth
 def i5_a_founder_from_an_old_disk_follows_a_cluster_that_runs(stage: Stage) -> None:
-    """The founder reaches the replica before it reaches the primary."""
+    """The founder's network is restored in two steps, so that it talks to the replica before it can reach the
+    primary."""
     if lacking := netns.available():
         raise Skipped(f"no network namespaces here: {lacking}")
     with netns.PlacedCluster(stage, members=1, redis=AOF) as cluster:

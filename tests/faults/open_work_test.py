@@ -1,6 +1,7 @@
-"""A switchover meets work that is under way: slow requests, slow clients, and seeded sessions of mixed habits (I16).
+"""Tests switchovers while clients have work in progress: slow requests, slow clients, and sessions that send a random
+mix of commands (I16 in session/invariants.md).
 
-CLIENT PAUSE WRITE at the primary's Redis stands for work that takes long.
+The tests simulate a slow request by running CLIENT PAUSE WRITE at the primary's Redis.
 """
 # load: 15 s, 40 % of a core
 import contextlib
@@ -29,7 +30,8 @@ def move(cluster: Cluster, primary: ClusterNode) -> Any:
 
 
 def begin_script(node: ClusterNode, primary: ClusterNode, name: str) -> Any:
-    """Returns a client whose script is waiting in the paused primary. Azimuth never sends a script twice."""
+    """Sends a script through `node`, and returns the client once the script is waiting in the paused primary. Azimuth
+    never resends a script, so a switchover must either wait for it or break it off."""
     def waiting() -> int:
         with primary.redis.connect() as redis:
             return int(redis.cmd("CLIENT", "LIST").count(b" cmd=eval "))
@@ -109,7 +111,9 @@ def a_stopping_primary_breaks_work_off_without_an_error(stage: Any) -> None:
 
 @only_azimuth
 def clients_that_do_not_read_or_send_prevent_no_switchover(stage: Any) -> None:
-    value = b"v" * 16_000_000  # more than the sockets and a stream's window take
+    # The value is too large for the socket buffers and the flow-control window between two nodes, so its transfer
+    # stalls while the client does not read.
+    value = b"v" * 16_000_000
     with Cluster(stage, sidecars=1) as cluster, contextlib.ExitStack() as opened:
         primary, sidecar = cluster.wait_whole(), cluster.nodes[-1]
         cluster.write(primary, "large", value)
@@ -145,7 +149,8 @@ class MixedSession(Loop):
         return self.dice.choice(choices)
 
     def habit(self) -> list[Commands]:
-        """Pipelines, each of which is answered before the next."""
+        """Returns a random usage pattern as a list of pipelines. step() reads the replies to one pipeline before it
+        sends the next."""
         few, jobs = [self.command() for _ in range(3)], f"{self.name}:jobs"
         transaction: Commands = [["MULTI"], *few, [self.dice.choice(["EXEC", "EXEC", "DISCARD"])]]
         habits: list[list[Commands]] = [
@@ -178,7 +183,8 @@ class MixedSession(Loop):
 
 @only_azimuth
 def mixed_and_idle_sessions_notice_no_switchover(stage: Any) -> None:
-    """There are more switchovers than a node remembers epochs. The user `app` may not ask for positions."""
+    """The test makes more switchovers than a node remembers epochs, so the idle sessions' last writes date from a
+    forgotten epoch. The user `app` lacks the right to ask Redis for its replication offset."""
     model = stage.redis("--hz", "100")
     with Cluster(stage, sidecars=1, workers=2) as cluster, contextlib.ExitStack() as opened:
         primary = cluster.wait_whole()

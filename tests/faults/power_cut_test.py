@@ -1,7 +1,7 @@
-"""Every process of a group is killed at once, as by a power cut, and comes back in any order, under writers.
+"""Simulates power cuts under write load: all processes of all members are killed at once, and restart in random order.
 
-The group serves again without a person once the last voter is back, at its members and at a sidecar that lived on, and
-lacks nothing that the disk of the last primary held.
+Once the last voter is back, the cluster must serve clients again without an operator, both at the members and at a
+sidecar that kept running. It must have every write that was on the last primary's disk.
 """
 # load: 105 s, 25 % of a core
 # full: release --rounds 20 --only all_come_back
@@ -67,7 +67,8 @@ def serve_again(stage, cluster, writers):
 
 
 def cut_under_writers(stage, cluster):
-    """Returns the writers, which have stopped."""
+    """Cuts the power `--rounds` times while clients write. Returns the stopped Writers, so that the caller can audit
+    their writes."""
     cluster.wait_whole()
     with Writers(stage, cluster.nodes, 4) as writers:
         took = [serve_again(stage, cluster, writers) for _ in range(stage.options.rounds)]
@@ -105,14 +106,16 @@ def i5_all_come_back_with_redis_command(stage):
 
 @only_azimuth
 def i3_all_come_back_with_redis_command_and_every_quorum_write(stage):
-    """With `everysec`, Redis keeps writes in memory while an fsync is under way, so even a kill may lose some."""
+    """This test needs `appendfsync always`. With `everysec`, Redis keeps writes in memory during an fsync, so even
+    killing the process may lose some."""
     with owning_cluster(stage, options=("--appendfsync", "always"), sidecars=1) as cluster:
         cut_under_writers(stage, cluster).audit(cluster.wait_whole().redis, [(0, time.monotonic())])
 
 
 @only_azimuth
 def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
-    """A non-voting member that also has an append-only file must not keep the last primary from leading either."""
+    """The last primary must be elected again. Its rivals are two voters with old RDB files, and a non-voting member
+    that also has an append-only file."""
     with Cluster(stage, members=4, start=False) as cluster:
         cluster.bootstrap = 3
         cluster.nodes[3].voter = False
@@ -127,8 +130,9 @@ def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
 
 
 def survives_in_a_mix(stage, *persistences, saved_last=False):
-    """The first member is the primary. Its last write is only in the append-only files or, with `saved_last`, in its
-    RDB file."""
+    """Checks that the last write survives a power cut when each member has its own persistence options. The first
+    member is the primary. The last write is only in the members' append-only files or, with `saved_last`, only in the
+    primary's RDB file."""
     with Cluster(stage, start=False) as cluster:
         start_with(cluster, *persistences)
         primary = cluster.lead_by("a1")
@@ -180,8 +184,8 @@ def i5_mixed_the_primary_kept_nothing(stage):
 
 @only_azimuth
 def the_append_only_file_of_a_primary_that_stopped_in_order_wins_beside_one_intact_member(stage):
-    """This happens when all members restart together, and one replica is back and has resynced before the primary
-    stops."""
+    """Only one replica's Redis keeps running. In practice this situation arises when all members are restarted
+    together, and one replica is back and in sync before the primary stops."""
     with Cluster(stage, redis=AOF) as cluster:
         primary = cluster.wait_whole()
         restarted, intact = (node for node in cluster.nodes if node is not primary)

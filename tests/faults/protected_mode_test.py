@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""To Redis every client of azimuth is local. So under `protected-mode yes`, no command may let other machines in."""
+"""Tests that azimuth upholds `protected-mode yes`. Redis sees all of azimuth's clients as local, so it cannot keep
+other machines out itself. Azimuth must therefore refuse commands that would let them in without a password."""
 # load: 4 s, 30 % of a core
 # checks: release --server redis-6.0
 import contextlib
@@ -80,7 +81,8 @@ def a_cluster_keeps_its_password_at_every_primary(stage: Stage) -> None:
         cluster.write(other, "k", "v")
         # The default user already has no password, so these commands are allowed.
         for line in ("ACL SETUSER default nopass", "ACL LOAD"):
-            with contextlib.suppress(Closed):  # newer servers disconnect clients whose user is loaded anew
+            # A disconnect is fine here, because newer servers disconnect clients whose user ACL LOAD replaces.
+            with contextlib.suppress(Closed):
                 change(other, line)
         change(other, "CONFIG SET protected-mode no")
         change(other, "CONFIG SET requirepass root")

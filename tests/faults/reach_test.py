@@ -1,4 +1,5 @@
-"""A firewall lets a member's datagrams through, and not its TCP: that member does not lead."""
+"""Tests that a member does not become or stay the primary while a firewall lets the other nodes reach it by UDP but not
+by TCP."""
 # load: 25 s, 15 % of a core
 import netns
 from cluster import ClusterNode

@@ -1,4 +1,5 @@
-"""Logins, and what libraries send first, are answered in the region (I9, I12), also while it is cut off."""
+"""Tests that a replica in the client's own region answers logins and the setup commands of client libraries, even while
+the region is cut off from the primary (I9 and I12 in session/invariants.md)."""
 # load: 20 s, 30 % of a core
 import contextlib
 import re
@@ -101,7 +102,9 @@ def logins_at_a_distant_primary_travel_side_by_side(stage: Stage) -> None:
 
 @only_azimuth
 def a_login_at_a_replica_that_is_cut_off_does_not_count_at_the_primary(stage: Stage) -> None:
-    """The client node still reaches the primary, and has connections on which the users have logged in earlier."""
+    """A user is disabled while the replica is cut off, so the replica still accepts that user's login. The sidecar
+    still has a connection to the primary that was authenticated as the user earlier. It must not let a new client write
+    through that connection."""
     with PlacedCluster(stage, members=1, zones=[("eu-1", "eu")]) as cluster:
         primary = cluster.wait_primary()
         replica, node = cluster.add("r1", voter=False, bootstrap=2), cluster.add("s1", member=False)
@@ -113,7 +116,8 @@ def a_login_at_a_replica_that_is_cut_off_does_not_count_at_the_primary(stage: St
         wait_until(lambda: is_answered_by(replica, node, "AUTH", "app", "app"), 60, "logins stay in ap")
 
         def intrude() -> bool:
-            """Returns whether the replica has accepted the login."""
+            """Tries to log in as the disabled user, and checks that a write then fails. Returns whether the login was
+            accepted."""
             with node.client(timeout=40) as client:
                 if reply_or_disconnect(client, "AUTH", "app", "app") != "OK":
                     return False
@@ -127,7 +131,8 @@ def a_login_at_a_replica_that_is_cut_off_does_not_count_at_the_primary(stage: St
             cluster.cut(primary, replica)
             assert ask_anew(primary, "ACL", "SETUSER", "app", "off") == "OK"
             wait_until(lambda: refused(ask_anew(node, "AUTH", "app", "app"), "WRONGPASS"), what="the primary judges")
-            # The node can no longer open a connection to the primary's Redis.
+            # Keep the node from opening new connections to the primary's Redis, so that it checks logins at the
+            # replica.
             assert direct.cmd("CONFIG", "SET", "maxclients", "1") == "OK"
             wait_until(intrude, 30, "the replica judges")
             assert direct.cmd("GET", "intruder") is None

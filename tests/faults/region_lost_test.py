@@ -1,4 +1,5 @@
-"""`azimuth region lost`: the readers go on without the primary region, which then returns with writes of its own."""
+"""Tests `azimuth region lost`, which lets the non-voting members (readers) of another region continue without the
+primary's region. The lost region later returns with writes of its own, which must be merged."""
 # load: 20 s, 25 % of a core
 import pathlib
 import shutil
@@ -94,7 +95,8 @@ def a_sidecar_finds_the_cluster_that_is_founded_anew_after_a_loss(stage: Stage) 
             return "eu1" not in member.status()["cluster"]["voters"]
         wait_until(has_gone_on, 60, "the voters are replaced")
         cluster.write(sidecar, "key", "old", seconds=60)
-        # Freeze the sidecar, or the first election would continue from the sidecar's epoch.
+        # The new cluster must start with a lower epoch than the sidecar knows. Freeze the sidecar, because the first
+        # election would otherwise continue from the sidecar's epoch.
         sidecar.process.send_signal(signal.SIGSTOP)
         member.kill(redis=True)
         shutil.rmtree(member.data_dir)

@@ -1,5 +1,5 @@
-"""A far region: a move there disconnects nobody, its members answer an operator, and their copies
-hold up no voter."""
+"""Tests a distant region. Moving the primary there disconnects no client, the members there answer an operator's
+commands, and their slow full resyncs do not delay the resync of a voter."""
 # load: 45 s, 40 % of a core
 import os
 import re
@@ -14,7 +14,8 @@ from regions import Regions
 
 
 def write_steadily(node: PlacedNode, stop: threading.Event) -> None:
-    """Sends INCRs without waiting for replies, as many clients do together. Each must count once."""
+    """Sends INCRs without waiting for replies, to imitate many concurrent clients. Checks at the end that each INCR ran
+    exactly once."""
     with node.client(timeout=60) as client:
         sent = 0
         while not stop.wait(0.004):
@@ -32,7 +33,8 @@ def keep_busy(node: PlacedNode, stop: threading.Event) -> None:
 
 @only_azimuth
 def a_move_over_600_ms_disconnects_no_writer(stage: Stage) -> None:
-    # The manual advises a longer lease here: one of a second would leave a busy machine 300 ms while both regions vote.
+    # Use a longer lease, as the manual advises for this distance. During the move both regions vote, so a renewal takes
+    # a 600 ms round trip. A lease of one second would leave only 300 ms of slack for a busy machine.
     with Regions(stage, voters=["eu1", "eu2"], readers=["us1", "us2"], sidecars=["eu1s", "us1s"],
                  text="lease_ms = 3000\n") as cluster, ThreadPoolExecutor(8) as pool:
         cluster.shape("us", round_trip_ms=600)
@@ -41,10 +43,12 @@ def a_move_over_600_ms_disconnects_no_writer(stage: Stage) -> None:
         jobs += [pool.submit(keep_busy, cluster[name], stop) for name in ("eu1", "us1")]
         try:
             for region in ("us", "eu"):
-                time.sleep(6)  # the links measure the longer round trip, and all writers get going
+                # Give the nodes time to measure the longer round trip, and all writers time to get going.
+                time.sleep(6)
                 with cluster["eu2"].client(timeout=120) as client:
                     reply = client.cmd("AZIMUTH", "REGION", "MOVE", region)
-                in_time(not re.search(r"within \d+ s|not complete yet", reply), reply)  # azimuth's own deadlines
+                # These replies mean that one of azimuth's own deadlines has passed, which a stalled machine can cause.
+                in_time(not re.search(r"within \d+ s|not complete yet", reply), reply)
                 assert reply == "OK", reply
         finally:
             stop.set()
@@ -57,7 +61,9 @@ def a_member_600_ms_away_answers_an_operator(stage: Stage) -> None:
     with Regions(stage, voters=["eu1"], readers=["us1"]) as cluster:
         cluster.shape("us", round_trip_ms=600)
         with cluster["us1"].client(timeout=60) as client:
-            for _ in range(2):  # the first may slip in between two of the node's own questions
+            # Ask twice. The first request could succeed by luck, if it falls between two of the requests that the node
+            # itself sends to the primary.
+            for _ in range(2):
                 assert len(client.cmd("AZIMUTH", "MEMBERS")) == 2
 
 

@@ -1,4 +1,5 @@
-"""Reads in a far region: at nodes that were quiet, behind a replica that lags, and while the region is cut off."""
+"""Tests reads in a region far from the primary: at nodes that have been idle, with a lagging replica, and while the
+region is cut off."""
 # load: 12 s, 30 % of a core
 import contextlib
 import itertools
@@ -13,7 +14,8 @@ from regions import Regions
 from resp import Client
 from rest import Rest
 
-USUAL_RIGHTS = "on >pw ~* +@all -@dangerous"  # without ROLE
+# `-@dangerous` also forbids ROLE, so this user cannot ask for replication offsets.
+USUAL_RIGHTS = "on >pw ~* +@all -@dangerous"
 
 
 def nearby(node: ClusterNode) -> int:
@@ -22,8 +24,8 @@ def nearby(node: ClusterNode) -> int:
 
 
 def write_and_prove(cluster: Regions, value: str) -> None:
-    """Sets k, and waits until the far replica has the value and a proof of its freshness. Sends no read through
-    azimuth."""
+    """Sets the key k, and waits until the distant replica has the value and its node knows how far it lags. It
+    deliberately sends no read through azimuth, so that the test's next read is the node's first."""
     cluster.write(cluster["eu1"], "k", value)
     cluster.wait_same_data()
     wait_until(lambda: "lag_ms" in cluster["ap1"].status()["cluster"], 30, "a proof at the reader")
@@ -82,7 +84,8 @@ def quiet_nodes_read_in_their_region(stage: Stage) -> None:
 
 @only_azimuth
 def a_region_that_is_cut_off_goes_on_reading(stage: Stage) -> None:
-    """The hold time outlasts the cut, so that a read beyond its bound is answered when the link is back."""
+    """The hold timeout is longer than the partition. So a read whose staleness bound cannot be met waits, and is
+    answered when the link is back."""
     with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text="hold_timeout_ms = 30000\n",
                  start=False) as cluster:
         nodes = cluster["ap1"], cluster["ap1s"]

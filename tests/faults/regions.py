@@ -4,8 +4,9 @@
         cluster.shape("ap", round_trip_ms=250, loss=0.05)
         cluster["ap1"].client()
 
-A node's name is its region, the number of its zone and any letters. Lines begin without delay, so that a cluster forms
-quickly. Owned by the test's main thread; nothing of the machine's own network is touched.
+A node's name consists of its region, the number of its zone, and optional letters. A line is a simulated network link.
+Lines start without delay, so that the cluster forms quickly. The machine's real network is not touched.
+Use these classes only from the test's main thread.
 """
 import argparse
 import contextlib
@@ -31,15 +32,15 @@ TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
 
 
 def zone_of(name: str) -> tuple[str, str]:
-    """("eu1", "eu") for "eu1" and for "eu1s"."""
+    """Returns the zone and the region in a node's name. For example, both "eu1" and "eu1s" give ("eu1", "eu")."""
     found = re.fullmatch(r"(([a-z]+)\d+)[a-z]*", name)
     assert found, name
     return found[1], found[2]
 
 
 class Host:
-    """The network namespace of one node, like netns.Place on a bridge. `congestion` is the kernel's name of a TCP
-    congestion control algorithm."""
+    """The network namespace of one node. It plays the role of netns.Place, but is connected through a TUN device
+    instead of a bridge. `congestion` is the kernel's name of a TCP congestion control algorithm."""
 
     def __init__(self, name: str, index: int, congestion: str = "") -> None:
         self.zone = zone_of(name)
@@ -60,7 +61,7 @@ class Host:
 
 @functools.cache
 def compiled(source: str, *flags: str) -> str:
-    """Returns the path of the program or library that a C file of this folder gives."""
+    """Compiles the C file `source` from this folder, and returns the path of the resulting program or library."""
     output = os.path.join(harness.directory(), source.removesuffix(".c"))
     subprocess.run(["cc", "-O2", *flags, "-o", output, pathlib.Path(__file__).with_name(source)], check=True,
                    timeout=120)
@@ -68,7 +69,8 @@ def compiled(source: str, *flags: str) -> str:
 
 
 class Lines:
-    """Hosts, and the lines between their sites. A site is a region, or with `between_zones` a zone."""
+    """A set of hosts, and the simulated network links between their sites. Each region is one site. If `between_zones`
+    is set, each zone is one site instead."""
 
     def __init__(self, names: Sequence[str], congestion: str = "", between_zones: bool = False) -> None:
         self.hosts = {name: Host(name, index, congestion) for index, name in enumerate(names)}
@@ -100,7 +102,8 @@ class Lines:
         self.shape(site, loss=1)
 
     def carried(self, source: str, target: str) -> int:
-        """Returns bytes so far from one site to another, with the headers of IP and TCP."""
+        """Returns the number of bytes delivered so far from the site `source` to the site `target`, including IP and
+        TCP headers."""
         return self._ask("bytes", source, target)
 
     def _ask(self, verb: str, source: str, target: str, *numbers: float) -> int:
@@ -116,7 +119,8 @@ class Lines:
 
 
 class Regions(Cluster, Lines):
-    """With `start`, all nodes run and the first voter leads. Otherwise change their settings, then call up()."""
+    """A cluster whose nodes are connected by simulated links. By default, the constructor starts all nodes and makes
+    the first voter the primary. With `start=False`, the caller can change the nodes' settings and then call up()."""
 
     def __init__(self, stage: Stage, voters: Sequence[str], readers: Sequence[str] = (), sidecars: Sequence[str] = (),
                  congestion: str = "", peer_text: str = "", start: bool = True, between_zones: bool = False,
@@ -125,7 +129,8 @@ class Regions(Cluster, Lines):
         self.bootstrap, self.peer_text = len(voters), peer_text
         Lines.__init__(self, [*voters, *readers, *sidecars], congestion, between_zones)
         for name, host in self.hosts.items():
-            # A reader expects one more voter than there is, so that it never founds a cluster of its own.
+            # A non-voting node always expects at least two founding members, even if there is only one voter. This
+            # keeps it from founding a cluster of its own.
             self.nodes.append(netns.PlacedNode(self, name, host, member=name not in sidecars, voter=name in voters,
                                                bootstrap=max(len(voters), 1 if name in voters else 2)))
         if start:
@@ -171,7 +176,7 @@ class Regions(Cluster, Lines):
 
 
 def run(doc: str | None, add: Callable[[argparse.ArgumentParser], object] | None = None) -> None:
-    """harness.run() for a program whose tests all need regions."""
+    """Calls harness.run(), or skips all tests if this machine cannot create network namespaces with TUN devices."""
     try:
         Host("eu1", 0).close()
     except OSError as error:

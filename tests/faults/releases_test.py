@@ -1,4 +1,5 @@
-"""An upgrade from an earlier release, and the way back: node by node under load, and all at once from its files.
+"""Tests upgrades from an earlier release, and downgrades back to it. The nodes are either replaced one by one under
+load, or all stopped and then restarted from the other release's files.
 
 `--previous` names the earlier release. Without it, only a rolling restart and a change of key are tested.
 """
@@ -57,7 +58,7 @@ def version_of(binary: str) -> tuple[int, ...]:
 
 
 def start_all(cluster: Cluster, binary: str) -> ClusterNode:
-    """Returns the primary."""
+    """Starts all nodes with `binary`, waits until the cluster is healthy, and returns the primary."""
     for node in cluster.nodes:
         node.binary = binary
         node.start()
@@ -83,7 +84,8 @@ def restart(node: ClusterNode, binary: str) -> None:
 
 
 def prepare_downgrade(cluster: Cluster, previous: str) -> None:
-    """As "Before a downgrade" in the release notes says. The way back to 0.4.0 or later needs no such steps."""
+    """Follows the steps under "Before a downgrade" in the release notes. They are needed only if `previous` is older
+    than 0.4.0."""
     primary = wait_settled(cluster)
     if version_of(previous) >= (0, 4):
         return
@@ -110,7 +112,8 @@ def cluster_of(stage: Stage, **options: Any) -> Iterator[Cluster]:
 
 
 def lead_in_turn(cluster: Cluster, writers: Writers) -> None:
-    """Each member leads once, and then the first one again. Sync tokens pass between the nodes all the while."""
+    """Makes each member the primary in turn, ending with the original primary. Meanwhile clients carry read-your-writes
+    tokens from node to node."""
     first = cluster.wait_whole()
     with Traffic(cluster.nodes) as traffic:
         for member in [*replicas_of(cluster, first), first]:
@@ -120,7 +123,8 @@ def lead_in_turn(cluster: Cluster, writers: Writers) -> None:
 
 
 def roll(stage: Stage, cluster: Cluster, binary: str) -> None:
-    """Restarts each node with that binary. Nothing fails, so not even an `async` write may be lost."""
+    """Restarts the nodes one by one with `binary`, under write load. All stops are orderly, so not even an `async`
+    write may be lost."""
     ask(cluster.wait_whole(), "FLUSHALL")
     with Writers(stage, cluster.nodes) as writers:
         for node in primary_last(cluster):
@@ -132,7 +136,9 @@ def roll(stage: Stage, cluster: Cluster, binary: str) -> None:
         writers.stop()
         primary = wait_settled(cluster)
         cluster.wait_same_data()
-        if any(node.events("split_found") for node in cluster.nodes):  # the machine may have stalled
+        # A split means that there was an unplanned failover, which a stall of the machine can cause. In that case,
+        # tolerate lost `async` writes and report a possible stall.
+        if any(node.events("split_found") for node in cluster.nodes):
             writers.audit(primary.redis, [(0, time.monotonic())])
             raise Late("a primary was replaced before it had handed over all writes")
         writers.audit(primary.redis)
@@ -149,8 +155,8 @@ def no_acknowledged_write_is_lost_in_a_rolling_restart(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
-    """The clients are at this release. Subscribers cannot be moved to or from a primary that is older than 0.4.0, so
-    they may be disconnected then."""
+    """The clients connect to nodes that run the current release. Subscriptions cannot be moved to or from a primary
+    older than 0.4.0, so with such a release subscribers may be disconnected."""
     previous = earlier_release(stage)
     excused = SUBSCRIBERS if version_of(previous) < (0, 4) else ()
     with cluster_of(stage, sidecars=1) as cluster:
@@ -189,7 +195,9 @@ def kill_primaries_during_the_upgrade(stage: Stage, with_redis: bool) -> None:
                     began = time.monotonic()
                     dead.kill(redis=with_redis)
                     cluster.wait_primary(but=dead)
-                    kills.append((began - 1, time.monotonic()))  # `async` writes of this time may be merged later
+                    # The audit excuses `async` writes from this interval, because they may reach the new primary only
+                    # through a later merge.
+                    kills.append((began - 1, time.monotonic()))
                     writers.progress()
                     if with_redis:
                         dead.redis.restart()
@@ -335,7 +343,9 @@ def boot_with(cluster: Cluster, *binaries: str) -> None:
 
 
 def recover(cluster: Cluster, fullest: ClusterNode) -> ClusterNode:
-    """Returns the primary. An operator elects `fullest`, but only once a ballot has seen all files and given up."""
+    """Waits for a primary after a crash of all members, and returns it. If the nodes report that they cannot tell whose
+    files are newest, this function acts as the operator and forces the election of `fullest`, the member with the most
+    data."""
     def asks(node: ClusterNode) -> bool:
         return bool(advised(node)) and "unknown age" in why(node)
     wait_until(lambda: cluster.agreed() or any(map(asks, cluster.nodes)), 60, "a primary, or a call for an operator")
@@ -370,8 +380,8 @@ def neither_release_prefers_an_older_snapshot_to_the_others_append_only_files(st
 
 @only_azimuth
 def the_earlier_release_starts_and_votes_beside_files_that_name_an_absent_voter(stage: Stage) -> None:
-    """group.members says that c1 is away. Releases before 0.4.0 do not know this file, and leave it out of date for
-    this release's return."""
+    """The current release records in the file group.members that c1 is away. Releases before 0.4.0 ignore that file, so
+    it is out of date when the test upgrades the cluster again."""
     previous = release_without_checkpoints(stage)
     with cluster_of(stage, redis=AOF) as cluster:
         a, b, c = cluster.nodes
@@ -387,13 +397,14 @@ def the_earlier_release_starts_and_votes_beside_files_that_name_an_absent_voter(
         ledger.check(recover(cluster, a))
         dead = cluster.lead_by(a.id)
         dead.kill()
-        ledger.write(cluster.wait_primary(but=dead))  # that takes the votes of both others
+        # This election needs the votes of both remaining members, so it shows that c1 votes again.
+        ledger.write(cluster.wait_primary(but=dead))
         dead.start()
         wait_settled(cluster)
 
         cluster.lead_by(a.id)
         b.end()
-        ledger.write(a)  # on a1 and c1 alone
+        ledger.write(a)  # These writes reach only a1 and c1.
         wait_marked([a, c], a)
         cut_power(cluster.nodes)
         boot_with(cluster, stage.binary)
@@ -404,7 +415,8 @@ def the_earlier_release_starts_and_votes_beside_files_that_name_an_absent_voter(
 
 
 def crash_with_one_whole_file(cluster: Cluster, leader: ClusterNode, fullest: ClusterNode) -> Ledger:
-    """The last `quorum` writes miss the third member, and the power cut takes them from the leader's file."""
+    """Crashes all members so that only the files of `fullest` have the last `quorum` writes. The third member is
+    stopped before those writes, and the leader's files are rolled back. Returns the Ledger of all writes."""
     ledger = Ledger()
     ledger.write(cluster.lead_by(leader.id))
     wait_appending(cluster.nodes)
@@ -434,7 +446,9 @@ def i5_a_crash_of_all_in_the_middle_of_the_upgrade_picks_no_wrong_winner(stage: 
 
 @only_azimuth
 def i5_checkpoints_from_before_a_leader_of_the_earlier_release_decide_nothing(stage: Stage) -> None:
-    """All files have the same stale checkpoint, and among equals the last leader's would win."""
+    """The earlier release writes no checkpoints (replication positions stored in the data), so all members' files end
+    with the same stale one. An election that trusted it would see a tie and pick the last leader, which has lost
+    writes."""
     previous = release_without_checkpoints(stage)
     with cluster_of(stage, redis=AOF) as cluster:
         leader, other, fullest = cluster.nodes
@@ -447,7 +461,8 @@ def i5_checkpoints_from_before_a_leader_of_the_earlier_release_decide_nothing(st
         primary = recover(cluster, fullest)
         ledger.check(primary)
 
-        wait_checkpointed(cluster.nodes, primary)  # from here on no operator is needed
+        # With fresh checkpoints, the cluster must recover from the next power cut without an operator.
+        wait_checkpointed(cluster.nodes, primary)
         cut_power(cluster.nodes)
         boot(cluster.nodes)
         ledger.check(cluster.wait_whole())
@@ -471,7 +486,8 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
             boot_with(cluster, *next_binaries)
             ledger.check(wait_settled(cluster))
             kept = [file for node in cluster.nodes for file in files_of(node, "merge-*.rdb")]
-            # The earlier release takes a file without its own aof.mark for one of unknown origin.
+            # Only a downgrade may leave snapshots behind. The earlier release then finds append-only files without the
+            # aof.mark that it would have written, and saves their data as being of unknown origin.
             assert not kept or next_binaries == [old], (leader, next_binaries, kept)
             for file in kept:
                 file.unlink()
@@ -531,7 +547,7 @@ def what_the_earlier_release_set_up_runs_on_and_its_join_token_admits_a_member(s
     with Machines(stage) as machines:
         present = machines.binary
         machines.binary = shutil.copy(previous, os.path.join(harness.directory(), "previous"))
-        os.chmod(machines.binary, 0o755)  # other users run it, too
+        os.chmod(machines.binary, 0o755)  # The simulated machines also run the binary as other users.
         a, b = machines.add("a"), machines.add("b")
         token = re.findall(r"azimuth join (\S+)\n", a.run("azimuth", "init"))[0]
         b.run("azimuth", "join", token)

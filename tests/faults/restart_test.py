@@ -1,4 +1,5 @@
-"""`redis.command`: a member that stops in order needs no full copy, and no kill leaves less on its disk."""
+"""Tests restarts of members that run their own Redis (`redis.command`). After an orderly stop, a member needs no full
+resync. A kill at any moment must not destroy data that was already on the member's disk."""
 # load: 30 s, 40 % of a core
 # full: release --server redis-6.0
 # full: release --server redis-8.8
@@ -21,7 +22,9 @@ from harness import Stage, only_azimuth, wait_until
 from load import reply_or_disconnect
 from resp import Closed
 
-FOR_EVER_US = "600000000"  # A value for rdb-key-save-delay, which pauses at each key. A SIGTERM ends one such pause.
+# As the value of rdb-key-save-delay or key-load-delay, this makes Redis pause for ten minutes at each key. A SIGTERM
+# ends only the current pause.
+FOR_EVER_US = "600000000"
 
 
 def long_option(parser: argparse.ArgumentParser) -> None:
@@ -96,7 +99,7 @@ def nor_does_it_with_snapshots_alone(stage: Stage) -> None:
 
 
 class Pair:
-    """A sole voter, and a replica that is stopped and killed."""
+    """A primary that is the only voter, and a non-voting replica (`node`) for the tests to stop and kill."""
 
     def __init__(self, cluster: Cluster, *options: str) -> None:
         self.cluster, self.primary = cluster, cluster.wait_whole()
@@ -214,7 +217,7 @@ def a_save_that_only_azimuth_wants_does_not_hold_up_the_stop(stage: Stage) -> No
             assert pair.node.events("redis_save_given_up") and not list(pair.folder.glob("temp-*.rdb"))
         else:
             snapshot.unlink(missing_ok=True)
-            snapshot.mkdir()  # so that the save fails
+            snapshot.mkdir()  # A directory in place of dump.rdb makes the save fail.
             pair.node.end()
             snapshot.rmdir()
         assert pair.start_alone() == pair.count
@@ -276,7 +279,8 @@ def the_aof_of_a_killed_primary_beside_two_snapshots_needs_no_person(stage: Stag
 
 @contextlib.contextmanager
 def endless_rewrite(node: ClusterNode, *start: list[str]) -> Iterator[None]:
-    """The commands in `start` must cause the rewrite."""
+    """Keeps an AOF rewrite running at the node's Redis for the duration of the `with` block. `start` holds the commands
+    that trigger the rewrite."""
     wait_for_aof(node)
     with node.redis.connect() as client:
         client.pipeline(["CONFIG", "SET", "rdb-key-save-delay", FOR_EVER_US], *start)
@@ -293,13 +297,16 @@ def a_member_counts_only_once_writes_reach_its_disk(stage: Stage) -> None:
         member, other = (node for node in cluster.nodes if node is not primary)
         other.end()
         with_quorum(primary, ["SET", "key", "old"])
-        with endless_rewrite(member, ["BGREWRITEAOF"]):  # Redis goes on appending during this one
+        # During an ordinary rewrite Redis keeps appending to its AOF, so the member must still count for `quorum`
+        # writes.
+        with endless_rewrite(member, ["BGREWRITEAOF"]):
             asked = int(member.redis_info("total_commands_processed"))
             wait_until(lambda: int(member.redis_info("total_commands_processed")) > asked + 60, what="some rounds")
             with_quorum(primary, ["SET", "key", "new"])
         with primary.client() as client:
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-            # After this command, the member's node makes Redis do a full resync.
+            # REPLICAOF NO ONE makes the member's azimuth start a full resync. Redis then has no usable AOF until the
+            # following rewrite ends, so the member must not count for `quorum` writes.
             with endless_rewrite(member, ["REPLICAOF", "NO", "ONE"]):
                 wait_until(lambda: "append-only file" in str(member.get("/readyz/synced")), what="not synced")
                 assert reply_or_disconnect(client, "SET", "key", "on one disk") != "OK"

@@ -1,4 +1,5 @@
-"""`azimuth restore`: all members end with the file's data or all keep their own, whatever fails (I5)."""
+"""Tests `azimuth restore`. Whatever fails, either all members end up with the file's data, or all keep their old data
+(I5 in session/invariants.md)."""
 # load: 53 s, 30 % of a core
 # checks: dev
 # checks: tsan --only after_flushall
@@ -25,7 +26,7 @@ from harness import Stage, needs, only_azimuth, wait_until
 from load import DISCONNECTED, Loop, Loops, ask_anew, reply_or_disconnect
 from resp import RespError
 
-# The event in the loading node's log, and who is killed when it appears.
+# Each pair holds an event in the log of the node that loads the file, and the process to kill when that event appears.
 KILLS = list(itertools.product(("restore_loading", "restore_loaded", "leads"),
                                ("command", "its Redis", "its azimuth", "both", "the primary")))
 
@@ -74,8 +75,8 @@ def after_flushall_all_keys_are_back_also_after_a_kill(stage: Stage) -> None:
 
 
 class Newcomer(Loop):
-    """Increments a counter, each time on a new connection, because a new session has no lost writes to be told
-    about."""
+    """A client that increments a counter on a new connection each time. A lasting connection would be disconnected by
+    the restore, because its earlier writes are gone."""
 
     def __init__(self, node: ClusterNode) -> None:
         super().__init__(node.id)
@@ -111,7 +112,8 @@ def i3_nothing_counts_as_copied_before_the_first_copy(stage: Stage) -> None:
     with Cluster(stage, sidecars=1, errors=True) as cluster, contextlib.ExitStack() as stack:
         primary, loader = wait_seen_whole(cluster), replica_of(cluster)
         ask(primary, "ACL SETUSER plain on nopass ~* +@all -role", "ACL SETUSER mute on nopass ~* +@all -spublish")
-        at_redis(loader, "CONFIG SET rdb-key-save-delay 500000")  # no copy ends during this test
+        # Slow down snapshots so much that no replica finishes its full resync during this test.
+        at_redis(loader, "CONFIG SET rdb-key-save-delay 500000")
         stack.callback(loader.redis.kill, signal.SIGTERM)  # SIGTERM also ends the child that Redis has forked.
         command = stack.enter_context(subprocess.Popen(command_line(stage, loader, "restore", file, "--yes"),
                                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
@@ -135,7 +137,7 @@ def i3_nothing_counts_as_copied_before_the_first_copy(stage: Stage) -> None:
 @only_azimuth
 def a_file_that_does_not_load_changes_nothing(stage: Stage) -> None:
     whole = saved_file(3000)[0].read_bytes()
-    unchecked = whole[:-8] + bytes(8)  # as with `rdbchecksum no`
+    unchecked = whole[:-8] + bytes(8)  # Zero the checksum, as Redis does with `rdbchecksum no`.
     with Cluster(stage, redis=("--maxmemory", "20mb")) as cluster:
         primary, replica = wait_seen_whole(cluster), replica_of(cluster)
         ask(primary, "SET old 1")
@@ -165,7 +167,7 @@ def a_file_that_does_not_load_changes_nothing(stage: Stage) -> None:
         if replica.redis_role() == "down":
             replica.redis.restart()
         wait_seen_whole(cluster)
-        # Redis exits on a database that it does not have, and must start again.
+        # Redis exits when it loads a file with a database number beyond its `databases`, so the test has to restart it.
         far = saved_file(1, "SELECT 20", "SET key 1", options=("--databases", "32"))[0]
         refused(far.read_bytes(), "its log says why", "keeps its old data")
         replica.redis.kill()
@@ -182,7 +184,8 @@ def a_former_primary_that_was_away_merges_nothing_and_a_power_cut_keeps_the_file
         split = Split(cluster).write(loser=["SET tail 1"], winner=["SET later 1"])
         winner = split.winner
         wait_until(lambda: sum(each["ready"] for each in winner.status()["members"]) == 2, what="a replica")
-        marked = file.read_bytes() + b"0123456789" * 4  # as `redis-cli --rdb -` writes it
+        # Append a 40-byte end-of-file delimiter, as in the output of `redis-cli --rdb -`.
+        marked = file.read_bytes() + b"0123456789" * 4
         succeeds(azimuth(stage, winner, "restore", "-", "--yes", given=marked), f"still to copy them: {split.loser.id}")
         split.loser.start()
         assert wait_alike(cluster) == wanted
@@ -196,7 +199,8 @@ def a_former_primary_that_was_away_merges_nothing_and_a_power_cut_keeps_the_file
             node.start()
         assert wait_alike(cluster) == wanted
 
-        # A former voter that is back without its state, and wants no vote, is not waited for.
+        # A former voter loses its data directory and rejoins as a non-voting member. The restore must not wait for its
+        # vote.
         reader = replica_of(cluster)
         voter = next(node for node in cluster.nodes if node is not reader)
         wait_until(lambda: azimuth(stage, voter, "member", "remove", reader.id).returncode == 0, 60, "it is out")
@@ -233,7 +237,8 @@ def i9_a_right_that_is_taken_after_the_question_stops_the_restore(stage: Stage) 
 @only_azimuth
 def two_members_are_warned_and_a_failed_restore_is_neither_read_nor_elected(stage: Stage) -> None:
     file, wanted = saved_file(300)
-    # The reads below wait out the hold time. With errors, they are then refused at once on the same connection.
+    # Shorten the hold timeout, because a read below has to wait for it. With `errors=True` the client stays connected
+    # after that timeout, and its further reads are refused at once.
     with Cluster(stage, members=2, witnesses=1, errors=True, text="hold_timeout_ms = 2000\n") as cluster:
         wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
         primary, loader = wait_seen_whole(cluster), replica_of(cluster)
@@ -248,7 +253,8 @@ def two_members_are_warned_and_a_failed_restore_is_neither_read_nor_elected(stag
         assert digest(loader.redis) == wanted
         with loader.client(timeout=60) as client:
             client.cmd("AZIMUTH", "CONSISTENCY", "eventual")
-            # The first reads only make the node connect to its Redis.
+            # Read many times. The first reads only make the node connect to its own Redis, so only later ones could
+            # return the file's data.
             assert not any(isinstance(client.cmd("GET", "new0"), bytes) for _ in range(2000)), "the file is read"
         primary.start()
         assert wait_alike(cluster) == old

@@ -1,7 +1,8 @@
-"""Three servers and three Sentinels fail over under load, and azimuth follows; and a name moves to another machine.
+"""Tests that azimuth follows the failovers of three Redis servers with three Sentinels, under load. A second test moves
+the primary's host name to another server.
 
-`--rounds N` plays N kills, N planned failovers and N/2 partitions. `--compare` adds redis-py's Sentinel client, waits
-for Sentinel to demote the old primary, and prints the figures of tests/bench/results.md.
+`--rounds N` runs N kills, N planned failovers and N/2 partitions. `--compare` also runs redis-py's own Sentinel client,
+waits for Sentinel to demote the old primary, and prints the figures for tests/bench/results.md.
 """
 # load: 35 s, 25 % of a core
 import contextlib
@@ -22,12 +23,15 @@ OPEN = ("--protected-mode", "no")
 
 
 class Counter(threading.Thread):
-    """Raises a counter and reads it back. `connect()` returns a function that runs a command."""
+    """A client that keeps incrementing a counter and reading it back. `connect()` must return a function that runs a
+    command."""
 
     def __init__(self, key, connect):
         super().__init__(daemon=True)
         self.key, self.connect = key, connect
-        self.kept, self.lost = [], []  # acknowledged writes: value and time
+        # The acknowledged writes that have survived, and those that a failover has undone. Each entry holds the
+        # counter's value and the time of the reply.
+        self.kept, self.lost = [], []
         self.cuts, self.errors, self.stale = [], [], []
         self.over = threading.Event()
         self.start()
@@ -72,7 +76,8 @@ class Counter(threading.Thread):
 
 
 class Watched:
-    """Three machines with a server and a Sentinel each. The faults are context managers, which mend on exit."""
+    """Three machines, each with a Redis server and a Sentinel. The methods that inject faults are context managers,
+    which undo the fault on exit."""
 
     def __init__(self, stage, hub):
         places = [Place(hub, index) for index in range(3)]
@@ -84,8 +89,8 @@ class Watched:
                 sentinel.watch(self.servers[0], self.sentinels, 1000).start()
 
     def named(self, without=None):
-        """Returns the primary, if the Sentinels agree and are at rest. `without`: the server whose Sentinel is not
-        asked."""
+        """Returns the server that all Sentinels name as a healthy primary, or None if there is none. The server
+        `without` is never returned, and the Sentinel on its machine is not asked."""
         words = [ask(sentinel, "SENTINEL", "MASTER", NAME)
                  for sentinel, server in zip(self.sentinels, self.servers) if server is not without]
         words = {(int(each[each.index(b"port") + 1]), each[each.index(b"flags") + 1]) for each in words}
@@ -132,7 +137,8 @@ def promoted_at(server):
 
 
 def play(watched, fault, counters, direct):
-    """One failover. Returns when it began, and when the new primary was promoted."""
+    """Causes one failover with `fault`. Returns the Unix times at which the fault began and at which the new primary
+    was promoted."""
     old = wait_until(watched.settled, 120, "a group at rest")
     for each in counters + direct:
         each.wait_at(old)
@@ -143,7 +149,9 @@ def play(watched, fault, counters, direct):
             each.wait_at(new)
     for each in direct:
         each.wait_at(new)
-    with contextlib.suppress(OSError, Closed):  # Sentinel would do this ten seconds later
+    # Demote the old primary now, to save the ten seconds that Sentinel would take. It is fine if the server does not
+    # answer.
+    with contextlib.suppress(OSError, Closed):
         ask(old, "REPLICAOF", new.host, new.port)
     return began, promoted_at(new)
 
@@ -159,7 +167,8 @@ def no_stale_read_and_no_error_while_sentinel_fails_over(stage):
     hub, rounds = netns.new_hub(), stage.options.rounds
     with Place(hub, 3).net.inside():
         watched = Watched(stage, hub)
-        # As the manual asks, the hold time is longer than Sentinel's failover, also one that needs a second vote.
+        # As the manual advises, the hold timeout is longer than a Sentinel failover, even if the Sentinels have to vote
+        # twice.
         node = Follower(stage, sentinels=watched.sentinels, near=watched.servers[1:], hold_ms=60000)
         counters = [Counter(f"n{index}", lambda: node.client(timeout=90).cmd) for index in range(3)]
         library = redis.sentinel.Sentinel([each.address for each in watched.sentinels], socket_timeout=0.5)
@@ -201,7 +210,7 @@ def a_name_moves_while_the_old_primary_still_answers(stage):
         point_at(b.host)
         wait_until(lambda: node.status()["epoch"] == 2 and node.status()["ready"], what="the name's new address")
         assert client.cmd("APPEND", "k", "w") == 2 and ask(b, "GET", "k") == b"vw"
-        point_at(a.host)  # as from a name server that is behind
+        point_at(a.host)  # Point the name at the old primary again, as an outdated DNS server would.
         node.wait_not_ready("has been replaced")
 
 

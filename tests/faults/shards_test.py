@@ -1,7 +1,9 @@
-"""Random pipelines against a model, while the slots of a Redis Cluster move and its shards fail over (I4, I6, I7).
+"""Sends random pipelines to a Redis Cluster through azimuth while slots move and shards fail over, and checks the
+replies against a model (I4, I6 and I7 in session/invariants.md).
 
-Each client has keys of its own, in slots that all share. The model knows the values that a key may have: one, unless
-the fate of a write is unknown. `--commands 200000` plays at least so many in each test.
+Each client has its own keys, but all clients use the same slots. The model tracks the set of values that each key may
+have. The set has several values only after a write whose outcome is unknown. `--commands N` makes each test send at
+least N commands.
 """
 # load: 25 s, 40 % of a core
 # checks: dev
@@ -45,8 +47,9 @@ EFFECTS = {
     "APPEND": lambda old, new: ((old or b"") + new, len(old or b"") + len(new)),
 }
 
-# `commands` are sent, and only the last reply is checked. `steps` are (effect, key, argument). `join` says how that
-# reply relates to the steps' replies: it is the "same" as each, their "list", or their "sum".
+# An Operation sends `commands`, and only the reply to the last one is checked. `steps` describes the operation to the
+# model, as tuples (name in EFFECTS, key, argument). `join` says how the expected reply follows from the steps' replies:
+# "same" means that it equals each of them, "list" that it lists them, and "sum" that it is their sum.
 Operation = collections.namedtuple("Operation", "commands steps join")
 
 
@@ -62,7 +65,7 @@ class Model:
             self.values[step[1]] |= {value for value, _ in self._outcomes(*step)}
 
     def has_run(self, operation, reply):
-        """Returns whether the reply is possible."""
+        """Applies `operation` to the model, and returns whether `reply` is a possible reply to it."""
         _, steps, join = operation
         if join == "list" and not (isinstance(reply, list) and len(reply) == len(steps)):
             return False
@@ -85,7 +88,8 @@ def outages(cluster):
 
 
 class Player:
-    """Players differ in protocol, in asking for errors, and in having several keys in a slot."""
+    """A client that sends random pipelines. Its `number` determines its RESP version, whether it uses AZIMUTH ERRORS
+    on, and whether it has several keys in each slot."""
 
     def __init__(self, site, number, seed, kills):
         self.random, self.kills = random.Random(seed + number), kills
@@ -110,9 +114,10 @@ class Player:
             return client
 
     def was_overtaken(self):
-        """Whether a server that counted the cluster as down has just refused one command and run a later one.
+        """Returns whether, since the last call, a server has refused one of this client's commands but run a later one.
 
-        That can happen in a planned failover, and is the only excuse for a failure while no server is lost.
+        That can happen in a planned failover, when a server briefly considers the cluster down. In tests that kill
+        nothing, it is the only accepted reason for an error or a disconnect.
         """
         before, self.overtaken = self.overtaken, self.site.overtaken(self.id)
         return self.overtaken > before and outages(self.site.cluster) > self.outages_before
@@ -163,7 +168,8 @@ class Player:
         return replies + [UNCERTAIN] * (len(operations) - len(replies))
 
     def play(self, operations):
-        """Returns whether all were answered."""
+        """Sends `operations` as one pipeline, and checks the replies against the model. Returns False if any operation
+        ended in an error or a disconnect."""
         doubts, replies = self.doubts, self.exchange(operations)
         self.history.extend(zip(operations, replies))
         for operation, reply in zip(operations, replies):
@@ -193,13 +199,16 @@ class Player:
             client, favourite = self.client, self.random.choice(self.keys)
             if not self.play([self.operation(favourite) for _ in range(self.random.choice([1, 1, 1, 3, 16, 64]))]):
                 self.read_back()
-            if self.client is not client:  # a shard may still be reading what the old connection sent
+            # Switch to new keys after a reconnect, because writes from the old connection may still reach a shard and
+            # change the old keys.
+            if self.client is not client:
                 self.take_new_keys()
         self.read_back()
 
 
 def under_load(stage, change, rounds, kills=False):
-    """Calls `change(cluster, go_on)` at least `rounds` times. `go_on()` lets the clients play a little, if they can."""
+    """Calls `change(cluster, go_on)` at least `rounds` times while clients send commands. `change` can call `go_on()`
+    to wait until the clients have sent 100 more commands, or for at most 0.1 s."""
     cluster = RedisCluster.shared(replicas=1)
     site = Sharded(stage, cluster, near=[cluster.shards[0].replicas[0], cluster.shards[2].replicas[0]])
     players, stop = [Player(site, number, stage.seed, kills) for number in range(CLIENTS)], threading.Event()
@@ -261,7 +270,8 @@ def primaries_are_killed(stage):
 
     def kill_one(cluster, go_on):
         index, how = next(plan)
-        # The replica gets all that was acknowledged, so whatever is lost is azimuth's fault.
+        # Let the replica receive every acknowledged write before the kill. Then any lost write is azimuth's fault, not
+        # Redis's.
         cluster.primaries[index].do("CLIENT", "PAUSE", 120_000, "WRITE")
         cluster.shards[index].wait_in_sync()
         cluster.primaries[index].kill()

@@ -1,4 +1,4 @@
-"""Three zones of one region, whose lines and disks can be made slow.
+"""A cluster in three zones of one region, whose network links and disks can be made slow.
 
     with Zones(stage) as cluster:
         cluster.shape("eu1", round_trip_ms=200)
@@ -20,11 +20,13 @@ from harness import Stage
 from regions import Regions, compiled
 
 MEMBERS = ("eu1", "eu2", "eu3")
-CONGESTION = "reno"  # every kernel has it, so loss has the same effect on every machine
+# Every kernel has this TCP congestion control algorithm, so packet loss has the same effect on every test machine.
+CONGESTION = "reno"
 
 
 class SlowDisk:
-    """The disk of some processes (slow_disk.c). At first a sync takes no time."""
+    """Simulates a slow disk by preloading slow_disk.c, which delays fsync(). The delay is 0 until set_sync_ms() is
+    called."""
 
     def __init__(self) -> None:
         folder = pathlib.Path(tempfile.mkdtemp(prefix="disk-", dir=harness.directory()))
@@ -34,7 +36,7 @@ class SlowDisk:
 
     @contextlib.contextmanager
     def attached(self) -> Iterator[None]:
-        """Processes that are started in here have this disk."""
+        """Makes the processes that are started inside the `with` block use this disk."""
         with mock.patch.dict(os.environ, LD_PRELOAD=compiled("slow_disk.c", "-shared", "-fPIC"),
                              SLOW_DISK_DELAY=str(self.delay_file), SLOW_DISK_SYNCS=str(self.syncs_file),
                              ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"):
@@ -49,7 +51,8 @@ class SlowDisk:
 
 
 class Zones(Regions):
-    """The members eu1, eu2 and eu3, of which eu1 leads. A member's azimuth and Redis share a disk."""
+    """A cluster with the members eu1, eu2 and eu3, each in its own zone. eu1 is the primary. Each member has one
+    SlowDisk, which its azimuth and its Redis share."""
 
     def __init__(self, stage: Stage, start: bool = True, **options: Any) -> None:
         super().__init__(stage, MEMBERS, congestion=CONGESTION, between_zones=True, start=False, **options)
@@ -59,7 +62,7 @@ class Zones(Regions):
 
     def start(self) -> None:
         for name, disk in self.disks.items():
-            self[name].redis.kill()  # it was started without the disk
+            self[name].redis.kill()  # This Redis was started without the slow disk, so it needs a restart.
             with disk.attached():
                 self[name].redis.restart()
                 self[name].start()

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A zone that is slow but not dead: delay, loss, large packets that vanish, a thin line and slow disks."""
+"""Tests a zone that is impaired but not dead. The faults are network delay, packet loss, dropped large packets, low
+bandwidth and slow disks."""
 # load: 140 s, 15 % of a core
 # checks: release
 import os
@@ -19,13 +20,14 @@ from sick_zone import MEMBERS, Zones, doctor
 from writers import Writers
 
 PATIENCE_S = 90
-PAUSE_S = 0.05  # between a client's requests
+PAUSE_S = 0.05  # The pause between two requests of a client.
 DNS_PORT = 5353
 ONLY_REPORT = "avoid_impaired = false"
 
 
 def eventually(condition: Callable[[], Any], what: str) -> Any:
-    """wait_until() for conditions that take seconds: it asks less often, to save processor time."""
+    """Like wait_until(), but polls less often to save CPU time. Use it for conditions that take seconds to become
+    true."""
     def ask() -> Any:
         value = condition()
         if not value:
@@ -35,7 +37,8 @@ def eventually(condition: Callable[[], Any], what: str) -> Any:
 
 
 def paced_writers(stage: Stage, *nodes: PlacedNode) -> Writers:
-    """An `async` writer at the first node, and a `quorum` writer at the last."""
+    """Starts two slow writers and returns them: one with `async` durability at the first of `nodes`, and one with
+    `quorum` at the last."""
     writers = Writers(stage, nodes, count=2)
     for writer in writers.clients:
         writer.pause = PAUSE_S
@@ -51,7 +54,7 @@ def bulk_writer(node: PlacedNode, value_bytes: int) -> Loops:
 
 
 def impaired(node: PlacedNode) -> dict[str, Any]:
-    """Returns the impaired members, as that node knows them."""
+    """Returns the members that `node` reports as impaired, as a dict from the member's id to the details in /status."""
     return {each["id"]: each["impaired"] for each in node.status()["members"] if each.get("impaired")}
 
 
@@ -80,7 +83,8 @@ def wait_lines_measured(cluster: Zones) -> None:
     normal."""
     def datagrams(node: PlacedNode) -> int:
         return node.status()["cluster"]["datagrams"]["received"]
-    goals = {node: datagrams(node) + 80 for node in cluster.nodes}  # enough for several probes of each line
+    # 80 more datagrams are enough for several probes of each link.
+    goals = {node: datagrams(node) + 80 for node in cluster.nodes}
     eventually(lambda: all(datagrams(node) >= goal for node, goal in goals.items()), "the nodes probe each other")
 
 
@@ -129,7 +133,8 @@ def i17_the_primary_leaves_a_slow_zone_and_loses_no_write(stage: Stage) -> None:
     with Zones(stage, start=False) as cluster:
         start_with_dns(cluster)
         sick, healthy, _ = cluster.nodes
-        # Writes in the slow zone are acknowledged long before a replica has them.
+        # The `async` writer is in the slow zone, so its writes are acknowledged long before a replica has them. The
+        # switchover must still lose none of them.
         with paced_writers(stage, sick, healthy) as writers:
             cluster.shape(sick.id, round_trip_ms=200)
             successor = wait_successor(cluster, sick)
@@ -151,7 +156,9 @@ def without_avoid_impaired_a_slow_zone_is_only_reported(stage: Stage) -> None:
         with bulk_writer(healthy, 100) as writer:
             cluster.shape(sick.id, round_trip_ms=200)
             assert not wait_reported(healthy, sick.id)["avoided"]
-            writer.progress(20, PATIENCE_S)  # more round trips than a switchover needs
+            # Leave time for a switchover, which must not happen. Twenty writes take more round trips than a switchover
+            # would.
+            writer.progress(20, PATIENCE_S)
             writer.stop()
         check_still_leads(cluster, sick, epoch)
         eventually(lambda: named_by_dns(healthy) == set(MEMBERS), "DNS names all members")
@@ -194,7 +201,8 @@ def the_primary_leaves_a_zone_whose_large_packets_vanish(stage: Stage) -> None:
         with bulk_writer(healthy, 3000) as writer:
             wait_lines_measured(cluster)
             cluster.shape(sick.id, packet_bytes_max=1400)
-            stranded = os.urandom(3000)  # replication stands still at this value
+            # This value needs large packets, so replication gets stuck at it, and only the old primary has it.
+            stranded = os.urandom(3000)
             cluster.write(sick, "stranded", stranded)
             successor = wait_successor(cluster, sick)
             finish(writer)
@@ -215,18 +223,22 @@ def a_lossy_replica_delays_no_write_and_moves_nothing(stage: Stage) -> None:
             cluster.shape(sick.id, loss=0.2)
             eventually(lambda: lag_bytes(primary, sick) > 5 << 20, "a lag above back_pressure.start_bytes")
             eventually(lambda: sick.id in impaired(primary), "the replica is impaired")
-            writer.progress(20, PATIENCE_S)  # the primary's decision has to reach the writer's node
+            # Leave time for the writer's node to learn that the primary no longer slows writes for the impaired
+            # replica.
+            writer.progress(20, PATIENCE_S)
             before = delays()
             writer.progress(100, PATIENCE_S)
             writer.stop()
-        # A stall of the machine can make the healthy replica lag, and writes do wait for that one.
+        # This check uses in_time(), because a stall of the machine can make the healthy replica lag too. Azimuth is
+        # then right to delay writes.
         in_time(delays()["count"] == before["count"], f"writes were delayed: {before}, then {delays()}")
         check_still_leads(cluster, primary, epoch)
 
 
 @only_azimuth
 def a_switchover_leaves_a_thin_line(stage: Stage) -> None:
-    # With the default setting, the primary would move before the operator asks.
+    # Turn `avoid_impaired` off. Otherwise azimuth would move the primary by itself before the test asks for the
+    # switchover.
     with Zones(stage, text=ONLY_REPORT) as cluster:
         thin, *others = cluster.nodes
         with paced_writers(stage, thin) as writers, bulk_writer(thin, 60_000) as bulk:
@@ -282,7 +294,9 @@ def slow_saves_cost_the_leader_no_lease(stage: Stage) -> None:
             before = disk.syncs()
             change()
             eventually(lambda: disk.syncs() > before, f"the leader saves {what}")
-            writers.progress(60, PATIENCE_S)  # several leases long, in which the other voters save too
+            # Keep writing for several lease periods. During that time the other voters also save the change to their
+            # slow disks.
+            writers.progress(60, PATIENCE_S)
             check_still_leads(cluster, leader, epoch)
         writers.stop()
         writers.audit(leader.redis)

@@ -35,7 +35,7 @@ def parted(cluster, *sides):
 
 
 def cast(cluster):
-    """Returns the members, the primary first."""
+    """Waits until any split has healed, and returns the members with the primary first."""
     primary = wait_healed(cluster)
     return sorted(cluster.members(), key=lambda node: node is not primary)
 
@@ -46,7 +46,8 @@ def write(node, *commands):
 
 
 def wait_marked(primary):
-    """Waits until a timestamp covers all of the primary's writes, so that a merge sees any further write as later."""
+    """Waits until azimuth has recorded a timestamp (in the key azimuth:merge:clock) for all of the primary's writes so
+    far. A merge will then see any further write, on either side, as later than those."""
     written = int(primary.redis_info("master_repl_offset"))
     with primary.redis.connect(timeout=60) as monitor:
         monitor.cmd("MONITOR")
@@ -55,12 +56,13 @@ def wait_marked(primary):
         while marked < written:
             _, is_mark, spans = monitor.read().partition('"SET" "azimuth:merge:clock" ')
             marked = sum(map(int, spans.strip('"').split()[::2])) if is_mark else 0
-    time.sleep(0.002)  # times are whole milliseconds
+    time.sleep(0.002)  # Timestamps have a resolution of 1 ms, so make sure that the next write gets a later one.
 
 
 @contextlib.contextmanager
 def split_off(cluster, *minority):
-    """Yields the primaries of the minority and of the rest."""
+    """Cuts the nodes in `minority` off for the duration of the `with` block. Yields the primary of the minority side
+    and that of the majority side."""
     majority = [node for node in cluster.nodes if node not in minority]
     cluster.wait_same_data()
     with parted(cluster, minority, majority):

@@ -1,4 +1,5 @@
-"""Connections to Redis die without a word, as when a NAT forgets them, while new ones pass. Others are only slow."""
+"""Tests connections to Redis that silently stop working while new connections succeed, as when a NAT forgets them.
+Azimuth must replace those connections, but must keep connections that are merely slow."""
 # load: 55 s, 10 % of a core
 import contextlib
 import subprocess
@@ -14,7 +15,7 @@ from load import DISCONNECTED, reply_or_disconnect
 from redis_cluster import RedisCluster
 from resp import encode
 
-FAR = "10.77.0.9"  # not a loopback address, so it stands for another machine
+FAR = "10.77.0.9"  # Azimuth treats this address as another machine's, because it is not a loopback address.
 OPEN = ("--protected-mode", "no")
 
 
@@ -39,7 +40,7 @@ class Site:
 
     def __init__(self, stage: Stage, mode: str, settings: Sequence[str] = ()) -> None:
         self.mode = mode
-        if mode == "shards":  # with its own, long hold
+        if mode == "shards":  # This mode keeps its default hold timeout, which is much longer than in the other modes.
             self.redis = RedisCluster.of(stage, *OPEN, "--bind", "127.0.0.1", FAR, "--cluster-announce-ip", FAR,
                                          shards=1).primaries[0]
             self.front = stage.azimuth(types.SimpleNamespace(endpoint=f"cluster://{FAR}:{self.redis.port}"))
@@ -97,7 +98,8 @@ def forgotten_connections_are_replaced(stage: Stage) -> None:
         for site in everywhere:
             assert site.reader.read() == b"v", site.mode
             assert (reply := reply_or_disconnect(site.writer)) in (1, DISCONNECTED), (site.mode, reply)
-            # Each dead connection is detected separately, and until then a new write may still be sent on it.
+            # Wait until azimuth has replaced all dead connections. It detects each one separately, so the next write
+            # could otherwise still be sent on a dead one.
             wait_until(lambda: site.forgotten.isdisjoint(site.flows()), what=f"all are replaced, {site.mode}")
             assert site.connect().cmd("INCR", "n") == 2, site.mode
             assert site.logs_silence(), site.mode

@@ -1,13 +1,14 @@
 """A soak: five members that run their own Redis, and two client nodes, serve mixed traffic for `--minutes`.
 
-Again and again one thing happens to them: a fault, which may upset clients, or a chore, which must not. All along:
+The test keeps picking either a fault, which may disrupt ("upset") clients, or a chore such as a backup, which must not.
+Throughout the run it checks that:
 
 - every reply belongs to its request, its user and its database, and the right password is never refused;
 - no session reads backwards, no `quorum` write is lost, and no write is done twice (I3, I4, I6);
 - subscribers keep hearing, and caches get their invalidations;
 - without a fault no client is upset, no process ends, and no election is held;
 - after a fault the cluster heals by itself within a minute, and it ends with the same data and users everywhere;
-- the two nodes that are never restarted do not grow.
+- the two nodes that are never restarted leak no memory, file descriptors or threads.
 """
 # load: 1 s, 25 % of a core
 # run: --minutes 0
@@ -70,7 +71,7 @@ def growth(samples: list[Usage]) -> str:
 
 
 class Soak:
-    """The cluster, and what may happen to it."""
+    """The cluster under test. Its methods inject the faults and perform the chores (routine administrative tasks)."""
 
     def __init__(self, stage: Stage) -> None:
         self.stage, self.random = stage, stage.random
@@ -78,7 +79,8 @@ class Soak:
         self.cluster = owning_cluster(stage, 5, debug, start=False, sidecars=2, workers=2)
         self.nodes: list[Any] = self.cluster.nodes
         self.members: list[Any] = self.cluster.members()
-        self.elders = [self.members[-1], self.nodes[-1]]  # never restarted, so that growth shows
+        # These two nodes are never restarted, so that a leak has time to show in their resource usage.
+        self.elders = [self.members[-1], self.nodes[-1]]
         self.authority = pki.Authority(harness.directory())
         self.identity = self.authority.issue()
         self.redis_kills = 0
@@ -128,7 +130,9 @@ class Soak:
         return node
 
     def let_it_last(self) -> None:
-        time.sleep(self.random.uniform(0.5, 7))  # the fault itself: shorter or longer than the lease and the hold time
+        # This is the duration of the fault. The range includes times below and above both the lease and the hold
+        # timeout.
+        time.sleep(self.random.uniform(0.5, 7))
 
     def run_tool(self, node: Any, *words: str) -> None:
         done = subprocess.run([self.stage.binary, *words, "--config", node.file], capture_output=True, text=True,
@@ -229,8 +233,9 @@ class Run:
         self.loads = (self.writers, self.sessions, self.visitors)
         self.faults: list[Failover] = []
         self.samples: dict[str, list[Usage]] = {node.id: [] for node in soak.elders}
-        # Disruptions without an injected fault. They go to `after_stalls` if a stall of the machine had cost the
-        # primary its lease, and otherwise to `uncaused`.
+        # These lists describe the disruptions that happened without an injected fault. If the primary lost its lease at
+        # the time, which points to a stall of the machine, the entry goes to `after_stalls`. Otherwise it goes to
+        # `uncaused`.
         self.uncaused: list[str] = []
         self.after_stalls: list[str] = []
 
@@ -263,7 +268,9 @@ class Run:
             said = f"at {began - self.began:.0f} s, in {chore.__name__ if chore else 'a calm'}: {dict(upsets)}"
             (self.after_stalls if stalled else self.uncaused).append(said)
         for node in self.soak.elders:
-            if node is not primary:  # The primary is skipped, because it holds the connections of all other nodes.
+            # Take no sample while the node is the primary. It then holds connections for all other nodes, which would
+            # look like a leak.
+            if node is not primary:
                 self.samples[node.id].append(Usage.of(node.process.pid))
 
     def play(self, minutes: float) -> None:

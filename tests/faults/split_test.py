@@ -20,7 +20,8 @@ def options(parser):
 
 
 class Books(Loops):
-    """A Bookkeeper at each node. At the end, all that was acknowledged must be there exactly once."""
+    """Runs a writing client (a Bookkeeper) at each node. On leaving the `with` block, checks that each acknowledged
+    transaction is in the data exactly once."""
 
     def __init__(self, cluster):
         super().__init__(Bookkeeper(node, pause=0.02, contends=True) for node in cluster.nodes)
@@ -79,7 +80,7 @@ def one_against_two(stage):
         sidecar = cluster.add("s1", member=False).start()
         cluster.wait_whole()
         with Books(cluster) as books:
-            for place in (0, 1):  # the primary, then a replica
+            for place in (0, 1):  # Cut off the primary in the first round, and a replica in the second.
                 majority = cast(cluster)
                 alone = majority.pop(place)
                 with parted(cluster, [alone, sidecar], majority):
@@ -112,7 +113,8 @@ def two_against_two(stage):
                 with there[0].client(timeout=60) as client:
                     assert client.cmd("AZIMUTH", "SESSION", "connection") == "OK"
                     replies = [client.cmd("AZIMUTH", "TOKEN", token), reply_or_disconnect(client, "GET", "last")]
-                # The token is unknown here, or its write counts as lost.
+                # The token comes from the other side of the split, so the read must not succeed. This side either does
+                # not know the token's position, or treats the write as lost.
                 assert "TRYAGAIN" in str(replies) or replies == ["OK", DISCONNECTED], replies
             time.sleep(stage.options.seconds)  # This is the duration of the split.
 

@@ -1,4 +1,8 @@
-"""A split on loopback whose two sides a test writes by hand, and what a node says of its merge."""
+"""Helpers for merge tests. They create a split without network namespaces, let a test write to both sides, and read a
+node's merge status and conflict log.
+
+The loser is the side of a split whose writes are merged, and the winner is the side that they are merged into.
+"""
 import base64
 import contextlib
 import datetime
@@ -24,7 +28,8 @@ HOLD_S = HOLD_MS / 1000
 
 
 def lease_changed(since):
-    """Returns whether any node has gained a primary's lease since that time, or lost it since one hold time earlier."""
+    """Returns whether the logs show that a node gained the primary's lease after the Unix time `since`, or lost it
+    after `since - HOLD_S`."""
     logs = "".join(log.read_text(errors="replace") for log in pathlib.Path(directory()).glob("*/log"))
     stamps = re.findall(r"^ts=(\S+) .*event=lease_(lost|held)", logs, re.M)
     return any(datetime.datetime.fromisoformat(stamp).timestamp() >= since - (HOLD_S if event == "lost" else 0)
@@ -32,8 +37,9 @@ def lease_changed(since):
 
 
 def check_stall(since, what):
-    """Blames the failure `what` on a stall of the machine, but only if the hold time or a lease has run out since
-    `since`."""
+    """Raises Late if a stall of the machine can explain the failure `what` of a request that was sent at the Unix time
+    `since`. That is the case if the request took at least the hold timeout, or if a lease was gained or lost around
+    that time. Otherwise returns, and the caller reports the failure."""
     stalled = time.time() - since >= HOLD_S
     with contextlib.suppress(Late):
         stalled = stalled or wait_until(lambda: lease_changed(since), HOLD_S)
@@ -48,7 +54,8 @@ def refusals_in(reply):
 
 
 def pipeline(client, *commands):
-    """Returns the replies, none of which may say that there is no primary."""
+    """Sends `commands` as one pipeline and returns the replies. Fails on errors that point to a missing primary, such
+    as READONLY or CLUSTERDOWN. Other errors are returned as replies."""
     began = time.time()
     try:
         replies = client.pipeline(*commands, timeout=120)
@@ -62,7 +69,8 @@ def pipeline(client, *commands):
 
 
 def run_all(client, *commands):
-    """Each command is a list of words, or a text. None may fail."""
+    """Runs `commands` as one pipeline, checks that none fails, and returns the replies. Each command is a list of
+    words, or a string that is split at spaces."""
     replies = pipeline(client, *[each.split() if isinstance(each, str) else each for each in commands])
     assert not [reply for reply in replies if isinstance(reply, RespError)], replies[:20]
     return replies
@@ -74,9 +82,9 @@ def ask(node, *commands):
 
 
 class Bookkeeper(Repeater):
-    """A client that writes each token as a key, a field and an element, and counts it, in one transaction. With
-    `contends` it then writes the key "last", which all Bookkeepers share. It continues after failures, and records the
-    acknowledged tokens."""
+    """A client that writes unique tokens. One transaction stores a token as a key, as a hash field and as a list
+    element, and increments a counter. With `contends`, the client then also sets the key "last", which all Bookkeepers
+    share. It continues after failures, and records the acknowledged tokens."""
 
     def __init__(self, node, prefix="", pause=0.005, contends=False):
         super().__init__(node.id, node.client, self.write, pause, reconnects=True)
@@ -130,7 +138,7 @@ def azimuth_losers(node, *options, check=True):
 
 
 def losers_of(node, *filters, check=True):
-    """Returns the lines of its file of losers, with their values decoded."""
+    """Returns the entries of the node's conflict log as dicts, with their values decoded from Base64."""
     lines = [json.loads(line) for line in azimuth_losers(node, "--json", *filters, check=check).stdout.splitlines()]
     return [{**line, "value": None if line["value"] is None else base64.b64decode(line["value"])} for line in lines]
 
@@ -148,8 +156,9 @@ def at_redis(node, *commands):
 
 
 def next_checkpoint(node):
-    """Returns the commands with which its azimuth would store a checkpoint now: as a library, if it has one, and as a
-    key."""
+    """Returns the commands with which the node's azimuth would now write a checkpoint (its replication position, stored
+    in the data). They always set the checkpoint key. They also replace the checkpoint's function library if Redis has
+    one."""
     with node.redis.connect() as client:
         said = client.pipeline(["FUNCTION", "LIST"], ["SELECT", 15], ["GET", "azimuth:checkpoint"])
     head, replid = re.findall(r"(azimuth_\d+_\d+)_\d+_([0-9a-f]{40})", str(said))[0]

@@ -1,7 +1,8 @@
-"""A new cluster copies from a Redis on another machine, forwards its clients there, and takes over.
+"""Tests migration from an existing Redis on another machine (the source). A new cluster replicates from the source and
+forwards clients to it, until `azimuth takeover` makes a member the primary.
 
-No client sees an error, and nothing that was acknowledged is lost. What stands in the way is named, and
-leaves the source and its clients as they were.
+No client may see an error, and no acknowledged write may be lost. If something prevents the takeover, the command must
+name it, and leave the source and its clients undisturbed.
 """
 # load: 55 s, 30 % of a core
 # checks: dev
@@ -31,7 +32,8 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 
 class Moving(PlacedCluster):
-    """Members that are to copy from `source`, each on a machine of its own. Nothing runs until begin()."""
+    """A cluster that is configured to replicate from the Redis `source`. Each node and the source have their own
+    network namespace. The nodes start only when begin() is called."""
 
     def __init__(self, stage: Stage, *source_options: str, members: int = 3, sidecars: int = 0, identity: Any = None,
                  **named: Any) -> None:
@@ -178,7 +180,8 @@ def what_stands_in_the_way_is_named_and_clients_go_on(stage: Stage) -> None:
             c1.redis.thaw()
             cluster.wait_following()
 
-            for node in cluster.members()[1:]:  # the sidecar moves to another member if it has to
+            # Stop b1 and c1 in turn. If the sidecar is using the stopped member, it must switch to another one.
+            for node in cluster.members()[1:]:
                 node.end()
                 cluster.wait_refusal("no word from " + node.id)
                 writers.progress()
@@ -196,7 +199,8 @@ def what_stands_in_the_way_is_named_and_clients_go_on(stage: Stage) -> None:
         assert at(s1, "GET", "direct") == b"3"
         assert "already" in cluster.ask().stderr
 
-        # Neither a restart nor a lost disk leads back to the source.
+        # After the takeover, no member may replicate from the source again, even after a restart or the loss of its
+        # disk.
         copies = cluster.at_source("INFO", "stats").split(b"sync_full")[1].split(b"sync_partial_err")[0]
         c1.kill(redis=True)
         shutil.rmtree(c1.data_dir)
@@ -243,7 +247,8 @@ def a_source_with_tls_and_users_that_restarts_is_taken_over(stage: Stage) -> Non
         assert at(node, "MGET", "app:saved", "app:new", login=app) == [b"1", b"2"]
         assert at(node, "GET", "other", login=app).startswith("NOPERM")
 
-        # The user is the cluster's now, and comes back with a Redis that has forgotten it.
+        # The source's user must now be saved in the cluster's configuration, so that azimuth can recreate it after a
+        # restart of Redis.
         def keeps_user() -> bool:
             with open(f"{node.data_dir}/cluster.config", "rb") as file:
                 return b"~app:*" in file.read()
@@ -311,7 +316,8 @@ def a_member_that_restarts_before_the_fence_keeps_to_the_terms(stage: Stage) -> 
         cluster.begin()
         cluster.wait_following()
         cluster.take_over("--keep-source")
-        # The moment between the vote and the fence is too short to hit, so its file is put back.
+        # Simulate a node that stopped after committing to the takeover, but before making the source refuse writes.
+        # That moment is too short to hit, so the test writes the state file as it would be then.
         for terms, words in (("committed keep-source", "still takes writes"), ("committed", "refuses writes now")):
             node.end()
             pathlib.Path(node.data_dir, "source").write_text(f"{cluster.source.endpoint} 1 {terms}")
@@ -337,7 +343,9 @@ def a_member_without_a_copy_does_not_hold_up_the_takeover_of_a_lost_source(stage
                 client.pipeline(["REPLICAOF", "NO", "ONE"], ["CONFIG", "SET", "min-replicas-to-write", "0"],
                                 ["FLUSHALL"])
                 assert client.cmd("DBSIZE") == 0
-        shutil.rmtree(cluster.nodes[0].data_dir)  # the other member still knows that it has copied
+        # Both members have now lost their copy of the data. The first also loses azimuth's state, while the second
+        # still remembers that it has replicated from the source.
+        shutil.rmtree(cluster.nodes[0].data_dir)
         for node in cluster.nodes[:2]:
             node.start()
         cluster.take_over("--without-source")
@@ -353,7 +361,8 @@ def a_later_primary_records_the_users_of_a_lost_source(stage: Stage) -> None:
         cluster.wait_following()
         cluster.source.kill()
         cluster.wait_refusal("--without-source")
-        # While the record cannot be written, no primary can finish its duty.
+        # Put a directory in place of each cluster.config, so that the first primary cannot save the source's users. A
+        # later primary must then do it.
         records = [pathlib.Path(node.data_dir, "cluster.config") for node in cluster.nodes]
         for record in records:
             record.unlink(missing_ok=True)
@@ -363,7 +372,7 @@ def a_later_primary_records_the_users_of_a_lost_source(stage: Stage) -> None:
             node.end()
         for node, record in zip(cluster.nodes, records):
             record.rmdir()
-            assert at_redis(node, "ACL", "DELUSER", "app") == 1  # as a restart of Redis does
+            assert at_redis(node, "ACL", "DELUSER", "app") == 1  # Make Redis forget the user, as a restart would.
             node.more_text = ""
         cluster.begin()
         wait_until(lambda: all(at_redis(node, "AUTH", "app", "app-secret") == "OK" for node in cluster.nodes), 30,
@@ -381,7 +390,7 @@ def a_member_that_restarts_after_its_source_is_lost_keeps_the_users(stage: Stage
         cluster.wait_following()
         cluster.source.kill()
         node.end()
-        assert at_redis(node, "ACL", "DELUSER", "app") == 1  # as a restart of Redis does
+        assert at_redis(node, "ACL", "DELUSER", "app") == 1  # Make Redis forget the user, as a restart would.
         node.start()
         cluster.take_over("--without-source")
         wait_until(lambda: has_user(node, "app") and not owes_users(node), 20, "the user is recorded")
@@ -411,7 +420,7 @@ def a_user_that_is_deleted_while_a_member_is_down_stays_deleted(stage: Stage) ->
 
         delete_while_absent("second")
         cluster.source.kill()
-        assert at_redis(absent, "ACL", "DELUSER", "second") == 1  # as a restart of Redis does
+        assert at_redis(absent, "ACL", "DELUSER", "second") == 1  # Make Redis forget the user, as a restart would.
         absent.start()
         cluster.take_over("--without-source")
         wait_until(lambda: not owes_users(absent), 20, "the member has dropped its stale list")
@@ -471,7 +480,8 @@ def init_from_a_source_leads_to_a_cluster_that_others_join(stage: Stage) -> None
         assert "b is a member" in b.run("azimuth", "join", token)
         assert b.ask("GET", "k", password="old-secret") == b"vw"
 
-        # The source has lost its fence, and the first node its disk, with nobody to tell it of the cluster.
+        # The source accepts writes again, and a loses its disk while b is down, so nothing tells a that the takeover
+        # has happened. Even so, a must wait for its cluster instead of replicating from the source.
         assert old.ask("CONFIG", "SET", "min-replicas-to-write", "0", port=6379, password="old-secret") == "OK"
         b.power_off()
         restart(a, lose_data=True)

@@ -1,4 +1,4 @@
-"""The module of tally_module.c."""
+"""Compiles tally_module.c, a small Redis module for tests."""
 import os
 import pathlib
 import subprocess

@@ -16,7 +16,7 @@ static void* look_up(const char* name) {
 }
 #define API(result, name) ((result(*)(void*, ...))look_up("RedisModule_" #name))
 
-// The number is kept in the value's pointer.
+// A key's counter is stored in the value pointer itself, so there is no memory to allocate or free.
 static void* load(void* file) { return API(void*, LoadUnsigned)(file); }
 static void save(void* file, void* value) { API(void, SaveUnsigned)(file, value); }
 static void forget(void* value) {}

@@ -1,9 +1,12 @@
-"""Judges the merge of applications.py's histories by properties (I3, I10, I11), and shares nothing with azimuth.
+"""Checks the merged data of the applications in applications.py against a list of properties (I3, I10 and I11 in
+session/invariants.md). It shares no code with azimuth.
 
-The file of losers says which writes were given up. The result must be the winner's data with all the others applied.
+The conflict log says which of the loser's writes the merge has discarded. The result must equal the winner's data with
+all of the loser's other writes applied.
 
-The loser is the side of a split whose writes are merged into the winner's data, and the fork is the last state that
-both share. A write is "filed" if it is in the file of losers (the conflict log). A unit is a transaction or a script.
+The loser is the side of a split whose writes are merged, and the winner is the side that they are merged into. The fork
+is the last state that both share. A write is "filed" if it goes to the conflict log instead of being merged. A unit is
+a transaction or a script.
 """
 import collections
 import dataclasses
@@ -18,7 +21,7 @@ REMOVALS = ("take", "edit", "trim")
 
 
 class Line(NamedTuple):
-    """A value of the loser's that can be restored from the file."""
+    """An entry of the conflict log from which one of the loser's values can be restored."""
     cell: Cell
     value: int
     increment: int
@@ -27,7 +30,7 @@ class Line(NamedTuple):
 
 @dataclasses.dataclass
 class Case:
-    """All that is known of one history."""
+    """One application's writes, its data in each of the four snapshots, and its entries in the conflict log."""
     application: Application
     fork: Data
     loser: Data
@@ -58,8 +61,8 @@ class Case:
                 if effect.how in ("put", "push") and effect.value and self.loser[cell]}
 
     def filings(self, act: Act) -> list[set[int | None]]:
-        """For each value of `act` that the loser still has, returns the units under which the file of losers lists
-        it."""
+        """Returns one set for each value that `act` wrote and that the loser still had at the end. The set holds the
+        unit numbers of the conflict log's entries for that value, and is empty if the log does not have the value."""
         return [{line.unit for line in self.lines if line[:2] == (cell, self.loser[cell])}
                 for cell, author in self.authors.items() if author is act]
 
@@ -73,7 +76,8 @@ def covers(effect: Effect, cell: Cell) -> bool:
 
 
 def collide(ours: Effect, theirs: Effect) -> bool:
-    """Returns both wrote the same key, field or member, and not only by increments."""
+    """Returns whether the two writes conflict: both change the same key, field or member, and at least one sets or
+    deletes it. Expiries and TTL changes never count."""
     hows = {ours.how, theirs.how}
     return covers(ours, (theirs.key, theirs.part)) and "put" in hows and not hows & {"ttl", "expire"}
 
@@ -87,8 +91,9 @@ def meet(ours: Effect, theirs: Effect) -> bool:
 
 
 def may_overwrite(act: Act, rivals: list[tuple[Act, Effect]]) -> bool:
-    """Returns whether `act` may overwrite the winner's writes `rivals`. It must be a single write that is later than
-    all of them. A value written by a unit is protected until a single write replaces it."""
+    """Returns whether the loser's `act` may overwrite the winner's writes `rivals`. For that, `act` must be later than
+    all of them, and must not be a unit (a transaction or script). Also, no unit of the winner may have written the
+    value, unless a single write has replaced the value since."""
     protected = False
     for rival, effect in rivals:
         protected = rival.is_unit or (protected and effect.how != "put")
@@ -177,7 +182,8 @@ def sides_that_do_not_meet_are_merged_completely(case: Case) -> Iterator[object]
 
 
 def finished_work_stays_finished(case: Case) -> Iterator[object]:
-    """Only work from before the fork may be undone, and only together with a unit."""
+    """Yields the items that the loser had removed, such as finished jobs, but that are wrongly back after the merge. An
+    item from before the split may come back, but only if a transaction or script went to the conflict log."""
     no_unit_is_filed = all(line.unit is None for line in case.lines)
     for cell in case.cells:
         if case.result[cell] and not case.loser[cell] and not case.hows(cell) & {"add", "trim"}:
@@ -208,7 +214,8 @@ def _pushes_return(case: Case) -> Case:
     return dataclasses.replace(case, result=Data({**pushed, **case.result}))
 
 
-# Each property, and the mistakes that it must find.
+# Maps each property to functions that corrupt a correct result on purpose. check_units() verifies that the property
+# detects each of these corruptions.
 MISTAKES: dict[Callable[[Case], Iterator[object]], dict[str, Callable[[Case], Case]]] = {
     invariants_hold: {
         "keys are merged one by one":

@@ -1,8 +1,9 @@
-"""Real power cuts: all members lose what their file systems had not synced, under `quorum` writes.
+"""Tests realistic power cuts under `quorum` writes: all members lose the data that their file systems had not synced.
 
-The cut comes under steady load, or during a failover, a switchover, a rewrite, a full copy or a rolling restart. The
-cluster returns without a person, and with every acknowledged write that a disk holds, but for that disk's last moment.
-With `appendfsync always` it has every acknowledged write, even if one disk is lost.
+The power is cut under steady load, or during a failover, a switchover, an AOF rewrite, a full resync or a rolling
+restart. The cluster must recover without an operator. It must have every acknowledged write that is on any disk, except
+possibly the very last writes on that disk. With `appendfsync always` it must have all acknowledged writes, even if one
+disk is lost.
 """
 # load: 50 s, 15 % of a core
 # checks: release
@@ -28,9 +29,10 @@ from load import Loops, Repeater
 from resp import Client
 
 ALWAYS = ("--appendfsync", "always")
-SLOW_SAVES = ("--rdb-key-save-delay", "1000")  # microseconds for each key
+SLOW_SAVES = ("--rdb-key-save-delay", "1000")  # These options make a snapshot take 1 ms for each key.
 BALLAST_KEYS = 700
-# A Redis that outlived a killed test would keep its loop device.
+# This command prefix makes Redis die together with its azimuth. Otherwise Redis could outlive a killed test and keep
+# the loop device in use.
 ENDS_WITH_ITS_NODE = ["setpriv", "--pdeathsig", "KILL"]
 
 
@@ -39,15 +41,18 @@ def rounds_option(parser: argparse.ArgumentParser) -> None:
 
 
 class Rack:
-    """Members with a disk each, and the writes that they have acknowledged."""
+    """A cluster whose members each have a LoopDisk, and a record of the writes that the cluster has acknowledged."""
 
     def __init__(self, stage: Stage, cluster: Cluster, disks: dict[ClusterNode, LoopDisk]) -> None:
         self.random, self.cluster, self.disks = stage.random, cluster, disks
         self.serials = itertools.count()
-        self.acknowledged: dict[bytes, tuple[float, float]] = {}  # by key: when sent, and when answered
+        # Maps each key to the times at which its write was sent and acknowledged, on the clock of time.monotonic().
+        self.acknowledged: dict[bytes, tuple[float, float]] = {}
 
     def write(self, client: Client) -> bool:
-        """Writes in a transaction, so that a cut may leave half of one in a file. The value ends in zero bytes."""
+        """Writes a new key, and returns whether the write was acknowledged. It uses a transaction, so that a power cut
+        may leave half a transaction in the AOF. The value consists of zero bytes, which resemble a damaged end of the
+        file."""
         key, sent = b"key:%d" % next(self.serials), time.monotonic()
         replies = client.pipeline(["MULTI"], ["SET", key, bytes(100)], ["INCR", "count"], ["EXEC"])
         if isinstance(replies[-1], list):
@@ -66,7 +71,8 @@ class Rack:
             self.disks[node].recover()
 
     def come_back(self) -> set[bytes]:
-        """Returns the acknowledged keys that the cluster has then."""
+        """Restarts the stopped members in random order, and waits until the cluster is healthy. Returns the
+        acknowledged keys that it still has."""
         boot([node for node in self.random.sample(self.cluster.nodes, 3) if not node.runs()])
         with self.cluster.wait_whole(60).redis.connect() as client:
             keys, count = client.pipeline(["MULTI"], ["KEYS", "key:*"], ["GET", "count"], ["EXEC"])[-1]
@@ -89,7 +95,7 @@ def new_rack(stage: Stage, options: Sequence[str]) -> Iterator[Rack]:
 
 
 def on_disk(stage: Stage, node: ClusterNode) -> set[bytes]:
-    """Returns the keys that a plain server loads from a copy of its files."""
+    """Returns the keys that a plain redis-server loads from a copy of the node's files."""
     plain = RedisServer(start=False)
     shutil.copytree(node.redis.dir, plain.dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("redis.*"))
     if subprocess.run([stage.binary, "trim-aof", plain.dir], capture_output=True).returncode == 0:
@@ -166,8 +172,12 @@ def after_a_cut(stage: Stage, moment: Moment, *options: str) -> Iterator[Rack]:
 
 @only_azimuth
 def the_cluster_returns_with_all_that_a_disk_holds(stage: Stage) -> None:
-    """A file may end between a write and the position that covers it. That position precedes the write's reply, so a
-    disk has it if it has a write that was sent after the reply."""
+    """The election compares the disks by the replication positions that azimuth writes into the data. A file may end
+    after a write W but before the position that covers W, and then W may be lost.
+
+    Azimuth writes that position before it acknowledges W. So the test requires W only if the same disk also has a write
+    that was sent after W was acknowledged.
+    """
     for moment in moments(stage):
         with after_a_cut(stage, moment) as rack:
             times, due = rack.acknowledged, set()
@@ -201,8 +211,8 @@ def with_always_the_files_of_one_redis_may_be_lost_too(stage: Stage) -> None:
 
 @only_azimuth
 def with_always_one_whole_disk_may_be_lost_too(stage: Stage) -> None:
-    """The voter with the lost disk has forgotten its votes, so the others may wait for it. Following their advice must
-    then lose no write."""
+    """The voter that lost its disk has forgotten its votes, so the other two may refuse to elect a primary by
+    themselves. The test then forces the election that their status recommends, which must lose no write."""
     for moment in moments(stage):
         with after_a_cut(stage, moment, *ALWAYS) as rack:
             emptied, *others = stage.random.sample(rack.cluster.nodes, 3)

@@ -54,7 +54,8 @@ def replicas_first_and_the_primary_last(stage: Stage) -> None:
                 upgrade(stage, node)
                 wait_until(lambda each=node: keys_at(each) == 1, 20, "a copy of the older one's")
                 cluster.wait_whole()
-        # The switchover warns of the problem in advance. A replica that needs no full resync keeps replicating.
+        # The switchover logs a warning that the old primary's Redis cannot load a full resync from the newer version.
+        # That Redis still works as a replica as long as it needs no full resync.
         cluster.switch_over(old)
         assert "cannot load a full copy" in wait_until(lambda: old.events("hand_over"), what="logged")[-1]
         new = cluster.wait_primary(but=old)
@@ -78,7 +79,8 @@ def replicas_first_and_the_primary_last(stage: Stage) -> None:
 
 @only_azimuth
 def the_manuals_upgrade_fails_no_write_of_quorum_writers(stage: Stage) -> None:
-    """operations.md, "Upgrade Redis". The writers use a client node, since a member's stop disconnects them."""
+    """Follows the steps under "Upgrade Redis" in operations.md. The writers connect to a sidecar, because stopping a
+    member disconnects that member's clients."""
     with Cluster(stage, sidecars=1, redis=("--save", "3600", "1")) as cluster:
         old = wait_seen_whole(cluster)
         with Writers(stage, [cluster.by_id("s1")], durabilities=("quorum",)) as writers:

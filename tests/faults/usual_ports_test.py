@@ -1,4 +1,5 @@
-"""`azimuth run --redis ADDRESS` alone, in a network of its own where the usual ports are free."""
+"""Tests `azimuth run --redis ADDRESS` without a settings file. Each test has its own network namespace, so that the
+default ports are free."""
 # load: 3 s, 40 % of a core
 import contextlib
 import os
@@ -24,7 +25,7 @@ def own_network(*options: str) -> Iterator[RedisServer]:
 
 @contextlib.contextmanager
 def running(stage: Stage, port: int, *options: str) -> Iterator[str]:
-    """A node that serves on 127.0.0.1:`port`; yields the name of its log."""
+    """Runs `azimuth run` with `options`, and checks that it listens on 127.0.0.1:`port`. Yields the path of its log."""
     with tempfile.NamedTemporaryFile(dir=directory()) as log:
         process = spawn([stage.binary, "run", *options], log, stdout=subprocess.PIPE)
         try:

@@ -9,15 +9,19 @@ from harness import only_azimuth, wait_until
 from load import DISCONNECTED, reply_or_disconnect
 from netns import Place, PlacedCluster, PlacedRedis
 
-HOLD = 1000  # the tests wait it out, and BUSY must outlast it
-# Takes about 4.5 s, below the 5 s after which Redis answers BUSY. From Redis 7.2 on, TIME stands still during a
-# script. So its clock is the time that Redis has spent in INFO, which is nearly all that the script does.
+# The hold timeout, in milliseconds. It is short because the tests wait for it to expire, and because the script BUSY
+# must run for longer than it.
+HOLD = 1000
+# This script keeps Redis busy for about 4.5 s, just below the 5 s after which Redis starts to answer BUSY. It cannot
+# use TIME, which stands still during a script since Redis 7.2. Instead it calls INFO in a loop, and uses the total time
+# spent in INFO, from commandstats, as its clock.
 BUSY = """local function now()
         for _ = 1, 20 do redis.call('INFO', 'everything') end
         return redis.call('INFO', 'commandstats'):match('cmdstat_info:calls=%d+,usec=(%d+)') / 1e6
     end
     local over = now() + 4.2 while now() < over do end return 1"""
-# A read that is kept and sent again, writes whose fate nobody knows, a script.
+# These requests cover the cases that azimuth treats differently after a lost connection: a read, which it can resend,
+# writes, whose outcome is unknown, and a script.
 REQUESTS = (["GET", "k"], ["SET", "k", "v"], ["INCR", "n"], ["EVAL", "return 1", "0"])
 
 
@@ -36,7 +40,8 @@ def is_busy(redis):
 
 
 def admitted(cluster, node, count):
-    """Returns clients that `node` has served. Its first link to the primary may take longer than HOLD."""
+    """Returns `count` clients of `node` that have each had a reply to PING. It retries after a disconnect, because the
+    node's first connection to the primary may take longer than the hold timeout."""
     cluster.write(node, "linked", "1")
 
     def served():
@@ -62,8 +67,8 @@ def apart(*options):
 
 @only_azimuth
 def a_busy_redis_is_waited_for_and_a_vanished_machine_is_not(stage):
-    """First Redis stays busy, with its socket buffers full, for longer than azimuth would wait for a vanished
-    machine."""
+    """First Redis stays busy, with full socket buffers, for longer than azimuth would wait for a vanished machine. No
+    client may be disconnected by that. Then the machine really vanishes, and all clients must be disconnected."""
     with apart() as redis:
         azimuth = stage.azimuth(redis, settings=[f"cluster.hold_timeout_ms={HOLD}"])
         blocked, busy, *others = clients = [azimuth.connect(timeout=20) for _ in range(6)]
@@ -92,7 +97,8 @@ def a_busy_redis_is_waited_for_and_a_vanished_machine_is_not(stage):
 
 @only_azimuth
 def a_machine_is_not_gone_for_one_connection_that_is_cut(stage):
-    """The test cuts azimuth's monitoring connection to Redis, which it recognizes by its commands."""
+    """The test drops the packets of only one connection: the one on which azimuth monitors Redis. It finds that
+    connection by its INFO commands in the output of MONITOR."""
     with apart() as redis:
         azimuth = stage.azimuth(redis, settings=[f"cluster.hold_timeout_ms={HOLD}"])
         with azimuth.connect() as blocked, azimuth.connect() as client, redis.connect() as admin:

@@ -1,7 +1,9 @@
-"""Slow, mixed traffic of several users for a long run. Each client checks that a reply is the one to its own request.
+"""Clients that send slow, mixed traffic as several users, for the soak test. Each client checks that every reply
+belongs to its own request.
 
-A wrong reply fails the test. What only a fault excuses, such as a disconnect or a late message, is counted in
-`upsets`, and the test judges whether there was a fault.
+A wrong reply fails the test at once. An "upset" is a disruption that is acceptable only during a fault, such as a
+disconnect or a late message. The clients count these in `upsets`, and the test checks that there was a fault at the
+time.
 """
 import collections
 import itertools
@@ -54,7 +56,8 @@ def excused(reply: Any) -> Any:
 
 
 def expect(client: Client, *pairs: tuple[Sequence[Any], Any]) -> None:
-    """Sends the commands as one pipeline. Of an error, only the first word is compared."""
+    """Takes pairs of a command and its expected reply, sends the commands as one pipeline, and checks the replies. For
+    an error reply, only the first word is compared."""
     client.send_raw(b"".join(encode(command) for command, _ in pairs))
     for command, wanted in pairs:
         got = excused(client.reply())
@@ -62,7 +65,8 @@ def expect(client: Client, *pairs: tuple[Sequence[Any], Any]) -> None:
 
 
 class Entrance:
-    """Stands for a node in load generators, and logs their clients in. The right password is never refused."""
+    """A stand-in for a node that can be passed to load generators. Its client() returns a connection that is logged in
+    as `user`, and fails the test if the correct password is refused."""
 
     def __init__(self, name: str, port: int, user: str) -> None:
         self.name, self.port, self.user = name, port, user
@@ -79,10 +83,11 @@ class Entrance:
 
 
 class Visitor(Loop):
-    """One connection at one node, which is made again after each upset. A subclass plays one habit."""
+    """The base class of the clients. It keeps one connection to one node, and reconnects after a failure. Each subclass
+    implements one usage pattern in play()."""
 
     pause_seconds = 0.3
-    resp = 0  # The RESP version. 0 allows either.
+    resp = 0  # The RESP version. With 0, each connection picks 2 or 3 at random.
     uses_tls = False
     client: Any
 
@@ -111,7 +116,7 @@ class Visitor(Loop):
         return Entrance(self.node.name, port, self.user).client(resp=self.resp or self.rng.choice((2, 3)))
 
     def elsewhere(self) -> Client:
-        """A short connection at any node."""
+        """Returns a new connection to a random node, for brief use."""
         node = self.rng.choice(self.nodes)
         return Entrance(node.name, node.tls_port if self.rng.random() < 0.1 else node.listen_port, self.user).client()
 
@@ -150,7 +155,8 @@ class Scripter(Visitor):
 
 
 class Watcher(Visitor):
-    """Nobody else writes its key, so only a move of the primary can abort its transaction."""
+    """Runs transactions with WATCH. No other client writes the watched key, so only a change of primary can abort
+    them."""
 
     def play(self, token: bytes) -> None:
         expect(self.client, (["WATCH", self.key], "OK"))
@@ -172,8 +178,8 @@ class Popper(Visitor):
 
 
 class Subscriber(Visitor):
-    """A subscriber with AZIMUTH ERRORS off, which must miss no message while it stays connected. A turn in which its
-    message does not arrive is no progress."""
+    """A subscriber that must miss no message while it stays connected (it leaves AZIMUTH ERRORS off). Each turn
+    publishes one message from another connection, and counts as progress only if that message arrives."""
 
     def begin(self) -> None:
         verb = self.rng.choice((b"subscribe", b"psubscribe"))
@@ -187,7 +193,9 @@ class Subscriber(Visitor):
         with self.elsewhere() as publisher:
             held(isinstance(excused(reply := publisher.cmd("PUBLISH", self.key, token)), int), f"PUBLISH gave {reply}")
         self.awaited.add(int(token.rpartition(b":")[2]))
-        until = time.monotonic() + 5  # a pattern also brings the messages of others, so there may be no silence
+        # Use a fixed deadline instead of waiting for silence. A pattern subscription also gets other clients' messages,
+        # so the connection may never fall silent.
+        until = time.monotonic() + 5
         while (left := until - time.monotonic()) > 0 and not self.client.silent(left):
             *_, channel, text = excused(self.client.read())
             held(channel.startswith(self.user.encode()) and text.startswith(channel), f"{text!r} on {channel!r}")
@@ -255,12 +263,14 @@ class Vanisher(Visitor):
         with self.elsewhere() as client:
             client.send_raw(self.rng.choice(unfinished))
             self.over.wait(self.rng.choice((0, 0.002, 0.05)))
-            if isinstance(client.sock, socket.socket) and self.rng.random() < 0.5:  # a reset instead of a close
+            # Half of the time, end the connection with a TCP reset instead of an orderly close.
+            if isinstance(client.sock, socket.socket) and self.rng.random() < 0.5:
                 client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 class Visitors(Loops):
-    """Beside `name` and `listen_port`, each of the nodes has a `tls_port` and a `rest_port`."""
+    """Runs all kinds of Visitor, spread over `nodes`. Each node must have the attributes `name`, `listen_port`,
+    `tls_port` and `rest_port`."""
 
     def __init__(self, nodes: Sequence[Any], rng: random.Random) -> None:
         places = {Pipeliner: nodes, Subscriber: nodes, TlsPipeliner: nodes[::3], SlowReader: nodes[-2:],

@@ -1,5 +1,6 @@
-"""Windows on a long line: they grow for replication, commands and replies, and shrink when idle. On a thin line, a
-small command passes replication and another client's large value."""
+"""Tests flow control between nodes. On a link with high latency, the windows for replication, commands and replies must
+grow under load and shrink when idle. On a link with low bandwidth, a small command must overtake replication traffic
+and another client's large value."""
 # load: 30 s, 20 % of a core
 import os
 from concurrent.futures import ThreadPoolExecutor
@@ -42,7 +43,9 @@ def windows_grow_on_a_long_line_and_shrink_when_idle(stage: Stage) -> None:
 
 
 def passes(cluster: Regions, client: Client, source: str, target: str) -> bool:
-    """Returns whether the line was in use during one INCR, but carried less than a link's buffers hold."""
+    """Returns whether an INCR overtakes a large transfer from `source` to `target`, judging by the bytes delivered
+    while the INCR waits. More than 8 KiB shows that the transfer was running. Less than 256 KiB shows that the INCR did
+    not wait behind full buffers."""
     before = cluster.carried(source, target)
     assert isinstance(client.cmd("INCR", "n"), int)
     return 8 << 10 < cluster.carried(source, target) - before < 256 << 10
