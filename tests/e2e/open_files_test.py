@@ -75,7 +75,7 @@ def a_full_node_goes_on_before_one_redis(stage: Stage) -> None:
 
 @only_azimuth
 def a_full_node_goes_on_following(stage: Stage) -> None:
-    servers = group(stage, 1)
+    servers = group(stage, 2)
     node = Follower(stage, servers, near=servers[1:])
     node.wait_primary(servers[0])
     goes_on_when_full(node, node.client, node.get)
