@@ -1,12 +1,17 @@
 #!/bin/sh
-# The entry point of the image azimuth-redis, and its `redis-server` and `valkey-server`. It does what the stock images'
-# entry points do, and then starts the server through `azimuth wrap`. Any other command is run as it is.
-# As the image's `azimuth`, it leads the tools and the health check to this container's node.
+# The image azimuth-redis runs this script under several names.
+#
+# As the entry point, `redis-server` or `valkey-server`, the script does what the stock images' entry points do, and
+# then starts the server through `azimuth wrap`. The entry point runs any other command unchanged.
+#
+# As `azimuth`, the script runs the real binary with this container's socket paths, so that the command-line tools and
+# the health check reach the node in this container.
 set -eu
 
 azimuth=/usr/local/bin/azimuth
 sockets=/dev/shm
-own_sockets=/var/tmp/azimuth # exists only where /dev/shm is missing or another container's
+# This is the fallback folder for sockets. It is created only if /dev/shm is missing or in use by another container.
+own_sockets=/var/tmp/azimuth
 secrets=/run/azimuth
 given_key=/run/secrets/cluster.key
 settings=${AZIMUTH_CONFIG:-/etc/azimuth/azimuth.toml}
@@ -48,8 +53,8 @@ case ${1:-} in -v | --version | -h | --help | --test-memory | --check-system) ex
 user=$(id -un valkey 2>/dev/null || echo redis)
 umask 077
 
-# store NAME HOW: writes its input to a secret in one step, since the nodes of a cluster share the folder and start at
-# once. HOW is `mv` to replace the secret, or `ln` to let the first writer win.
+# store NAME HOW: writes standard input to the secret file NAME. The write is atomic, because the nodes of a cluster
+# share the folder and start at the same time. HOW is `mv` to replace an existing secret, or `ln` to keep it.
 store() {
   draft=$(mktemp "$secrets/.$1.XXXXXX")
   cat >"$draft"
@@ -69,7 +74,8 @@ prepare_secrets() {
   fi
   [ -w $secrets ] || return 0
   [ -e $secrets/cluster.key ] || $azimuth keygen | store cluster.key ln
-  # The password is remembered, so that an `up` from a shell without the variable does not open the cluster.
+  # The password is saved in a file. Otherwise a later `docker compose up`, from a shell in which AZIMUTH_PASSWORD is
+  # not set, would leave the cluster without a password.
   [ -z "${AZIMUTH_PASSWORD+set}" ] || printf '%s' "$AZIMUTH_PASSWORD" | store password mv
 }
 
@@ -78,8 +84,8 @@ holds_other_files() {
     ! -name '*.log' ! -name appendonlydir ! -name lost+found)" ]
 }
 
-# Changes the owner of Redis's and azimuth's files only. /data may hold other files, and the working folder may belong
-# to another program.
+# Makes Redis's user the owner of Redis's and azimuth's files. Other files keep their owner on purpose, because /data
+# may hold unrelated files, and the working folder may belong to another program.
 take_over_files() {
   for folder in /data "$(pwd -P)"; do
     [ "$folder" = /data ] || ! holds_other_files "$folder" || continue
@@ -91,15 +97,18 @@ take_over_files() {
   done
 }
 
-# A stock server that is called by its name, as in `sh -c`, stays root, and the script before it may rely on that.
-# A node that has run as Redis's user before does not gain root by an upgrade.
+# Succeeds if the script should switch from root to Redis's user. Like the stock image, it switches when it runs as the
+# entry point. When a shell calls it, as in `sh -c '...; redis-server'`, it stays root, because the shell's earlier
+# commands may rely on that. The exception is a node whose state folder already belongs to Redis's user: that node ran
+# unprivileged before, and an upgrade of the image must not make it root.
 gives_up_root() {
   [ "$(id -u)" = 0 ] && [ -z "${SKIP_DROP_PRIVS:-}" ] || return 1
   [ "${0##*/}" = azimuth-entrypoint ] ||
     [ -n "$(find /data/azimuth /var/lib/azimuth -maxdepth 0 -user "$user" 2>/dev/null)" ]
 }
 
-# The lock lasts as long as the node. The containers of a pod share /dev/shm, and `--ipc none` has none.
+# Claims a folder for this node's sockets, with a lock that is held until the node exits. For /dev/shm this fails if
+# another container of the same pod holds the lock, or if the folder is missing, as with `docker run --ipc none`.
 lock_folder() { [ -w "$1" ] && exec 9<"$1" && flock -n 9; }
 choose_sockets() {
   if [ -d $own_sockets ] || ! lock_folder $sockets; then
@@ -124,7 +133,8 @@ if [ -z "${AZIMUTH_PREPARED:-}" ]; then
   fi
 fi
 
-# Redis 8 brings its modules as files. The stock entry point may have run before this one and named them.
+# Load the modules that Redis 8 ships as separate files. Skip those that are already among the arguments, because the
+# stock entry point may have run before this script and added them.
 for module in /usr/local/lib/redis/modules/*.so; do
   case " $* " in *" $module "*) continue ;; esac
   [ ! -s "$module" ] || [ ! -f "$module" ] || [ ! -x "$module" ] || set -- "$@" --loadmodule "$module"
@@ -142,7 +152,8 @@ case ${AZIMUTH_SET:-} in
   *redis.address*) ;;
   *) ! grep -q '^address = "unix:/dev/shm/redis.sock"' "$settings" || choose_sockets ;;
 esac
-# A Redis that saves nothing, or saves elsewhere, does not need /data. A member must not forget its votes.
+# A Redis that saves nothing, or saves elsewhere, works without a writable /data, so a standalone node then keeps its
+# state in the sockets' folder. A cluster member gets no such fallback, because its votes must survive a restart.
 if [ ! -w /data ] && grep -q '^data_dir = "/data/' "$settings" && ! grep -q '^\[cluster\]' "$settings"; then
   say "the user $(id -u) cannot write to /data, so changes of users and settings will not last"
   set -- --set node.data_dir=$sockets/azimuth "$@"

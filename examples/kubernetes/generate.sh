@@ -1,5 +1,6 @@
 #!/bin/sh
-# Prints the chart as plain manifests. Its arguments are Helm's, such as --set auth.existingSecret=orders-auth.
+# Prints the chart as plain manifests. Arguments, such as --set auth.existingSecret=orders-auth, are passed on to `helm
+# template`. To update the checked-in manifests, run:
 #   examples/kubernetes/generate.sh > examples/kubernetes/overlays/members/statefulset.yaml
 set -eu
 manifests=$(helm template orders "$(dirname "$0")/chart" --kube-version 1.31.0 --namespace default "$@")

@@ -1,4 +1,4 @@
-# What `cmake --install` installs beside the binary, and the Debian package that `cpack` makes of it all.
+# Lists the files that `cmake --install` installs besides the binary, and configures the Debian package for `cpack`.
 configure_file(generated_files.cmake.in generated_files.cmake @ONLY)
 install(CODE "set(azimuth_binary [[$<TARGET_FILE:azimuth>]])" COMPONENT azimuth)
 install(SCRIPT ${CMAKE_CURRENT_BINARY_DIR}/generated_files.cmake COMPONENT azimuth)
@@ -9,8 +9,9 @@ install(FILES azimuth.toml ../cluster.toml DESTINATION ${CMAKE_INSTALL_DOCDIR}/e
 if(AZIMUTH_LICENSES)  # These are the licences of the libraries in the static binary; see release.sh.
   install(DIRECTORY ${AZIMUTH_LICENSES} TYPE DOC COMPONENT azimuth)
 endif()
-# postinst copies these settings to /etc/azimuth, once. They are no conffile, since `init` and `join` replace them:
-# dpkg would ask at an upgrade, and could put the sample in the place of a member's settings.
+# postinst copies these sample settings to /etc/azimuth at the first install. The file is deliberately not a dpkg
+# conffile, because `azimuth init` and `azimuth join` rewrite it. With a conffile, dpkg would ask at an upgrade which
+# version to keep, and could overwrite a member's settings with the sample.
 install(FILES azimuth.toml DESTINATION ${CMAKE_INSTALL_DATADIR}/azimuth COMPONENT settings EXCLUDE_FROM_ALL)
 install(DIRECTORY DESTINATION /etc/azimuth COMPONENT settings EXCLUDE_FROM_ALL)
 
@@ -21,7 +22,8 @@ set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "proxy that makes stock Redis and Valkey h
 set(CPACK_PACKAGE_DESCRIPTION "Azimuth runs beside each redis-server, or beside an application. Its nodes
 elect a primary, fail over, and answer reads at a nearby replica.")
 set(CPACK_PACKAGE_DIRECTORY ${PROJECT_BINARY_DIR})
-set(CPACK_SET_DESTDIR ON)  # so that the unit names /usr/bin, not the staging folder
+# Install through DESTDIR, so that the systemd unit refers to /usr/bin and not to cpack's staging folder.
+set(CPACK_SET_DESTDIR ON)
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
 set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/folder_modes.cmake)
@@ -33,7 +35,8 @@ set(CPACK_DEBIAN_PACKAGE_SECTION database)
 if(NOT AZIMUTH_STATIC)
   set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 endif()
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, procps")  # useradd; /bin/kill for `systemctl reload`
+# passwd provides useradd for postinst. procps provides /bin/kill, which `systemctl reload` runs.
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, procps")
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "redis-server | valkey-server, bash-completion")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm)

@@ -1,5 +1,6 @@
 #!/bin/sh
-# From a bare Debian to build/release/azimuth_VERSION_ARCH.deb: installs what is missing, compiles and packs.
+# Builds build/release/azimuth_VERSION_ARCH.deb. It first installs any missing build tools, so it works on a bare
+# Debian.
 set -eu
 cd "$(dirname "$0")/../.."
 . tests/packages.sh

@@ -1,7 +1,7 @@
 #!/bin/sh
-# documents.sh DIR: writes the manual, the alert rules and the changelog to DIR, as they are installed.
-# A package has no source tree, so each link that would lead there is mended: a linked sample or picture is
-# added, and any other link becomes text that names its file in the source tree.
+# documents.sh DIR: writes the manual, the alert rules and the changelog to DIR, ready to be installed.
+# Links into the source tree would be broken in a package. The script therefore copies linked samples and pictures to
+# DIR too, and replaces every other such link by plain text that gives the file's path in the source tree.
 set -eu
 mkdir -p "${1:?usage: documents.sh DIR}/packaging"
 out=$(cd "$1" && pwd -P)
@@ -12,7 +12,8 @@ cp packaging/changelog.md "$out/packaging"
 for page in manual/*.md monitoring/*.md packaging/changelog.md; do
   folder=${page%/*}
   grep -o '](\.\./[^)#]*' "$page" | cut -c3- | sort -u | while read -r target; do
-    path=$(realpath -ms --relative-to=.. "$folder/$target")  # from the top of the source tree
+    # `path` is the link's target, relative to the root of the source tree.
+    path=$(realpath -ms --relative-to=.. "$folder/$target")
     link="\\[\\([^][]*\\)\\]($target\\(#[^)]*\\)\\{0,1\\})"
     case $path in
       examples/manual/* | examples/monitoring/* | examples/packaging/changelog.md) ;;

@@ -1,7 +1,7 @@
 #!/bin/bash
-# image.sh VERSION WORK: a step of release.sh. Prints an OCI image archive for both architectures, from what
-# release.sh has built in WORK. It behaves like the image of ../docker/Dockerfile, with BusyBox in place of Debian.
-# An image is tar files and JSON, so this needs no container engine and no root.
+# image.sh VERSION WORK: a step of release.sh. Writes an OCI image archive for amd64 and arm64 to standard output, using
+# the files that release.sh has built in WORK. The image behaves like that of ../docker/Dockerfile, but has BusyBox in
+# place of Debian. An image consists only of tar files and JSON, so the script needs no container engine and no root.
 set -euo pipefail
 shopt -s inherit_errexit
 version=$1 work=$2
@@ -16,7 +16,8 @@ mkdir -p "$layout/blobs/sha256"
 pack() { tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$@"; }
 digest() { sha256sum "$1" | cut -d ' ' -f 1; }
 
-# blob TYPE: stores its input in the layout, and prints the fields of a descriptor.
+# blob TYPE: stores standard input as a blob of the OCI image, and prints the JSON fields by which other parts of the
+# image refer to that blob.
 blob() {
   local file hash
   file=$(mktemp -p "$scratch")
@@ -26,7 +27,7 @@ blob() {
   echo "\"mediaType\": \"$media.$1\", \"digest\": \"sha256:$hash\", \"size\": $(stat -c %s "$file")"
 }
 
-# file_system ARCHITECTURE CPU: writes $scratch/ARCHITECTURE.tar.
+# file_system ARCHITECTURE CPU: packs the image's root file system into $scratch/ARCHITECTURE.tar.
 file_system() {
   local root=$scratch/$1 sysroot=$work/$1/sysroot installed=$work/$1/installed/usr/local
   mkdir -p "$root"/{bin,etc/azimuth,etc/ssl/certs,run,usr/local/bin,usr/local/share,var/lib}
@@ -35,7 +36,8 @@ file_system() {
 
   find "$sysroot" -path '*/bin/busybox' -type f -exec cp {} "$root/bin" \;
   "qemu-$2" "$root/bin/busybox" --list | grep -vx busybox | xargs -I {} ln -s busybox "$root/bin/{}"
-  # The Kubernetes samples copy their key with `install`, which Debian 12's BusyBox lacks.
+  # The Kubernetes samples copy the cluster key with `install`. Debian 12's BusyBox lacks that command, so add a minimal
+  # replacement where it is missing.
   [ -L "$root/bin/install" ] || install -m 0755 /dev/stdin "$root/bin/install" <<'SCRIPT'
 #!/bin/sh
 [ "$#$1" = 4-m ] || { echo "usage: install -m MODE FROM TO" >&2; exit 2; }

@@ -8,7 +8,8 @@ emulator=$*
 azimuth() { $emulator "$binary" "$@"; }
 version=$(azimuth --version)
 
-# Formats one --help text as a subsection. Descriptions start in column 31, on the next line after a long option.
+# Converts one --help text on standard input to a roff subsection. In the input, an option's description starts in
+# column 31. If the option is too long for that, its description starts on the next line.
 to_roff() {
   awk '
     NR == 1 { summary = $0 "."; next }

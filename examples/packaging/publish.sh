@@ -42,7 +42,7 @@ prefix=${2,,}
 prefix=${prefix%/}
 host=${prefix%%/*}
 
-# The tools would take a first part without a dot or a port for an account on Docker Hub, and push there.
+# The host must contain a dot or a port. Otherwise the tools would read it as an account on Docker Hub, and push there.
 [[ $host == *[.:]* && $prefix =~ ^[a-z0-9.-]+(:[0-9]+)?(/[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*)*$ ]] ||
   azimuth_die "PREFIX must be a registry's host and a path, such as registry.example/team"
 [ -f "$archive" ] || azimuth_die "$archive is missing; run release.sh of this checkout first"
@@ -50,7 +50,7 @@ for tool in skopeo buildah helm; do
   azimuth_has $tool || azimuth_die "$tool is not on the PATH"
 done
 
-# The login and buildah's images are kept in a private folder, so that neither stays on the machine.
+# The registry credentials and buildah's images go into a temporary folder, so that neither stays on the machine.
 scratch=$(mktemp -d)
 builder() { buildah --root "$scratch/storage" --runroot "$scratch/run" --storage-driver vfs "$@"; }
 clean_up() {
@@ -72,14 +72,15 @@ log_in() {
 load() {
   local folder=$scratch/download
   skopeo --override-arch "$2" copy --quiet --retry-times 3 "docker://$1" "dir:$folder"
-  # An image that has only one architecture is copied whichever was asked for.
+  # If the image exists for only one architecture, skopeo copies it even when another was requested, so check.
   [ "$(skopeo inspect --format '{{.Architecture}}' "dir:$folder")" = "$2" ] || azimuth_die "$1 has no image for $2"
   (cd "$scratch" && builder pull --quiet dir:download)
 }
 
 push_azimuth() { skopeo copy --quiet --retry-times 3 --all "oci-archive:$archive" "docker://$1"; }
 
-# The binary comes from the pushed image azimuth, so both images have the same one, even after a rerun from a new build.
+# Builds and pushes the image azimuth-redis. It takes the binary from the image azimuth in the registry, not from the
+# local archive. So both images have the same binary, even if the release was rebuilt between two runs of this script.
 push_azimuth_redis() {
   local arch azimuth_id server_id list=localhost/azimuth-redis
   for arch in "${architectures[@]}"; do
@@ -94,7 +95,8 @@ push_azimuth_redis() {
   builder manifest push --quiet --all --format v2s2 $list "docker://$1"
 }
 
-# The chart's template azimuth.ownImage makes the default image from the annotation and the appVersion.
+# Pushes the chart, with the registry in an annotation and the version as appVersion. From these two, the chart's
+# template azimuth.ownImage builds the name of the default image.
 push_chart() {
   cp -r "$checkout/examples/kubernetes/chart" "$scratch/chart"
   echo "annotations: {azimuth/registry: \"$prefix\"}" >>"$scratch/chart/Chart.yaml"
@@ -110,7 +112,8 @@ publish() {
     azimuth_say "$target exists, and is left as it is"
     return
   fi
-  # Some registries deny access to a name that does not exist yet. If access is really denied, the push fails too.
+  # "Denied" counts as "the tag is missing", because some registries answer so for a name that does not exist yet. This
+  # is safe: if access is really denied, the push fails too.
   [[ ${error,,} =~ (manifest|name)\ unknown|not\ found|denied|forbidden ]] ||
     azimuth_die "cannot tell whether $target exists: $error"
   azimuth_say "pushing $target"

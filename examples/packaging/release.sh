@@ -32,7 +32,8 @@ azimuth_install $AZIMUTH_RELEASE_PACKAGES
 
 version=$(sed -n 's/^project(azimuth VERSION \([^ ]*\).*/\1/p' CMakeLists.txt)
 work=$PWD/build/static
-made=$work/made # DIR gets nothing until everything is made
+# The finished files collect here and move to DIR at the very end, so that a failure leaves no partial release there.
+made=$work/made
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
 
@@ -42,12 +43,13 @@ archive() {
     --transform="s|^\.|$2|" -cf - . | gzip -9n >"$made/$2.tar.gz"
 }
 
-# release ARCHITECTURE CPU: the archive, the Debian package and the files of the image.
+# release ARCHITECTURE CPU: builds one architecture's tar archive and Debian package, and the files that image.sh needs.
 release() {
   local arch=$1 cpu=$2 folder=$work/$1
   azimuth_say "$arch: fetching the libraries"
   "$here/sysroot.sh" "$arch" "$cpu" "$folder"
-  # Unpacked files have their package's dates, so Ninja would not notice an updated library.
+  # Rebuild from scratch if the list of library versions in licenses/README has changed. Ninja would not notice an
+  # updated library by itself, because unpacked files keep the old timestamps from their package.
   cmp -s "$folder/licenses/README" "$folder/build/built-from" || rm -rf "$folder/build"
 
   azimuth_say "$arch: compiling (the linker's warnings about glibc's shared libraries do not apply)"

@@ -1,11 +1,13 @@
-# Toolchain file for a static binary. release.sh passes AZIMUTH_CPU (x86_64 or aarch64) and CMAKE_SYSROOT, a folder of
-# unpacked Debian packages. Both architectures are built alike, so the host's own libraries never get in.
+# This is the toolchain file for a static binary. release.sh passes AZIMUTH_CPU (x86_64 or aarch64) and CMAKE_SYSROOT, a
+# folder of unpacked Debian packages. Even the host's own architecture is built as a cross build, so that the libraries
+# installed on the host are never linked in.
 set(CMAKE_TRY_COMPILE_PLATFORM_VARIABLES AZIMUTH_CPU)
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR ${AZIMUTH_CPU})
 set(CMAKE_LIBRARY_ARCHITECTURE ${AZIMUTH_CPU}-linux-gnu)
 set(CMAKE_CXX_COMPILER ${AZIMUTH_CPU}-linux-gnu-g++)
-set(CMAKE_CROSSCOMPILING_EMULATOR qemu-${AZIMUTH_CPU})  # the manual page is made from --help
+# An emulator is needed because the install step runs the new binary with --help to generate the man page.
+set(CMAKE_CROSSCOMPILING_EMULATOR qemu-${AZIMUTH_CPU})
 set(AZIMUTH_STATIC ON)
 
 set(sysroot_libraries ${CMAKE_SYSROOT}/usr/lib/${CMAKE_LIBRARY_ARCHITECTURE})
@@ -19,6 +21,7 @@ set(ENV{PKG_CONFIG_PATH} "")
 
 cmake_path(SET repository NORMALIZE ${CMAKE_CURRENT_LIST_DIR}/../..)
 set(CMAKE_CXX_FLAGS_INIT "-DAZIMUTH_STATIC -ffile-prefix-map=\"${repository}\"=")
-# Without -B, a cross compiler prefers its own copy of glibc, which gets no security updates.
+# -B selects the sysroot's glibc. A cross compiler would otherwise use its own copy, which gets no security updates.
 set(CMAKE_EXE_LINKER_FLAGS_INIT "-static-pie -B\"${sysroot_libraries}\" -Wl,--gc-sections")
-set(CMAKE_CXX_STANDARD_LIBRARIES_INIT "-lz -lzstd")  # for libcrypto.a, from Debian 13 on
+# From Debian 13 on, libcrypto.a depends on zlib and zstd.
+set(CMAKE_CXX_STANDARD_LIBRARIES_INIT "-lz -lzstd")

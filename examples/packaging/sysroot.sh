@@ -14,7 +14,8 @@ mkdir -p "$apt/debs" "$apt/lists/partial" "$licenses"
 cp -r /usr/share/common-licenses "$licenses"
 cp examples/packaging/licenses.txt "$licenses/README"
 
-# apt gets folders of its own. It reads this machine's sources, and checks signatures as usual.
+# Give apt private cache and state folders, so that the machine's own stay unchanged. apt still uses this machine's
+# package sources, and checks signatures as usual.
 export APT_CONFIG=$apt/apt.conf
 cat >"$APT_CONFIG" <<TEXT
 APT::Architecture "$arch"; APT::Architectures { "$arch"; }; APT::Sandbox::User "";
@@ -22,7 +23,8 @@ Dir::Cache "$apt"; Dir::State::Lists "$apt/lists"; Dir::State::Status "/dev/null
 TEXT
 apt-get -qq update || azimuth_say "some package lists could not be updated; going on with what there is"
 
-# credit PACKAGE SOURCE=VERSION ROOT
+# credit PACKAGE SOURCE=VERSION ROOT: copies the package's copyright file from the tree ROOT to the licences folder, and
+# lists the source package in that folder's README.
 credit() {
   cp "$3/usr/share/doc/$1/copyright" "$licenses/${2%%=*}.txt"
   echo "    $2" >>"$licenses/README"
@@ -30,7 +32,8 @@ credit() {
 # shellcheck disable=SC2016  # dpkg's own variables
 names='${Package} ${source:Package}=${source:Version}\n'
 
-# unpack HEADING PACKAGE...
+# unpack HEADING PACKAGE...: downloads the packages, extracts them into the sysroot, and lists them under HEADING in the
+# README of the licences folder.
 unpack() {
   printf '\n%s\n\n' "$1" >>"$licenses/README"
   # shellcheck disable=SC2046  # a list of words
@@ -47,13 +50,14 @@ unpack() {
 # shellcheck disable=SC2086  # lists of words
 unpack "Compiled or linked into azimuth for $arch:" libc6-dev linux-libc-dev zlib1g-dev \
   $AZIMUTH_LINKED_PACKAGES $AZIMUTH_HEADER_PACKAGES
-# libstdc++ and libgcc come with the compiler.
+# libstdc++ and libgcc come with the installed compiler, so their licence is taken from this machine's package.
 owner=$(dpkg-query --search "$(realpath "$("$cpu-linux-gnu-g++" -print-file-name=libstdc++.a)")")
 read -r package source < <(dpkg-query --show --showformat "$names" "${owner%%: *}")
 credit "$package" "$source" ""
 unpack "Only in the image, beside azimuth:" busybox-static ca-certificates
 
-# CMake takes a static library where it finds no shared one. Debian 12 calls libuv's libuv_a.a.
+# Delete the shared libraries, so that CMake picks the static ones. Debian 12 names the static libuv libuv_a.a, so that
+# file needs a link with the usual name.
 libraries=$sysroot/usr/lib/$cpu-linux-gnu
 find "$libraries" -name '*.so' -delete
 [ -e "$libraries/libuv.a" ] || ln -s libuv_a.a "$libraries/libuv.a"
