@@ -1,7 +1,8 @@
-"""The box and the hosts in it: machines made of namespaces, on one bridge that leads nowhere else.
+"""Simulates machines ("hosts") with Linux namespaces, and connects them by a bridge with no route to the outside.
 
-The box is the router, and every host lies in its pid namespace, so all ends with the box's process 1. What is known of
-a host stands in its folder, which lets a second program use a running lab.
+The "box" is the outermost host, and the router for the others. All hosts run inside the box's pid namespace, so the
+kernel kills them when the box's process 1 exits. Each host's state, such as its pid, is kept in files in the host's
+folder, so that a second program can attach to a running lab.
 """
 import contextlib
 import http.client
@@ -32,14 +33,17 @@ from resp import Client  # noqa: E402
 from tls_socket import TlsSocket  # noqa: E402
 
 ROUTER = "10.99.0.1"
-START_SECONDS_MAX = 300  # for each step of a start, on a machine that has much else to do
+# This timeout applies to each step of a start-up. It is generous, because the machine may be heavily loaded.
+START_SECONDS_MAX = 300
 COMMAND_SECONDS_MAX = 600
 PARTS = ("engines", "base", "clients", "kubernetes", "compose", "redis", "valkey")
 NAMESPACES = ("--net", "--mount", "--pid", "--uts", "--ipc", "--cgroup")
 CLONE_NEWNET = 0x40000000
 TIMED_OUT = 124  # timeout(1)'s exit code
-GAVE_UP_WAITING = re.compile("timed out waiting|context deadline exceeded")  # kubectl's and helm's words
-# Mounts a tmpfs at $0 and stays while the box runs. Each host's mounts begin as a copy of this shell's.
+# kubectl and helm print these messages when their own timeouts expire.
+GAVE_UP_WAITING = re.compile("timed out waiting|context deadline exceeded")
+# This shell script mounts a tmpfs at $0, writes its own pid to $0.pid, and runs the box as its child. It stays alive
+# because power_on() copies each new host's mount namespace from it, which gives all hosts the same tmpfs.
 HOLD_MEMORY = 'mkdir "$0"; mount -t tmpfs -o size=4g tmpfs "$0"; echo $$ >"$0.pid"; "$@"; exit'
 
 Address = tuple[str, int]
@@ -54,13 +58,13 @@ def side_by_side(*jobs: Callable[[], object]) -> None:
 
 
 def joining(groups: list[Path]) -> list[str]:
-    """Returns the first words of a command that is to run in these cgroups."""
+    """Returns a prefix for a command line, which makes the command run in the cgroups `groups`."""
     moves = [f"echo $$ >{shlex.quote(str(group / 'cgroup.procs'))}" for group in groups]
     return ["sh", "-ec", "; ".join([*moves, 'exec "$@"']), "sh"]
 
 
 class HostClient(Client):
-    """The client of tests/e2e on a socket that is connected already."""
+    """The Redis client of tests/e2e, changed to take a socket that is already connected."""
 
     def __init__(self, sock: socket.socket | TlsSocket, address: Address, timeout: float) -> None:
         self.sock, self.address, self.timeout = sock, address, timeout
@@ -88,13 +92,14 @@ class Host:
         return int((self.folder / "pid").read_text())
 
     def command(self, *words: Word) -> list[str]:
-        """Returns the command line that runs `words` on this host, for subprocess; it needs `box.environment`."""
+        """Returns a command line that runs `words` on this host. Pass it to subprocess with env=box.environment."""
         return [*joining([group / cgroups.DAEMONS for group in self.groups]), "nsenter", f"--target={self.pid}",
                 *NAMESPACES, "env", f"--chdir={os.getcwd()}", *map(str, words)]
 
     def attempt(self, *words: Word, input: str | None = None, env: Mapping[str, Word] | None = None,
                 timeout: float = COMMAND_SECONDS_MAX) -> subprocess.CompletedProcess[str]:
-        """Runs a command, whatever its exit code. Raises Late after `timeout` seconds."""
+        """Runs a command and returns its result, even if the command fails. After `timeout` seconds it raises Late, the
+        harness's exception for a missed deadline."""
         settings = [f"{name}={value}" for name, value in (env or {}).items()]
         done = subprocess.run(self.command(*settings, "timeout", "--kill-after=5", str(timeout), *words),
                               input=input or "", capture_output=True, text=True, errors="replace",
@@ -105,8 +110,8 @@ class Host:
 
     def run(self, *words: Word, input: str | None = None, check: bool = True, env: Mapping[str, Word] | None = None,
             timeout: float = COMMAND_SECONDS_MAX) -> str:
-        """Returns the standard output of a command. Without `check` it may fail, and its standard error is then
-        appended."""
+        """Runs a command and returns its standard output. A failing command raises an exception, unless `check` is
+        false. In that case its standard error is appended to the returned text."""
         done = self.attempt(*words, input=input, env=env, timeout=timeout)
         if done.returncode == 0:
             return done.stdout
@@ -134,9 +139,10 @@ class Host:
         wait_until(lambda: not self.has_daemon(name), START_SECONDS_MAX, f"{name} ends")
 
     def wait_for(self, daemon: str, condition: Callable[[], object]) -> None:
-        """Waits until a daemon has started; raises Late, with its log, if it takes too long or has ended.
+        """Waits until `condition` shows that `daemon` has started.
 
-        Kubernetes' daemons give up when their own deadlines pass, so an end deserves a second try too.
+        If the daemon takes too long or exits, this raises Late with the daemon's log, and the harness retries the test.
+        An exit is treated like a timeout because Kubernetes' daemons exit when their own deadlines pass.
         """
         def started() -> bool:
             staged(self.has_daemon(daemon), f"{daemon} on {self.name} has ended")
@@ -149,7 +155,8 @@ class Host:
             raise
 
     def in_network(self, job: Callable[[], T]) -> T:
-        """Calls `job` on a thread in this host's network. Sockets that it opens stay there."""
+        """Calls `job` on a thread in this host's network namespace, and returns the result. Sockets that `job` opens
+        stay in that namespace, whichever thread uses them later."""
         def enter() -> T:
             with open(f"/proc/{self.pid}/ns/net") as network:
                 if LIBC.setns(network.fileno(), CLONE_NEWNET) != 0:
@@ -160,8 +167,8 @@ class Host:
             return thread.submit(enter).result()
 
     def connect(self, address: Address, timeout: float = 20) -> socket.socket:
-        """Opens a TCP connection from this host to an IP address. A host name raises ValueError, because the real
-        machine would resolve it."""
+        """Opens a TCP connection from this host to an IP address. A host name raises ValueError, because it would be
+        looked up with the real machine's DNS settings instead of the lab's."""
         ipaddress.ip_address(address[0])
         sock = self.in_network(lambda: socket.create_connection(address, timeout))
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -170,7 +177,7 @@ class Host:
     def client(self, address: Address, password: str | None = None, tls: ssl.SSLContext | None = None, *,
                user: str | None = None, tls_name: str = "localhost", timeout: float = 20,
                connect_timeout: float | None = None) -> HostClient:
-        """A Redis client on this host. Raises ConnectionError if the login is refused."""
+        """Returns a Redis client that connects from this host. Raises ConnectionError if the login is refused."""
         sock = self.connect(address, connect_timeout or timeout)
         try:
             sock.settimeout(timeout)
@@ -183,7 +190,7 @@ class Host:
         return client
 
     def http_get(self, address: Address, path: str, timeout: float = 20) -> tuple[int, str]:
-        """Returns the status and the body; status 0 and the reason if nothing answers."""
+        """Returns the HTTP status and the body. If the request fails, returns status 0 and the error's text."""
         with contextlib.closing(http.client.HTTPConnection(*address)) as connection:
             try:
                 connection.sock = self.connect(address, timeout)
@@ -194,7 +201,8 @@ class Host:
                 return 0, str(error)
 
     def boot(self, launcher: list[str], process_1: list[str], stdin: int) -> None:
-        """`launcher` must put the rest of the command into the background."""
+        """Starts the command `process_1` in new namespaces, and waits until the host is up. `launcher` is a command
+        prefix that must fork and return at once, as `setsid --fork` does."""
         self.folder.mkdir(exist_ok=True)
         for group in self.groups:
             cgroups.make(group)
@@ -211,7 +219,7 @@ class Host:
             cgroups.split(group, cgroups.DAEMONS)
 
     def power_on(self) -> None:
-        """Boots the host with the disk and the addresses that it had. Does nothing to one that is on."""
+        """Boots the host with its previous disk and addresses. Does nothing if the host is already on."""
         if self.is_on:
             return
         holder = self.box.memory.with_suffix(".pid").read_text().strip()
@@ -221,7 +229,8 @@ class Host:
             self._plug_in()
             self.start_services()
         except AssertionError:
-            self.power_off()  # a second try must not find a host that is half started
+            # The harness may retry the failed test, and the retry must not find a half-started host.
+            self.power_off()
             raise
 
     def _plug_in(self) -> None:
@@ -248,7 +257,8 @@ class Host:
 
 
 def wait_patiently(condition: Callable[[], T], what: str, seconds: float = START_SECONDS_MAX) -> T:
-    """wait_until for a condition that starts a process such as kubectl: asks only twice a second."""
+    """Works like wait_until, but polls at most twice a second. Use it for a condition that is expensive to check, such
+    as one that runs kubectl."""
     def ask() -> T:
         value = condition()
         if not value:
@@ -259,7 +269,7 @@ def wait_patiently(condition: Callable[[], T], what: str, seconds: float = START
 
 
 class Box(Host):
-    """The outermost host, of a lab that was made by new_box()."""
+    """The outermost host, which contains the others. `folder` is the folder of a lab that new_box() has created."""
 
     def __init__(self, folder: Path) -> None:
         facts = json.loads((folder / "lab.json").read_text())
@@ -277,7 +287,7 @@ class Box(Host):
 
 
 def check_machine() -> dict[str, Path]:
-    """Returns the caller's cgroups. Raises Unusable where no lab can run."""
+    """Checks that this machine can run a lab, and returns this process's cgroups. Raises Unusable if it cannot."""
     if os.geteuid() != 0:
         raise cgroups.Unusable("it takes root")
     tried = subprocess.run(["unshare", *NAMESPACES, "--fork", "true"], capture_output=True, text=True)
@@ -315,8 +325,10 @@ def new_box() -> Iterator[Box]:
 
 @contextlib.contextmanager
 def swept_afterwards(folder: Path, groups: list[Path]) -> Iterator[int]:
-    """Starts janitor.py, and yields the read end of a pipe that closes when the block or this process ends. After the
-    block, waits for the janitor to clean up."""
+    """Has janitor.py remove `folder` and the cgroups `groups` when the block ends or this process dies.
+
+    Yields the read end of a pipe that reaches end-of-file at that moment. Leaving the block waits for the cleanup.
+    """
     reading, writing = os.pipe()
     janitor = subprocess.Popen([sys.executable, "-B", HERE / "janitor.py", folder, *groups], stdin=reading,
                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, start_new_session=True)

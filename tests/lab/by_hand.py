@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A lab to work in by hand. `up` prints the value of AZIMUTH_LAB, by which the other commands and the tests find it."""
+"""Runs a lab for manual experiments. `up` starts the lab and prints a value for the environment variable AZIMUTH_LAB.
+Export that variable, so that the other commands and the tests use this lab."""
 import argparse
 import os
 import signal

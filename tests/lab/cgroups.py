@@ -1,10 +1,12 @@
-"""The lab's cgroups, of version 1 or 2. They lie below the caller's own, so the caller's limits still hold.
+"""Manages the lab's cgroups, of version 1 or 2. They are nested in the cgroup of the program that starts the lab (the
+"caller"), so that program's resource limits also apply to the lab.
 
     caller's / azimuth-lab-ID / HOST / daemons       the host's own processes
                                      / kubepods ...  what its engine makes
 
-In version 2 a cgroup that hands controllers down can hold no process. The processes of the caller's cgroup therefore
-wait in its child `azimuth-callers` while a lab runs, which is done only to a cgroup that was delegated.
+In version 2, a cgroup that enables controllers for its children cannot hold processes itself. While a lab runs, the
+processes of the caller's cgroup are therefore moved to its child `azimuth-callers`. Under systemd, the lab refuses to
+start unless that cgroup is delegated (Delegate=yes), because systemd manages all other cgroups itself.
 """
 import contextlib
 import fcntl
@@ -19,8 +21,8 @@ NEEDED = {1: {"cpu", "cpuacct", "cpuset", "devices", "freezer", "memory", "pids"
 PREFIX = "azimuth-lab-"
 CALLERS = "azimuth-callers"
 DAEMONS = "daemons"
-# The lab's CPU weight relative to other processes. With the default, all hosts together would get the share of one
-# compiler.
+# The lab gets this multiple of the default CPU weight. With the default weight, all hosts together would get only as
+# much processor time as a single busy process outside the lab, such as a compiler.
 WEIGHT = 4
 REMOVAL_SECONDS_MAX = 120
 DELEGATE = "run it under `systemd-run --scope -p Delegate=yes`"
@@ -31,8 +33,8 @@ class Unusable(Exception):
 
 
 def of_caller() -> dict[str, Path]:
-    """Returns this process's cgroup in each mounted hierarchy, by the hierarchy's controllers; version 2 has the key
-    ""."""
+    """Returns this process's cgroup folder in each mounted hierarchy. The keys are the hierarchies' controllers, such
+    as "cpu,cpuacct". The key for cgroups version 2 is the empty string."""
     mounts = [line.split() for line in Path("/proc/self/mountinfo").read_text().splitlines()]
     found = {}
     for line in Path("/proc/self/cgroup").read_text().splitlines():
@@ -81,26 +83,30 @@ def locked(group: Path) -> Iterator[None]:
 
 def make(group: Path) -> None:
     group.mkdir(exist_ok=True)
-    if VERSION == 1 and (group / "cpuset.cpus").exists():  # a new cpuset is empty, and takes no process
+    # A new cpuset accepts no process until it has CPUs and memory nodes, so copy those from the parent.
+    if VERSION == 1 and (group / "cpuset.cpus").exists():
         for name in ("cpuset.cpus", "cpuset.mems"):
             (group / name).write_text((group.parent / name).read_text())
 
 
 def move_processes(source: Path, target: Path) -> None:
-    while pids := set(words(source / "cgroup.procs")) - {"0"}:  # 0: a process of another pid namespace
+    # The kernel lists a process outside our pid namespace as 0. Such a process cannot be moved, so it is skipped.
+    while pids := set(words(source / "cgroup.procs")) - {"0"}:
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 (target / "cgroup.procs").write_text(pid)
 
 
 def hand_down(group: Path, sign: str = "+") -> None:
-    """Gives the children of a cgroup of version 2 all its controllers, or with "-" takes them back."""
+    """Enables all of a cgroup's controllers for its children, or disables them if `sign` is "-". Does nothing with
+    cgroups version 1."""
     if VERSION == 2:
         (group / "cgroup.subtree_control").write_text(" ".join(sign + c for c in words(group / "cgroup.controllers")))
 
 
 def split(group: Path, leaf: str) -> None:
-    """Moves a cgroup's processes into its child `leaf`, so that other children can have limits."""
+    """Moves a cgroup's processes into its child `leaf`, and enables the controllers for its children. Version 2 allows
+    limits on the children only if the parent itself holds no process."""
     make(group / leaf)
     move_processes(group, group / leaf)
     hand_down(group)
@@ -121,21 +127,24 @@ def make_for_lab(group: Path) -> None:
 
 
 def remove(groups: list[Path]) -> None:
-    """Removes these trees as soon as their processes, which must have been killed, are gone."""
+    """Removes these cgroups and their descendants, waiting for their processes to exit. The caller must already have
+    killed the processes."""
     deadline = time.monotonic() + REMOVAL_SECONDS_MAX
     while left := [Path(folder) for group in groups for folder, _, _ in os.walk(group, topdown=False)]:
         if time.monotonic() > deadline:
             raise TimeoutError(f"processes remain in {left[0]}")
         for folder in left:
             with contextlib.suppress(OSError):
-                if (folder / "freezer.state").exists():  # in version 1, a paused container does not die
+                # In version 1, the killed processes of a paused container exit only after they are thawed.
+                if (folder / "freezer.state").exists():
                     (folder / "freezer.state").write_text("THAWED")
                 folder.rmdir()
         time.sleep(0.05)
 
 
 def remove_for_lab(groups: list[Path]) -> None:
-    """The last lab to end leaves the caller's cgroup as the first one found it."""
+    """Removes a lab's cgroups. If no other lab is running, this also undoes what make_for_lab() did to the parent
+    cgroup, by moving the processes in CALLERS back there."""
     remove(groups)
     for caller in [group.parent for group in groups]:
         with locked(caller):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A release of the chart changes under `quorum` writers: its size, its secrets, its images and the chart itself."""
+"""Changes a Helm release's size, secrets, images and chart version while clients write with `quorum` durability."""
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -99,7 +99,8 @@ def a_password_is_added_by_a_rolling_update(stage: Any) -> None:
         assert release.secret() is None
         assert "auth.enabled=false" in release.refusal("upgrade", service={"type": "NodePort"})
         assert "auth.enabled=true" in release.refusal("upgrade", auth={"users": {"a": {"permissions": "+get"}}})
-        # Without a password, Redis accepts any for the user default. So clients can be given theirs first.
+        # While Redis has no password, it accepts any password for the user `default`. So the clients can start to send
+        # the new password before the upgrade sets it.
         with release.writers("a password is added", "chosen", user="default"):
             release.helm("upgrade", auth={"password": "chosen"})
         assert admits(release, "chosen") == {True} and admits(release, "other") == {False}
@@ -201,7 +202,8 @@ def an_upgrade_from_the_former_chart_keeps_data_and_claims_and_adds_no_password(
 
 @test
 def an_upgrade_from_chart_0_2_keeps_data_password_images_and_endpoints(stage: Any) -> None:
-    """Chart 0.2 ignored the global values, and its pods lack the label that the Services select now."""
+    """This upgrade has two risks. Chart 0.2 ignored the `global` values, so they must not suddenly take effect. Its
+    pods also lack the label that the current Services select, which must not leave a Service without endpoints."""
     def keeps_endpoints_until_rolled_out() -> bool:
         found = release.endpoints()
         seen.append([len(found[f"orders-{each}"] & members) for each in ("redis", "nodes")])

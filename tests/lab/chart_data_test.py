@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Data enters and leaves the chart: scheduled backups, and a first start from one or from another Redis."""
+"""Tests the chart's scheduled backups, and new releases that take their data from a backup or from a running Redis."""
 import json
 from typing import Any
 
@@ -51,7 +51,8 @@ def backups_are_kept_and_uploaded_and_a_new_release_starts_from_one(stage: Any) 
 
 @test
 def a_scheduled_backup_is_recovered_into_a_new_namespace(stage: Any) -> None:
-    """Follows the manual's steps, with a release name that is too long for a CronJob."""
+    """Follows the manual's recovery steps. The old release has a long name on purpose, so that the chart must shorten
+    the name of its CronJob."""
     with new_release(stage) as new, new.kube.namespace() as old_ns:
         old = Release(new.kube, old_ns, "payments-settlement-production-eu-central-1-sessions")
         new.helm("install")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The chart is installed, and lives through the faults of a Kubernetes cluster under `quorum` writers."""
+"""Installs the chart, and causes faults in the Kubernetes cluster while clients write with `quorum` durability."""
 # load: 80 s, 75 % of a core
 # full: release
 import contextlib
@@ -56,7 +56,8 @@ def one_node_without_labels_and_valkey(stage: Any) -> None:
 def a_full_redis_that_is_rewritten_during_a_fork_is_not_killed(stage: Any) -> None:
     with new_release(stage) as release:
         release.install(redis={"resources": {"limits": {"memory": "256Mi"}},
-                               "args": ["--rdb-key-save-delay", "30000"]})  # microseconds: the fork outlasts the test
+                               # A delay of 30 ms per key keeps BGSAVE running until all keys are rewritten.
+                               "args": ["--rdb-key-save-delay", "30000"]})
         before, keys = release.starts(), fill(release)
         for pod in before:
             release.ns.kubectl("exec", pod, "--container=redis", "--", "sh", "-c",

@@ -1,4 +1,4 @@
-"""compose-cluster.yaml on a real Docker engine, under writers with `quorum`."""
+"""Runs compose-cluster.yaml on a real Docker engine, while clients write with `quorum` durability."""
 # load: 30 s, 70 % of a core
 # checks: release --only restarts
 # full: release
@@ -16,7 +16,8 @@ import harness
 from harness import Stage, only_azimuth
 
 NINE_CONTAINERS = Path(__file__).resolve().parent / "nine_containers"
-PAUSE_SECONDS = 3  # longer than a lease
+# The primary's container is paused for this long, which is enough for its lease to expire.
+PAUSE_SECONDS = 3
 
 
 @contextlib.contextmanager
@@ -121,7 +122,8 @@ def a_full_cluster_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
             while (reply := client.cmd("SET", count, os.urandom(100_000))) == "OK":
                 count += 1
         assert reply.startswith("OOM") and count > 300, (reply, count)
-        cluster.compose("restart", cluster.primary())  # it saves, loads and rewrites its AOF
+        # The restart makes Redis save, load its data and rewrite its AOF, all of which must fit in the memory limit.
+        cluster.compose("restart", cluster.primary())
         cluster.wait_whole()
         assert ask(cluster.docker, 6382, "DBSIZE") == count
         log = cluster.compose("logs")
@@ -148,7 +150,8 @@ def the_nine_containers_of_the_earlier_file_become_three(stage: Stage) -> None:
             cluster.compose("down")
             cluster.compose("up", "--detach")
         assert cluster.compose("exec", "redis-b", "cat", "/run/azimuth/cluster.key") == key.read_text()
-        if not stage.options.previous:  # release 0.2.0 does not keep users
+        # The ACL change is not checked after an upgrade from an earlier release, because 0.2.0 does not save users.
+        if not stage.options.previous:
             assert ask(cluster.docker, 6382, "FLUSHALL").startswith("NOPERM")
 
 

@@ -18,11 +18,12 @@ class Docker(ContainerHost):
         self.load_images()
 
     def start_engine(self) -> None:
-        # Start containerd separately, as systemd does. If dockerd started it, it would have only 15 s to come up.
+        # Start containerd separately, as systemd does. dockerd could start containerd itself, but would wait only 15 s
+        # for it to come up.
         if not self.has_daemon("containerd"):
             self.start_containerd('disabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
         programs = self.box.tools["engines"] / "usr"
-        # A lower OOM score, which is the default, takes CAP_SYS_RESOURCE.
+        # By default dockerd lowers its OOM score. That needs CAP_SYS_RESOURCE, which the lab may lack, so pass 0.
         self.start_daemon("dockerd", "dockerd", "--oom-score-adjust=0", "--storage-driver=overlay2",
                           "--containerd=/run/containerd/containerd.sock",
                           "--exec-opt=native.cgroupdriver=cgroupfs", f"--init-path={programs}/bin/tini-static",
@@ -30,7 +31,8 @@ class Docker(ContainerHost):
         self.wait_for("dockerd", lambda: self.succeeds("docker", "version"))
 
     def restart_engine(self) -> None:
-        """As `systemctl restart docker` does: all containers stop, and their restart policies decide what returns."""
+        """Restarts dockerd, as `systemctl restart docker` does. All containers stop, and each one's restart policy
+        decides whether it starts again."""
         self.stop_daemon("dockerd")
         self.start_engine()
 

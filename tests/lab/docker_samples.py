@@ -1,4 +1,5 @@
-"""The files of examples/docker on the lab's engine: the image azimuth-redis, one container of it, and the cluster."""
+"""Runs the samples of examples/docker on the lab's Docker engine. These helpers build the image azimuth-redis, and
+start it as a single container or as the Compose cluster."""
 import contextlib
 import json
 import secrets
@@ -20,8 +21,11 @@ PORTS = [("127.0.0.1", port) for port in (6381, 6382, 6383)]
 
 
 def build(stage: harness.Stage, server: str, tag: str) -> None:
-    """Builds from the Dockerfile without a network. The lab's image azimuth stands in for that of a release; its
-    binary is not static, so the server's image gets the libraries."""
+    """Builds azimuth-redis on top of the image `server`, without a network, and tags the result as `tag`.
+
+    The binary comes from the lab's image azimuth:latest. Unlike a released binary it is dynamically linked, so its
+    shared libraries are first added to the server's image.
+    """
     lab = Lab.shared(stage)
     files = lab.images.program("azimuth", Path(stage.binary))
     libraries = {path: file for path, file in files.items() if "/lib/" in path}
@@ -35,7 +39,8 @@ def engine(stage: harness.Stage) -> Docker:
     docker = Lab.shared(stage).docker()
     if not docker.succeeds("docker", "image", "inspect", "azimuth-redis"):
         build(stage, "redis:8.8", "azimuth-redis")
-        docker.run("docker", "tag", "azimuth-redis", "azimuth-member")  # as Compose would build it
+        # compose-cluster.yaml uses this name for the image. With the tag in place, Compose does not build it again.
+        docker.run("docker", "tag", "azimuth-redis", "azimuth-member")
     return docker
 
 
@@ -47,7 +52,8 @@ def new_folder() -> Path:
 
 
 def ask(docker: Docker, port: int, *command: Any, password: str | None = None) -> Any:
-    """Waits until the server has loaded its data and can be asked. The command is sent once."""
+    """Waits until the server at `port` has loaded its data, then sends `command` and returns the reply. Only the
+    connection is retried, so a command such as INCR never runs twice."""
     def connect() -> Any:
         with contextlib.suppress(OSError, Closed), contextlib.ExitStack() as on_failure:
             client = on_failure.enter_context(docker.client(("127.0.0.1", port), password))
@@ -79,7 +85,11 @@ class Container:
 @contextlib.contextmanager
 def container(docker: Docker, *words: str | Path, saves: bool = True,
               publishes: bool = True) -> Iterator[Container]:
-    """`docker run -p 6379:6379 WORDS`. With `saves`, the block ends with `docker stop` and exit code 0."""
+    """Starts a container with `docker run WORDS`, yields it, and removes it after the block.
+
+    If `publishes` is true, port 6379 is published. If `saves` is true, the container is stopped with `docker stop`
+    before its removal, and must exit with code 0.
+    """
     made = Container(docker)
     try:
         docker.run("docker", "run", "--detach", "--name", made.name, *["--publish=127.0.0.1:6379:6379"] * publishes,
@@ -97,7 +107,8 @@ def container(docker: Docker, *words: str | Path, saves: bool = True,
 
 
 class Cluster:
-    """A context manager: a copy of compose-cluster.yaml with `quorum`, which is taken down with its volumes."""
+    """A copy of the sample compose-cluster.yaml, with the durability set to `quorum`. Use it as a context manager,
+    which removes the containers and their volumes at the end."""
 
     def __init__(self, docker: Docker) -> None:
         self.docker, self.folder = docker, new_folder() / "examples/docker"

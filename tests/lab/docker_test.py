@@ -1,4 +1,4 @@
-"""The image azimuth-redis in the place of the stock image, on a real Docker engine."""
+"""Checks on a real Docker engine that the image azimuth-redis is a drop-in replacement for the stock Redis image."""
 # load: 25 s, 70 % of a core
 # checks: release --only the_stock_images_volume a_full_redis
 # full: release
@@ -38,7 +38,8 @@ def any_working_folder_and_a_shell_keep_the_data_as_with_the_stock_image(stage: 
                                    ("/data", "/data", "exec redis-server --logfile /data/redis.log")):
         data = new_folder()
         for turn, image in enumerate(["azimuth-redis", "redis:8.8", "azimuth-redis"], 1):
-            # Only the entry point of the lab's stock image turns protected mode off, and a shell bypasses that.
+            # The lab's stock image turns protected mode off in its entry point. Starting the server through a shell
+            # bypasses that step, so the option is passed explicitly.
             command = ["sh", "-c", f"{script} --protected-mode no"] if script else []
             with container(docker, f"--volume={data}:{mount}", f"--workdir={workdir}", image, *command) as redis:
                 assert redis.ask("INCR", "turns") == turn, (workdir, script)
@@ -58,7 +59,8 @@ def shutdown_ends_the_container_with_its_data_saved(stage: Stage) -> None:
     docker = engine(stage)
     with container(docker, "azimuth-redis") as redis:
         assert redis.ask("SET", "a", "1") == "OK"
-        docker.attempt("docker", "exec", redis.name, "redis-cli", "shutdown")  # it may end with the container
+        # The exit code is ignored, because redis-cli may be killed when the container stops.
+        docker.attempt("docker", "exec", redis.name, "redis-cli", "shutdown")
         assert docker.run("docker", "wait", redis.name) == "0\n"
         docker.run("docker", "start", redis.name)
         assert redis.ask("GET", "a") == b"1"
@@ -66,7 +68,8 @@ def shutdown_ends_the_container_with_its_data_saved(stage: Stage) -> None:
 
 @only_azimuth
 def containers_on_one_network_each_have_their_own_node(stage: Stage) -> None:
-    """With and without a common /dev/shm, which the containers of a pod have."""
+    """Two containers share a network namespace. In one of the cases they also share /dev/shm, as in a Kubernetes
+    pod."""
     docker = engine(stage)
     with container(docker, "--ipc=shareable", "--env=AZIMUTH_SET=node.id=first", "azimuth-redis") as first:
         assert first.ask("SET", "a", "1") == "OK"
@@ -85,7 +88,7 @@ def containers_on_one_network_each_have_their_own_node(stage: Stage) -> None:
 @only_azimuth
 def a_full_redis_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
     docker = engine(stage)
-    # Nothing is saved: where the lab's disks are a tmpfs, the file would count against the limit.
+    # Saving is turned off, because the lab's disks may be a tmpfs, where the RDB file counts against the memory limit.
     with container(docker, "--memory=128m", "--memory-swap=128m", "azimuth-redis", "--save", "") as redis:
         assert redis.ask("PING") == "PONG"
         with docker.client(("127.0.0.1", 6379), timeout=60) as client:
@@ -121,7 +124,8 @@ def a_password_the_clients_and_the_health_check_work(stage: Stage) -> None:
         assert "0 problems" in redis.run("azimuth", "doctor")
         assert "$d" not in redis.log() + docker.run("docker", "top", redis.name)
         blocked = docker.client(("127.0.0.1", 6379), password)
-        blocked.send_raw(b"BLPOP nothing 0\r\n")  # must not hold up the stop
+        # Leave a client blocked, to check that it does not delay the `docker stop` at the end of this block.
+        blocked.send_raw(b"BLPOP nothing 0\r\n")
     blocked.close()
     assert docker.run("docker", "run", "--rm", "azimuth-redis", "--version").startswith("Redis server v=8.8")
 
@@ -160,7 +164,8 @@ def bundled_modules_are_loaded_once(stage: Stage) -> None:
     (modules / "not-executable.so").write_text("the stock image skips this")
     with container(docker, f"--volume={modules}:/usr/local/lib/redis/modules:ro", "azimuth-redis") as redis:
         assert redis.ask("TALLY.BUMP", "a") == 1
-        assert redis.ask("CONFIG", "SET", "maxmemory", "12345678") == "OK"  # writes the module into redis.conf
+        # Saving this change also writes the module into redis.conf. The restart must not load the module twice.
+        assert redis.ask("CONFIG", "SET", "maxmemory", "12345678") == "OK"
         docker.run("docker", "restart", redis.name)
         assert redis.ask("TALLY.BUMP", "a") == 2
         assert redis.ask("CONFIG", "GET", "maxmemory")[1] == b"12345678"

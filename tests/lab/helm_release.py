@@ -1,4 +1,4 @@
-"""A release of the chart in a namespace of the lab, and what its user can see of it."""
+"""Installs and upgrades the Helm chart in a namespace of the lab, and inspects the release as a user would."""
 import base64
 import contextlib
 import json
@@ -18,7 +18,8 @@ RESTRICTED = {"runAsNonRoot": True, "runAsUser": 999, "allowPrivilegeEscalation"
 
 
 class Release:
-    """`values` are kept from one upgrade to the next, as in a user's file. Writes are `quorum` writes."""
+    """One Helm release of the chart. Its `values` accumulate from one upgrade to the next, as they would in a user's
+    values file. They start with the durability set to `quorum`."""
 
     def __init__(self, kube: Kubernetes, ns: Namespace, name: str = "orders", chart: Path = CHART) -> None:
         self.kube, self.ns, self.name, self.chart = kube, ns, name, chart
@@ -50,7 +51,7 @@ class Release:
                 if re.fullmatch(rf"{self.name}-\d+", pod["metadata"]["name"])}
 
     def endpoints(self) -> dict[str, set[str]]:
-        """For each Service of the namespace, the pods that it counts as ready."""
+        """Returns the names of the ready pods behind each Service of the namespace, keyed by the Service's name."""
         found: dict[str, set[str]] = {}
         for each in self.ns.get("endpointslices")["items"]:
             found.setdefault(each["metadata"]["labels"]["kubernetes.io/service-name"], set()).update(
@@ -58,7 +59,9 @@ class Release:
         return found
 
     def add_namesake(self) -> None:
-        """Three ready pods on n1 with the label that `kubectl create deployment NAME` gives them."""
+        """Starts an unrelated Deployment with the same name as the release, and waits for its three pods on node n1.
+        They have the label app=NAME, as after `kubectl create deployment NAME`. The chart's selectors must not mistake
+        them for members."""
         labels = {"app": self.name}
         pod = {"nodeName": "n1", "containers": [
             {"name": "app", "image": "redis:8.8", "command": ["sleep", "infinity"], "securityContext": RESTRICTED}]}
@@ -68,7 +71,7 @@ class Release:
         self.ns.kubectl("rollout", "status", f"deployment/{self.name}", "--timeout=300s")
 
     def budget(self) -> tuple[int, int]:
-        """Returns the healthy pods that the disruption budget counts, and the evictions that it allows."""
+        """Returns two numbers from the PodDisruptionBudget: the healthy pods, and the evictions that it allows now."""
         status = self.ns.get("poddisruptionbudget", self.name)["status"]
         return status["currentHealthy"], status["disruptionsAllowed"]
 
@@ -78,7 +81,7 @@ class Release:
                 for name, pod in self.pods().items()}
 
     def status(self, ordinal: int = 0) -> dict[str, Any]:
-        """/status of a pod; empty if it does not answer."""
+        """Returns the parsed /status page of the pod with this ordinal, or {} if the pod does not answer."""
         address = self.pods().get(f"{self.name}-{ordinal}", {}).get("status", {}).get("podIP")
         code, body = self.kube.box.http_get((address, 9380), "/status", 3) if address else (0, "")
         return dict(json.loads(body)) if code == 200 else {}
@@ -100,7 +103,8 @@ class Release:
             == stateful_set["status"]["updateRevision"] for pod in pods)
 
     def wait_whole(self) -> None:
-        """Waits until all pods are current and ready, and the voters are these pods."""
+        """Waits until the release is "whole": all pods are ready and have the latest revision, and the cluster's voters
+        are exactly these pods."""
         wait_patiently(lambda: self.is_rolled_out() and sorted(self.status().get("cluster", {}).get("voters", []))
                        == sorted(self.pods()), f"{self.name} is whole", 600)
 
@@ -126,7 +130,8 @@ class Release:
 
     @contextlib.contextmanager
     def writers(self, what: str, password: str | None = None, node: str = "n1", **options: Any) -> Iterator[Writers]:
-        """Clients write through the Service during the block, and until the release is whole again."""
+        """Keeps clients writing through the Service during the block, and afterwards until wait_whole() returns. Fails
+        if an acknowledged write is lost. `what` labels the printed statistics."""
         with Writers(self.kube.nodes[node], [self.address], password or self.secret(), **options) as writers:
             yield writers
             self.wait_whole()

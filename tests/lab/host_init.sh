@@ -1,7 +1,7 @@
 #!/bin/bash
-# host_init.sh FOLDER MEMORY NAMESERVER COMMAND...: process 1 of a host, in new namespaces. Gives the host its own view
-# of the machine, writes FOLDER/pid, and becomes COMMAND. The host's files are in FOLDER and in MEMORY, a folder on a
-# tmpfs; both outlast a power failure.
+# host_init.sh FOLDER MEMORY NAMESERVER COMMAND...: runs as process 1 of a simulated host, in new namespaces. It sets up
+# the host's private mounts, writes FOLDER/pid, and then executes COMMAND. The host's files are stored in FOLDER, on
+# disk, and in MEMORY, on a tmpfs. Both folders survive a simulated power failure of the host.
 set -euo pipefail
 folder=$1 memory=$2 nameserver=$3
 shift 3
@@ -26,14 +26,15 @@ mount_cgroups() {
   done </proc/self/cgroup
 }
 
-# replace PATH PLACE: the host has a folder of its own at PATH, which is kept in PLACE.
+# replace PATH PLACE: mounts a private folder over PATH. The folder's contents are stored below PLACE.
 replace() {
   mkdir -p "$1" "$2/own$1"
   mount --bind "$2/own$1" "$1"
 }
 
-# Overlays are kept in memory: unmounting one, as the end of each container does, would sync the machine's whole disk.
-# Volumes are kept on the disk, since a file in memory counts against its writer's limit.
+# Overlay file systems are stored in memory. Every container unmounts an overlay when it exits, and for an overlay on
+# disk that would sync the machine's whole disk. Volumes are stored on disk, because a file on a tmpfs counts against
+# the memory limit of the container that wrote it.
 mount_files() {
   local path
   for path in /etc /opt /usr/libexec /var/lib /var/log; do
@@ -47,8 +48,9 @@ mount_files() {
   echo "nameserver $nameserver" >/etc/resolv.conf
 }
 
-# Only network sysctls are private to a host. The kubelet requires certain values of some others, so plain files are
-# mounted over those.
+# Makes the sysctls read-only, because they belong to the real machine. Only the network sysctls are private to a host
+# and stay writable. The kubelet insists on certain values for a few others, so plain files with those values are
+# mounted over them.
 protect_sysctls() {
   local setting file
   mount --bind /proc/sys /proc/sys
@@ -62,7 +64,9 @@ protect_sysctls() {
   done
 }
 
-read -r pid _ </proc/self/stat # still the machine's /proc, so this is the id by which the lab finds the host
+# /proc is still the real machine's here, so this reads our pid as seen from outside. The lab enters the host by that
+# pid.
+read -r pid _ </proc/self/stat
 cgroup_type=$(stat -f -c %T /sys/fs/cgroup)
 mount -t proc proc /proc
 basename "$folder" | tr -d '\n' >/proc/sys/kernel/hostname
@@ -73,7 +77,8 @@ mount -t sysfs -o ro sysfs /sys
 mount_cgroups
 mount_files
 protect_sysctls
-mount --make-rshared / # for the kubelet; unshare has cut the ties to the machine's mounts
+# The kubelet needs shared mounts. They cannot propagate to the real machine, because unshare first made them private.
+mount --make-rshared /
 echo "$pid" >"$folder/pid.new"
 mv "$folder/pid.new" "$folder/pid"
 exec "$@"

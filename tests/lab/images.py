@@ -1,4 +1,5 @@
-"""The lab's images, put together from files without a registry or a build, and the hosts that can load them."""
+"""Assembles the lab's container images directly from files, without a registry or `docker build`. Also defines
+ContainerHost, a host that loads these images into its container engine."""
 import dataclasses
 import hashlib
 import io
@@ -37,7 +38,8 @@ Files = Mapping[str, Source]
 
 
 class Layer(NamedTuple):
-    content: bytes  # a tar
+    # `content` is an uncompressed tar archive, and `digest` is its SHA-256 in hex.
+    content: bytes
     digest: str
 
     @staticmethod
@@ -69,12 +71,14 @@ def add(tar: tarfile.TarFile, name: str, source: bytes | str | Folder | Link) ->
 class Image:
     tag: str
     layers: tuple[Layer, ...]
-    config: Mapping[str, Any]  # as in `docker inspect`: Entrypoint, Cmd, User, Env, Healthcheck, ...
+    # `config` has the keys that `docker inspect` shows under Config, such as Entrypoint, Cmd, User and Env.
+    config: Mapping[str, Any]
     users: Mapping[str, int]
 
     def derive(self, tag: str, files: Files | None = None, users: Mapping[str, int] | None = None,
                **config: Any) -> "Image":
-        """A new image FROM this one. Each of `users` gets a group of the same name and number."""
+        """Returns a new image that adds `files`, `users` and `config` to this one, like FROM in a Dockerfile. `users`
+        maps names to UIDs, and each user gets a group of the same name and number."""
         everybody = {**self.users, **(users or {})}
         accounts = {
             "/etc/passwd": "".join(f"{name}:x:{n}:{n}::/:/bin/sh\n" for name, n in everybody.items()),
@@ -83,8 +87,8 @@ class Image:
         return Image(tag, self.layers + added, {**self.config, **config}, everybody)
 
     def description(self) -> str:
-        """Returns the image's configuration as JSON. The label gives each tag its own image id, as two releases would
-        have."""
+        """Returns the image's configuration as JSON. The tag is included as a label, so that two tags with the same
+        files still get different image ids, as two real releases would."""
         return json.dumps({
             "architecture": "amd64", "os": "linux", "config": {**self.config, "Labels": {"lab": self.tag}},
             "rootfs": {"type": "layers", "diff_ids": ["sha256:" + each.digest for each in self.layers]}})
@@ -126,7 +130,8 @@ class Catalogue(dict[str, Image]):
         self.update({image.tag: image for image in images})
 
     def program(self, name: str, binary: Path) -> Files:
-        """Returns a binary in /usr/local/bin, and the libraries that it needs and the Debian root lacks."""
+        """Returns the files that an image needs to run `binary` as /usr/local/bin/NAME: the binary itself, and those of
+        its shared libraries that the Debian base layer lacks."""
         files = {f"{BIN}/{name}": binary}
         listing = subprocess.run(["ldd", binary], capture_output=True, text=True).stdout
         for library, path in re.findall(r"(\S+) => (/.*) \(0x", listing):
@@ -155,7 +160,8 @@ class Catalogue(dict[str, Image]):
             files |= self.program(f"{kind}-{program}", tools / "bin" / program)
             links[program] = program
         for name, program in links.items():
-            for prefix in (kind, "redis"):  # Valkey's image has Redis's names too
+            # Valkey's image also offers its programs under Redis's names, such as redis-cli.
+            for prefix in (kind, "redis"):
                 files.setdefault(f"{BIN}/{prefix}-{name}", Link(f"{kind}-{program}"))
         return self.debian.derive(tag, files, {kind: 999}, Entrypoint=["docker-entrypoint.sh"], Cmd=[f"{kind}-server"],
                                   WorkingDir="/data", Volumes={"/data": {}}, ExposedPorts={"6379/tcp": {}})
@@ -171,7 +177,8 @@ class Catalogue(dict[str, Image]):
 class ContainerHost(Host):
     """A host with a container engine."""
 
-    importer: tuple[str, ...]  # the command that takes an archive's path
+    # Subclasses set this to the command that imports an image archive. The archive's path is appended to it.
+    importer: tuple[str, ...]
 
     def __init__(self, box: Box, name: str, number: int, images: Catalogue) -> None:
         super().__init__(box, name, number)
@@ -183,7 +190,7 @@ class ContainerHost(Host):
         self.wait_for("containerd", lambda: self.succeeds("ctr", "version"))
 
     def load_images(self) -> None:
-        """Gives the engine those images of the catalogue that it lacks."""
+        """Loads into this host's container engine the images that are new or have changed since the last call."""
         record = self.folder / "images.json"
         loaded = json.loads(record.read_text()) if record.exists() else {}
         if new := [image for image in self.images.values() if loaded.get(image.tag) != image.digest]:

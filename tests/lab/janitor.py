@@ -1,6 +1,7 @@
-"""janitor.py FOLDER CGROUP...: removes a lab's cgroups and its folder once the standard input ends.
+"""janitor.py FOLDER CGROUP...: waits for end-of-file on standard input, then removes a lab's cgroups and its folder.
 
-The box's process 1 reads the same pipe, so the lab's processes and mounts end at that moment by themselves.
+Standard input is a pipe that closes when the test program is done or dies. The janitor need not kill anything: process
+1 of the lab's outermost host reads the same pipe and exits, which ends all the lab's processes and mounts.
 """
 import os
 import shutil
@@ -14,7 +15,8 @@ import cgroups
 def main() -> None:
     if os.fork():  # Detach, because ctest kills all descendants of a program that times out.
         return
-    for each in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):  # as when the caller's whole session is ended
+    # Ignore these signals, so that the cleanup still happens when all processes of the user's session are told to end.
+    for each in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
         signal.signal(each, signal.SIG_IGN)
     sys.stdin.read()
     cgroups.remove_for_lab([Path(group) for group in sys.argv[2:]])

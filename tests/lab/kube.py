@@ -1,4 +1,5 @@
-"""Kubernetes: the control plane in the box, and a host with containerd, kubelet and kube-proxy for each node."""
+"""Runs a Kubernetes cluster in the lab. The control plane runs in the box, which is the lab's outermost host. Each node
+is a host of its own, with containerd, the kubelet and kube-proxy."""
 import functools
 import json
 import resource
@@ -29,11 +30,12 @@ KUBELET = {
     "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
     "authorization": {"mode": "AlwaysAllow"}, "clusterDNS": [ROUTER], "clusterDomain": "cluster.local",
     "cgroupDriver": "cgroupfs", "failCgroupV1": False, "failSwapOn": False, "makeIPTablesUtilChains": False,
-    # The kubelet changes no sysctl, and asks for nothing that takes CAP_SYS_RESOURCE.
+    # These settings keep the kubelet from changing sysctls, and from needing the capability CAP_SYS_RESOURCE.
     "protectKernelDefaults": True, "oomScoreAdj": 0, "maxOpenFiles": resource.getrlimit(resource.RLIMIT_NOFILE)[1],
     # A full disk on the machine must not make the kubelet evict pods or delete images.
     "evictionHard": {"memory.available": "100Mi"}, "imageGCHighThresholdPercent": 100,
-    "syncFrequency": "5s",  # a minute by default: how long a changed Secret takes to reach a pod
+    # This interval decides how soon a changed Secret reaches a pod. The default of a minute would slow the tests.
+    "syncFrequency": "5s",
 }
 
 COREFILE = """.:53 {{
@@ -66,7 +68,8 @@ class Node(ContainerHost):
         self.write("/etc/kubelet.json", json.dumps(KUBELET))
         self.start_containerd(CONTAINERD.format(pause=PAUSE, plugins=self.box.tools["engines"] / "usr/lib/cni"))
         self.load_images()
-        # Without the API server, the kubelet and kube-proxy would back off for a long time.
+        # Wait for the API server first. If the kubelet and kube-proxy found it down, they would back off for a long
+        # time before trying again.
         wait_patiently(lambda: api_is_ready(self.box), "the API server is ready")
         self.start_daemon("kubelet", "kubelet", "--config=/etc/kubelet.json", f"--kubeconfig={kubeconfig}",
                           f"--node-ip={self.ip}")
@@ -81,7 +84,7 @@ def api_is_ready(box: Box) -> bool:
 
 
 class Tools:
-    """kubectl and helm, run in the box."""
+    """Runs kubectl and helm on the control plane's host. `scope` holds options for every call, such as --namespace."""
 
     def __init__(self, box: Box, *scope: str) -> None:
         self.box, self._scope = box, scope
@@ -93,7 +96,7 @@ class Tools:
         return self.box.run("helm", *self._scope, *args, input=input, check=check)
 
     def get(self, kind: str, name: str | None = None) -> Any:
-        """What `kubectl get -o json` prints: without a name, the objects are in ["items"]."""
+        """Returns the parsed output of `kubectl get -o json`. If no name is given, the objects are under "items"."""
         return json.loads(self.kubectl("get", kind, *([name] if name else []), "--output=json"))
 
     def apply(self, *objects: object) -> None:
@@ -143,7 +146,8 @@ class Kubernetes(Tools):
         return Namespace(self.box)
 
     def arrange(self, zones: Sequence[str | None], topology_labels: bool) -> None:
-        """Starts what does not run yet, and leaves one ready, uncordoned node for each of `zones`."""
+        """Brings the cluster to exactly one ready, uncordoned node for each entry of `zones`. It starts the control
+        plane and the nodes that are not running yet, and removes surplus nodes."""
         wanted = {node.name: node for node in map(self._node, range(1, len(zones) + 1))}
         if not self._folder.exists():
             self._make_credentials()
@@ -174,7 +178,7 @@ class Kubernetes(Tools):
         return ready and not any(key.startswith("node.kubernetes.io/") for key in taints)
 
     def _make_credentials(self) -> None:
-        """One administrator's token serves all components."""
+        """Creates the API server's certificate and a kubeconfig. All components share one administrator's token."""
         self._folder.mkdir()
         identity = Authority(self._folder).issue("api", hosts=f"IP:{ROUTER},IP:10.96.0.1,DNS:kubernetes.default.svc")
         for name, path in identity._asdict().items():
@@ -192,7 +196,8 @@ class Kubernetes(Tools):
 
     def _start_api_server(self, topology_labels: bool) -> None:
         box, folder = self.box, self._folder
-        # etcd 3.4 cannot report a watch's progress, which the watch cache and the cost estimate rely on.
+        # SizeBasedListCostEstimate and, below, the watch cache are turned off. Both need progress notifications for
+        # watches, which the lab's etcd 3.4 cannot provide.
         gates = f"SizeBasedListCostEstimate=false,PodTopologyLabelsAdmission={str(topology_labels).lower()}"
         if box.has_daemon("api"):
             if (folder / "gates").read_text() == gates:

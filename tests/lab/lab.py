@@ -1,4 +1,5 @@
-"""The lab's entry point (see README.md). Import it before any module of tests/e2e, which it puts on the path."""
+"""The lab's entry point (see README.md). Importing this module adds tests/e2e to sys.path, so import it before any
+module from that folder."""
 import argparse
 import atexit
 import contextlib
@@ -26,7 +27,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def running_box() -> Box:
-    """Returns the box that the environment names."""
+    """Returns the outermost host of the running lab that AZIMUTH_LAB names. Exits if there is no such lab."""
     folder = Path(os.environ.get(RUNNING_LAB, ""))
     if not (folder / "memory.pid").exists():
         sys.exit(f"{RUNNING_LAB}={os.environ.get(RUNNING_LAB, '')} names no running lab: run by_hand.py up anew")
@@ -45,7 +46,7 @@ class Lab:
 
     @classmethod
     def shared(cls, stage: Any) -> "Lab":
-        """One lab for all tests of a program, which ends with the program."""
+        """Returns the lab that all tests of this program share. It starts at the first call and ends at exit."""
         if cls._shared is None:
             cls._shared = cls(stage).__enter__()
             atexit.register(cls._shared.__exit__)
@@ -67,7 +68,8 @@ class Lab:
         self._stack.close()
 
     def kubernetes(self, zones: Sequence[str | None] = ("z1", "z2", "z3"), topology_labels: bool = True) -> Kubernetes:
-        """Nodes n1, n2, ... in these zones; None is a node without labels. A later call rearranges the same cluster.
+        """Returns a cluster with one node (n1, n2, ...) for each entry of `zones`. An entry of None gives a node
+        without zone and region labels. A later call rearranges the same cluster.
 
         With `topology_labels`, pods get their node's zone and region as labels, as they do from Kubernetes 1.35 on.
         """
@@ -80,6 +82,6 @@ class Lab:
         return self._docker
 
     def load(self, *images: Image) -> None:
-        """Adds or replaces images, on the hosts that run and on those to come."""
+        """Adds or replaces images. Running hosts load them now, and other hosts load them when they boot."""
         self.images.add(*images)
         side_by_side(*(host.load_images for host in (self._docker, *self._kubernetes.nodes.values()) if host.is_on))

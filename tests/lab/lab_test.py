@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The lab itself: it is closed, changes nothing, leaves nothing, and its hosts, volumes and writers are real."""
+"""Tests the lab itself. It must have no route to the outside, leave the real machine unchanged, and clean up after
+itself. Its hosts and volumes must behave like real ones, and its writing clients must detect lost writes."""
 # load: 150 s, 75 % of a core
 # full: release
 
@@ -98,7 +99,7 @@ def a_killed_program_leaves_nothing_and_its_neighbour_runs_on(stage: Stage) -> N
         assert len(processes) > 10
         program.kill()
         wait_until(lambda: is_gone(box), 300, "the lab's cgroups and files are gone")
-        # A mount lasts only while a process has it in its namespace.
+        # The lab's mounts need no check of their own, because they vanish with the last process in their namespace.
         wait_until(lambda: not any(map(running, processes)), 60, "the lab's processes have ended")
         assert "azimuth" in neighbour.docker().run("docker", "run", "--rm", "azimuth", "--version")
 
@@ -187,5 +188,6 @@ def a_cluster_is_rearranged_and_its_names_resolve(stage: Stage) -> None:
 
 
 if __name__ == "__main__":
-    os.environ.pop(RUNNING_LAB, None)  # these tests are about new labs
+    # These tests check how labs start and end, so they must not attach to a lab that is already running.
+    os.environ.pop(RUNNING_LAB, None)
     harness.run(__doc__)

@@ -1,7 +1,8 @@
-"""provisioner.py FOLDER: makes a volume in FOLDER for each claim that names it, and removes released ones.
+"""provisioner.py FOLDER: a minimal Kubernetes volume provisioner, which runs beside the lab's control plane.
 
-It runs in the box. Like a cloud's disk, a volume stays in the zone where it was first used; on a node without a zone,
-it stays on that node. Sizes are granted and not enforced.
+It creates a volume in FOLDER for each claim whose storage class names this provisioner, and deletes released volumes.
+Like a cloud disk, a volume is tied to the zone of the node that first used it. If that node has no zone, the volume is
+tied to the node. Any requested size is granted, but not enforced.
 """
 import json
 import os
@@ -65,7 +66,8 @@ def watch(kind: str, handle: Callable[[Path, Any], None], disks: Path) -> None:
                 if (event := json.loads(line))["type"] in ("ADDED", "MODIFIED"):
                     try:
                         handle(disks, event["object"])
-                    except OSError as error:  # one object must not hold up the others
+                    # Log the failure and go on with the other objects. The next watch retries this one.
+                    except OSError as error:
                         print(event["object"]["metadata"]["name"], error, flush=True)
         except (OSError, HTTPException, ValueError) as error:
             print(kind, error, flush=True)

@@ -1,4 +1,4 @@
-"""Three Redises with their Sentinels, from the chart in others/."""
+"""Installs and inspects a group of three Redis servers with their Sentinels, using the Helm chart in others/."""
 import json
 from typing import Any
 
@@ -27,7 +27,8 @@ class SentinelGroup:
         self.names = {service_address(ns, f"redis-{n}")[0]: f"redis-{n}" for n in range(3)}
 
     def primary(self, seconds: float = 300) -> str:
-        """Returns the primary's pod, once every Sentinel knows both others and two sound replicas."""
+        """Returns the name of the primary's pod. It first waits until all Sentinels agree on the primary, and each one
+        sees the other two Sentinels and two connected replicas."""
         def agreed() -> str:
             pods = pods_of(self.ns, "redis")
             if len(pods) < 3 or not all(map(is_ready, pods)):

@@ -10,7 +10,8 @@ if [ "${1##*/}" = "$kind-server" ]; then
     find . ! -user "$kind" -exec chown "$kind" {} +
     exec setpriv --reuid "$kind" --regid "$kind" --clear-groups "$0" "$@"
   fi
-  # The official servers are compiled with protected mode off, so an option or a file may still turn it on.
+  # The official images' servers are compiled with protected mode off by default, and the lab's are not. To imitate
+  # them, turn protected mode off here, unless an option or the configuration file sets it.
   case " $* " in
     *" --protected-mode "* | *" --version "* | *" -v "*) ;;
     *) grep -qs '^ *protected-mode' -- "${2:-/dev/null}" || set -- "$@" --protected-mode no ;;

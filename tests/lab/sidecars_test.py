@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Each snippet of examples/sidecar runs in front of the real thing, and carries its application through a failover."""
+"""Runs each kustomize snippet of examples/sidecar in front of the kind of Redis deployment that it is meant for, and
+checks that the application keeps working through a failover."""
 # load: 280 s, 75 % of a core
 # full: release
 import contextlib
@@ -47,7 +48,8 @@ def restarts(ns: Namespace, app: str) -> int:
 
 @contextlib.contextmanager
 def writing(ns: Namespace, pod: Pod, password: str | None = None, **options: Any) -> Iterator[Writers]:
-    """Clients in a pod of the sample application write during the block, and the application goes on after it."""
+    """Keeps clients writing through the sidecar of `pod` during the block. Afterwards it checks that the sample
+    application still gets replies, and that none of its containers has restarted."""
     with Writers(pod, [SIDECAR], password, **options) as writers:
         yield writers
     print(f"       {writers}", flush=True)
@@ -59,7 +61,8 @@ def writing(ns: Namespace, pod: Pod, password: str | None = None, **options: Any
 def in_front_of_the_chart(stage: Stage) -> None:
     with new_release(stage) as release:
         kube, ns = release.kube, release.ns
-        ns.kubectl("apply", "--kustomize", EXAMPLES / "kubernetes/overlays/sidecars")  # the pods wait for the key
+        # The application is deployed first. Its pods wait until the chart has created the cluster key's Secret.
+        ns.kubectl("apply", "--kustomize", EXAMPLES / "kubernetes/overlays/sidecars")
         release.install()
         pods = ready_pods(kube, ns, "shop", 3)
         for pod in pods:
@@ -77,7 +80,7 @@ def the_whole_examples_and_a_job_run_on_nodes_without_labels(stage: Stage) -> No
         kube, ns = release.kube, release.ns
         release.install()
         whole = (EXAMPLES / "sidecar/pod-cluster.yaml").read_text()
-        # As sidecars were set up before the chart had Services for its seeds.
+        # `earlier` uses the members' pod names as seeds, as sidecars did before the chart had a Service per seed.
         earlier = re.sub(r"orders-seed-(\d)", r"orders-\1.orders-nodes", whole).replace("shop", "earlier")
         plain = (EXAMPLES / "sidecar/pod.yaml").read_text().replace("redis.default.svc", "orders-redis")
         for text in (whole, earlier.replace("bootstrap_expect = 0", "bootstrap_expect = 3"), plain):
@@ -103,7 +106,7 @@ def in_front_of_sentinel(stage: Stage) -> None:
         ns.kubectl("apply", "--kustomize", EXAMPLES / "sidecar/sentinel")
         group = SentinelGroup(kube, ns)
         first, pods = group.primary(), ready_pods(kube, ns, "shop", 3)
-        # Sentinel promises nothing of the last writes before a failover.
+        # Lost writes are tolerated here, because a Sentinel failover may lose the last acknowledged writes.
         with writing(ns, pods[0], may_lose=True):
             ns.kubectl("delete", "pod", first)
             second = group.primary()
@@ -121,10 +124,12 @@ def node_of(ns: Namespace, pod: str) -> str:
 def in_front_of_a_redis_cluster(stage: Stage) -> None:
     with namespace(stage) as (kube, ns):
         install_other(ns, kind="cluster")
-        ns.kubectl("apply", "--kustomize", EXAMPLES / "sidecar/redis-cluster")  # before there is a cluster
+        # The sidecars are deployed before the Redis Cluster is formed, so they must cope with that order.
+        ns.kubectl("apply", "--kustomize", EXAMPLES / "sidecar/redis-cluster")
         servers = ready_pods(kube, ns, "redis-cluster", 6)
         for server in servers:
-            # The API server's first request to a node that was powered off may fail.
+            # Errors of `kubectl logs` are ignored. An earlier test may have powered this node off, and the API server's
+            # first request to the node may then fail.
             wait_patiently(lambda: "Ready to accept" in ns.kubectl("logs", server.name, check=False),
                            f"{server.name} listens")
         ns.kubectl("exec", servers[0].name, "--", "redis-cli", "--cluster", "create", "--cluster-replicas", "1",
@@ -151,7 +156,8 @@ def in_front_of_a_redis_cluster(stage: Stage) -> None:
             ns.kubectl("uncordon", lost.node.name)
             ready_pods(kube, ns, "redis-cluster", 6)
         with pod.client(SIDECAR) as client:
-            assert client.cmd("MSET", "a", 1, "b", 2, "c", 3) == "OK"  # a key in each shard
+            # These three keys belong to three different shards, so the command checks that every shard is reachable.
+            assert client.cmd("MSET", "a", 1, "b", 2, "c", 3) == "OK"
 
 
 def install_managed(ns: Namespace) -> None:
@@ -173,7 +179,8 @@ def in_front_of_a_managed_service(stage: Stage) -> None:
         with pod.client(SIDECAR) as stranger:
             assert stranger.cmd("GET", "visits").startswith("NOAUTH")
 
-        # The sidecar outlives an application that needs some seconds to end.
+        # When a pod is deleted, the sidecar must keep serving until the application has exited. This application sends
+        # its last write 3 s after SIGTERM.
         slow = sample_application("Deployment", "slow")
         slow["spec"]["template"]["spec"]["containers"][0]["command"] = [
             "sh", "-c", "trap 'sleep 3; redis-cli -p 6380 set last words' TERM; echo 1; sleep infinity & wait"]

@@ -1,4 +1,5 @@
-"""An application with a snippet of examples/sidecar, and its pods as places from which clients connect."""
+"""Deploys an application with one of the kustomize snippets in examples/sidecar, and lets test clients connect from
+inside the application's pods."""
 import shutil
 import tempfile
 from pathlib import Path
@@ -30,7 +31,8 @@ class Pod(Host):
 
 
 def start_of(pid: int) -> float:
-    """Returns when a process started, in seconds of CLOCK_BOOTTIME. One that has just ended counts as the youngest."""
+    """Returns the time at which a process started, in seconds since boot. If the process no longer exists, returns
+    infinity, so that a search for the oldest process passes over it."""
     try:
         return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]) / 100
     except OSError:
@@ -51,7 +53,8 @@ def ready_pods(kube: Kubernetes, ns: Namespace, app: str, count: int) -> list[Po
 
 
 def sample_application(kind: str, name: str) -> Any:
-    """The sample's pod in another kind of workload; `name` is also its label `app`."""
+    """Returns the manifest of a workload of this `kind`, such as a Job, that runs the sample application's pod. `name`
+    is both the workload's name and the value of its pods' label `app`."""
     template = yaml.safe_load((EXAMPLES / "sidecar/application/deployment.yaml").read_text())["spec"]["template"]
     template["metadata"]["labels"] = {"app": name}
     selector = {} if kind == "Job" else {"selector": {"matchLabels": {"app": name}}}
@@ -60,7 +63,9 @@ def sample_application(kind: str, name: str) -> Any:
 
 
 def apply_snippet(ns: Namespace, snippet: str, application: Any = None, readiness: str = "/readyz") -> None:
-    """Applies a copy of examples/sidecar, in which a user has put `application` and chosen `readiness`."""
+    """Applies the folder `snippet` from a copy of examples/sidecar, edited as a user would edit it. The manifest
+    `application`, if given, replaces the sample application. `readiness` is the path of the sidecar's readiness
+    probe."""
     copy = Path(shutil.copytree(EXAMPLES / "sidecar", tempfile.mkdtemp(dir=harness.directory()), dirs_exist_ok=True))
     if application:
         (copy / "application/deployment.yaml").write_text(yaml.dump(application))

@@ -1,7 +1,8 @@
-"""Debian hosts whose process 1 is the real systemd, on a bridge that leads nowhere else. Owned by the main thread.
+"""Simulates Debian hosts whose process 1 is the real systemd, on a bridge with no route to the outside. Only the main
+thread may use these classes, unless a method says otherwise.
 
-A host's disk is an overlay, which outlasts a power failure with all that was written, synced or not. Its processes
-and mounts end with the test program, and the lab's janitor then removes the disks and the cgroups.
+A host's disk is an overlay file system. A simulated power failure keeps everything that was written, synced or not. The
+hosts' processes and mounts end with the test program, and janitor.py then removes the disks and the cgroups.
 """
 import contextlib
 import os
@@ -32,7 +33,8 @@ class SystemdHost:
         self.name, self.base = name, hosts.base
         self.place = netns.Place(hosts.hub, number)
         self.address: str = self.place.address
-        self.address6 = ""  # until renumber()
+        # The host has no IPv6 address until renumber() assigns one.
+        self.address6 = ""
         self.folder, self.group = hosts.folder / str(number), hosts.group / str(number)
         self.folder.mkdir()
         self.pid = 0  # The pid of systemd while the host is on.
@@ -59,7 +61,7 @@ class SystemdHost:
             self.pid = 0
 
     def renumber(self, number: int) -> None:
-        """Replaces the host's addresses by one of each family that ends in `number`."""
+        """Replaces the host's addresses by one IPv4 and one IPv6 address, which both end in `number`."""
         self.address = self.place.address = f"{netns.SUBNET}.{number}"
         self.address6 = f"fd77::{number}"
         with self.place.net.inside():
@@ -68,7 +70,8 @@ class SystemdHost:
             netns.ip("address", "add", f"{self.address6}/64", "dev", "eth", "nodad")
 
     def attempt(self, script: str) -> subprocess.CompletedProcess[str]:
-        """Runs shell commands as root in /root. Their errors are part of `stdout`."""
+        """Runs a shell script on the host, as root in /root, and returns the result even if the script fails. Standard
+        error is merged into `stdout`."""
         enter = ["nsenter", f"--target={self.pid}", "--net", *OWN_NAMESPACES, "--root", "--wdns=/root"]
         return subprocess.run([*joining([self.group / "login"]), *enter, "bash", "-ec", script], env=ENVIRONMENT,
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
@@ -81,7 +84,7 @@ class SystemdHost:
         return done.stdout
 
     def path(self, absolute: str) -> Path:
-        """A file of the running host, as this process reaches it."""
+        """Returns the path by which the test process can reach the file `absolute` of this running host."""
         return Path(f"/proc/{self.pid}/root{absolute}")
 
     def put(self, source: Path | str, name: str) -> None:
@@ -97,19 +100,21 @@ class SystemdHosts:
         self.all: list[SystemdHost] = []
 
     def add(self, name: str) -> SystemdHost:
-        """A running host with a fresh disk, at the next address."""
+        """Boots and returns a new host, with a fresh disk and the next free address."""
         self.all.append(host := SystemdHost(self, name, len(self.all)))
         host.power_on()
         return host
 
     def publish_names(self) -> None:
-        """Gives each host's name its present addresses. Hosts that boot after the first call share this /etc/hosts."""
+        """Writes all hosts' names and current addresses to a shared hosts file. A host uses that file as /etc/hosts
+        only if the file exists when the host boots, so call this once before adding hosts."""
         lines = [f"{ip} {host.name}\n" for host in self.all for ip in (host.address6, host.address) if ip]
         (self.folder / "hosts").write_text("127.0.0.1 localhost\n::1 localhost\n" + "".join(lines))
         (self.folder / "hosts").chmod(0o644)
 
     def client(self, address: Address, password: str | None, _tls: object = None, /, **options: Any) -> Client:
-        """A client without TLS on the bridge itself, which stays while hosts reboot. Any thread may call this."""
+        """Returns a logged-in Redis client without TLS. It connects from the bridge's own network namespace, so it does
+        not depend on any host being up. Any thread may call this."""
         with self.hub.inside():
             client = Client(address, timeout=options.get("timeout", 20))
         if (reply := client.cmd("AUTH", password)) != "OK":

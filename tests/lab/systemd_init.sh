@@ -1,6 +1,7 @@
 #!/bin/bash
-# systemd_init.sh BASE FOLDER NAME: process 1 of a host, in new namespaces. Lays FOLDER/disk over the root file system
-# BASE, and becomes systemd there. The machine's sysctls are read-only for the host.
+# systemd_init.sh BASE FOLDER NAME: runs as process 1 of a simulated host, in new namespaces. It mounts FOLDER/disk as a
+# writable overlay on the root file system BASE, and executes systemd in that root. The host cannot change the real
+# machine's sysctls.
 set -euo pipefail
 base=$1 folder=$2 name=$3
 
@@ -9,10 +10,12 @@ mount -t overlay -o "lowerdir=$base,upperdir=$folder/disk,workdir=$folder/work" 
 cd "$folder/root"
 echo "$name" >etc/hostname
 echo "127.0.0.1 localhost $name" >etc/hosts
-[ ! -e "$folder/../hosts" ] || mount --bind "$folder/../hosts" etc/hosts # see SystemdHosts.publish_names()
+# Use the shared hosts file if SystemdHosts.publish_names() has written one.
+[ ! -e "$folder/../hosts" ] || mount --bind "$folder/../hosts" etc/hosts
 for place in run dev; do mount -t tmpfs -o mode=755 tmpfs $place; done
 cp -a /dev/{null,zero,full,random,urandom,tty} dev/
-mkdir dev/pts dev/shm # PrivateDevices= needs these, and ptmx
+# Units with PrivateDevices= need /dev/pts, /dev/shm and /dev/ptmx.
+mkdir dev/pts dev/shm
 mount -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 mount -t sysfs -o ro sysfs sys

@@ -1,6 +1,9 @@
 #!/usr/bin/python3
-"""The package under the real systemd: the manual's checklist, doctor's first advice for each fault, a dead machine
-replaced, an upgrade, and the way back to Debian's Redis. Also machines that reboot with new addresses."""
+"""Tests the Debian package under the real systemd.
+
+One test follows the manual's checklist, causes faults and repairs each as `azimuth doctor` advises, replaces a dead
+machine, upgrades the package, and returns to Debian's plain Redis. The other reboots machines with new addresses.
+"""
 # load: 300 s, 20 % of a core
 # full: release --build BUILD
 import json
@@ -29,9 +32,12 @@ DROP = ("nft 'add table inet lab; add chain inet lab in { type filter hook input
 
 
 class Fault(NamedTuple):
-    cause: str  # a script
-    finding: str  # a pattern for doctor's first finding: its name, text and advice
-    # A script for advice that is given in prose. If it is empty, the commands in the advice are run as printed.
+    # This shell script causes the fault.
+    cause: str
+    # This regular expression must match the first finding of `azimuth doctor`, formatted as "NAME TEXT: ADVICE".
+    finding: str
+    # This shell script repairs the fault where doctor's advice has no command to copy. If the script is empty, the test
+    # runs the first `sudo` command in the advice.
     by_hand: str = ""
 
 
@@ -102,7 +108,8 @@ def follow(host: SystemdHost, advice: str) -> None:
 
 
 def set_keys(host: SystemdHost, wanted: dict[str, Any]) -> None:
-    """Edits the settings file as a reader of the manual would. Each table must occur only once."""
+    """Sets the keys in `wanted`, a dict of TOML tables, by editing the host's settings file as a user would. Each of
+    these tables must occur exactly once in the file."""
     text = host.path(SETTINGS).read_text()
     for name, table in wanted.items():
         for key, value in (table[0] if isinstance(table, list) else table).items():
@@ -222,7 +229,8 @@ def from_bare_hosts_to_a_cluster_through_its_faults_and_back_to_plain_redis(stag
 
 @test
 def each_machine_in_turn_reboots_with_a_new_address(stage: Stage) -> None:
-    """The machines go by names with both families. No `quorum` write is lost, and no operator has to act."""
+    """The members advertise host names, each of which resolves to an IPv4 and an IPv6 address. The cluster must recover
+    from each reboot without an operator, and lose no `quorum` write."""
     with systemd_hosts() as hosts:
         operator = Operator(stage, hosts)
         hosts.publish_names()

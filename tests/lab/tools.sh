@@ -1,5 +1,6 @@
 #!/bin/bash
-# Unpacks the lab's tools, once for all checkouts: in AZIMUTH_CACHE, or ~/.cache/azimuth. Installs nothing.
+# Downloads and unpacks the lab's tools into a cache that all checkouts share: AZIMUTH_CACHE, or else ~/.cache/azimuth.
+# Nothing is installed on the machine.
 # shellcheck disable=SC2031  # suite_unpack has a `folder` of its own
 set -euo pipefail
 
@@ -28,13 +29,15 @@ from_conda_forge() {
     azimuth_skip "conda-forge does not give $*"
 }
 
-# Most of a server's size is debugging information, and every node would import it.
+# Fetches Redis or Valkey and strips the programs. Debugging information makes up most of their size, and every
+# Kubernetes node would have to import it with the image.
 stripped_server() {
   from_conda_forge "$1-server=$2"
   for program in server cli benchmark; do strip -o "$folder/bin/$program" "$folder/bin/$1-$program"; done
 }
 
-# The machine need not have the libraries of iptables and dockerd, so scripts in bin/ point them to the unpacked ones.
+# Unpacks Debian packages. The machine may lack the shared libraries of iptables and dockerd, so wrapper scripts in bin/
+# run these programs with the unpacked libraries.
 from_debian() {
   suite_unpack bookworm "$folder" download "$@" || azimuth_skip "no mirror has Docker and containerd of Debian 12"
   local libraries=$folder/usr/lib/x86_64-linux-gnu name program
@@ -49,7 +52,8 @@ exec '$folder/usr/sbin/$program "\$@"
 TEXT
     chmod +x "$folder/bin/$name"
   done
-  ln -s /bin/false "$folder/bin/modprobe" # the engines must load no module into the machine's kernel
+  # Disable modprobe, so that the container engines cannot use it to load modules into the real machine's kernel.
+  ln -s /bin/false "$folder/bin/modprobe"
 }
 
 from_base_root() {
@@ -71,7 +75,7 @@ choose() {
     actionlint) recipe=(from_conda_forge actionlint=1.7.12) ;;
     redis) recipe=(stripped_server redis 8.8) ;;
     valkey) recipe=(stripped_server valkey 9.1) ;;
-    # Docker's package is written in two pieces, since tests/tidy would take its name for a registry's host.
+    # The odd quotes in the name of Docker's package keep tests/tidy from mistaking it for a registry's host name.
     engines) recipe=(from_debian docker."io" containerd runc containernetworking-plugins tini iptables libip{4,6}tc2
       libxtables12 libnftnl11 libmnl0 libnetfilter-conntrack3 libnfnetlink0 libdevmapper1.02.1) ;;
     base) recipe=(from_base_root 'dev/*' usr/share/{doc,info,locale,man} 'usr/lib/*/'{gconv,perl-base,'libapt*','libdb-*'}
@@ -86,7 +90,7 @@ cache=$(azimuth_cache)/lab
 mkdir -p "$cache" || azimuth_skip "$cache cannot be made"
 for part in "$@"; do
   choose "$part"
-  # The name follows from the recipe, so a checkout with other versions has a folder of its own.
+  # The folder's name includes a hash of the recipe, so checkouts that want different versions do not share a folder.
   folder=$cache/$part-$({ echo "${recipe[@]}"; declare -f "${recipe[0]}"; } | sha256sum | cut -c -8)
   (
     flock 9

@@ -19,11 +19,14 @@ UNREAD = "a client did not read its own write"
 
 
 class Writers:
-    """Each client adds numbers to one set, 50 a second. After an error it connects to the next of `addresses`.
+    """A context manager that keeps clients writing during a `with` block, and then checks that no write was lost.
 
-    The block begins when every client has written, and ends when every client has written once more. Then an
-    acknowledged write that is missing raises Broken, unless `may_lose` is set. `addresses` may be a function, and
-    `password` may be assigned while the clients run. `options` are those of Host.client().
+    Each client adds up to 50 unique members a second to one Redis set. After an error it connects to the next of
+    `addresses`. Entering and leaving the block both wait until every client has had a new write acknowledged. Leaving
+    then reads the set, and raises Broken if an acknowledged write is missing, unless `may_lose` is set.
+
+    `addresses` may be a function that returns the current addresses. The attribute `password` may be changed while the
+    clients run. `options` are passed to Host.client().
     """
 
     def __init__(self, host: Host | SystemdHosts, addresses: Sequence[Address] | Callable[[], Sequence[Address]],
@@ -32,12 +35,14 @@ class Writers:
         self.host, self.addresses, self.password, self.tls = host, addresses, password, tls
         self.key = f"writers:{secrets.token_hex(4)}"
         self.acknowledged: list[str] = []
-        self.lost: list[str] = []  # known after the block
+        # __exit__() fills this list with the acknowledged writes that are missing from the set.
+        self.lost: list[str] = []
         self.errors: collections.Counter[str] = collections.Counter()
         self.pauses = [0.0] * clients  # each client's longest time between two acknowledgements, in seconds
         self._may_lose = may_lose
         self._options: dict[str, Any] = {"timeout": 8, "connect_timeout": 1, **options}
-        self._last_sent = [0.0] * clients  # when each client sent its latest acknowledged write
+        # For each client, this holds the time.monotonic() at which it sent its latest acknowledged write.
+        self._last_sent = [0.0] * clients
         self._lock = threading.Lock()
         self._done = threading.Event()
         self._threads = [threading.Thread(target=self._write, args=(n,), daemon=True) for n in range(clients)]
@@ -97,8 +102,10 @@ class Writers:
         return self.host.client(addresses[turn % len(addresses)], self.password, self.tls, **self._options)
 
     def _read_all(self, turn: int) -> list[set[bytes]]:
-        """Returns a list that contains the set of written numbers, or [] on failure. A write precedes the read, so that
-        no lagging replica answers."""
+        """Returns [members of the Redis set], or [] on failure so that wait_until retries.
+
+        It writes before it reads. Azimuth lets a client read its own writes, so a lagging replica cannot answer then.
+        """
         try:
             with self._connect(turn) as client:
                 call(client, "SADD", self.key, f"end.{turn}")

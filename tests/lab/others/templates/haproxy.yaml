@@ -4,7 +4,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: haproxy}
 data:
-  # Clients go to the server that says that it is the primary. Of two, they go to the one that two Sentinels name.
+  # HAProxy sends clients to the server that reports role:master. If two servers do, it picks the one that at least two
+  # Sentinels name as the primary.
   haproxy.cfg: |
     global
       maxconn 1000
@@ -40,7 +41,8 @@ metadata: {name: haproxy}
 spec:
   selector: {app: haproxy}
   ports: [{port: 6379}]
-  trafficDistribution: PreferClose      # as azimuth's chart has it
+  # Azimuth's chart uses the same setting for its Service.
+  trafficDistribution: PreferClose
 ---
 apiVersion: apps/v1
 kind: Deployment

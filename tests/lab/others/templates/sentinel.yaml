@@ -14,7 +14,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: redis}
 data:
-  # A pod follows the primary that a Sentinel names. If none answers, the first pod is the primary.
+  # A starting pod asks a Sentinel for the primary and replicates from it. If no Sentinel answers, redis-0 is the
+  # primary.
   configure.sh: |
     set -eu
     own=$(printenv "REDIS_$(hostname | cut -d- -f2)_SERVICE_HOST")
@@ -37,7 +38,8 @@ data:
     sentinel failover-timeout mymaster {{ int .Values.sentinel.failoverTimeoutMs }}
     sentinel parallel-syncs mymaster 5
     END
-  # Both containers stay until the primary has become a replica. Redis's hook asks for the failover.
+  # This is the preStop hook of both containers. In the primary's pod, the Redis container asks Sentinel for a failover,
+  # and both containers keep running until this Redis has become a replica.
   stop.sh: |
     is_primary() { redis-cli role | grep -qx master; }
     if [ "$1" = redis ] && is_primary; then
