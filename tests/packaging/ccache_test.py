@@ -16,7 +16,8 @@ STATUS_PAGE = "CMakeFiles/azimuth_proxy.dir/proxy/live/assets.cpp.o"
 
 
 class Clone:
-    """A configured copy of the sources. Its router is one tiny file, so that UNIT compiles at once."""
+    """A copy of the sources, configured with CMake. Its folder router/ holds only a tiny sample, so that the object
+    file UNIT compiles quickly."""
 
     def __init__(self, preset: str, name: str = "clone") -> None:
         self.root = Path(tempfile.mkdtemp(dir=harness.directory()), name)
@@ -54,7 +55,8 @@ def a_second_clone_reuses_an_object_and_still_follows_its_own_headers(_: Stage) 
 
 @test
 def a_clone_with_a_space_in_its_path_misleads_no_other(_: Stage) -> None:
-    clones = [Clone("tsan", "a clone"), Clone("tsan")]  # a preset of which the cache has nothing yet
+    # No other test uses the preset tsan, so the clone with the space is the first to put this object into the cache.
+    clones = [Clone("tsan", "a clone"), Clone("tsan")]
     for clone in clones:
         clone.compile(UNIT)
     assert all(clone.follows_its_header() for clone in reversed(clones))

@@ -1,4 +1,4 @@
-"""What the packaging tests share: paths, commands, skipping, and the modules of tests/e2e."""
+"""Provides paths and helpers for the packaging tests. Importing this module also adds tests/e2e to sys.path."""
 import pathlib
 import re
 import subprocess
@@ -17,7 +17,7 @@ def skip(why):
 
 
 def run(*words, timeout=600, **options):
-    """The standard output of a command that must succeed."""
+    """Runs a command, asserts that it succeeds, and returns its standard output."""
     done = subprocess.run(words, capture_output=True, text=True, timeout=timeout, **options)
     assert done.returncode == 0, f"{words} ended with {done.returncode}:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
     return done.stdout
@@ -32,8 +32,8 @@ def assert_hardened(binary):
 
 
 def provided_by(script, *arguments):
-    """Runs a script of this folder and returns the path that it prints. If the script fails or skips, so does this
-    program."""
+    """Runs `script`, relative to this folder, and returns the path that the script prints. If the script fails, or
+    exits with 77 for "skipped", this test program exits with the same code."""
     done = subprocess.run([HERE / script, *arguments], stdout=subprocess.PIPE, text=True)
     if done.returncode != 0:
         sys.exit(done.returncode)

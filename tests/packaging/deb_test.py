@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""The package's life in a bare Debian root: install, run, upgrade under a running node, remove, purge.
+"""Installs the package in a bare Debian chroot, runs it, upgrades it while the node runs, and removes and purges it.
 
-No systemd runs in that root: the test runs the unit's command itself, as the unit's user.
+The chroot has no running systemd, so the test itself runs the unit's ExecStart command as the unit's user.
 """
 # load: 60 s, 50 % of a core
 # checks: release --build BUILD
@@ -41,7 +41,7 @@ class Machine:
         return run("chroot", self.root, "sh", "-ec", command, env=ENVIRONMENT, stdin=subprocess.DEVNULL).strip()
 
     def fetch(self, command):
-        """A command that needs package servers."""
+        """Runs a command that downloads from Debian's package servers. Skips the tests if the download fails."""
         try:
             self.sh(command)
         except AssertionError as error:
@@ -66,7 +66,11 @@ class Machine:
 
 
 def make_packages(options, folder):
-    """old.deb is new.deb with a lower version, the binary of --previous, and other settings as a conffile."""
+    """Writes new.deb, the package under test, and old.deb, a simulated earlier release, to `folder`.
+
+    old.deb is a copy of new.deb with a lower version. It ships slightly different settings, as a dpkg conffile. If
+    --previous is given, old.deb contains that binary.
+    """
     work = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
     package = package_of(options, work)
     shutil.copyfile(package, folder / "new.deb")
@@ -92,7 +96,8 @@ def edit(machine, changes):
 
 
 def verify_unit(machine):
-    """Verifies the unit with the host's systemd-analyze, which needs the targets that the unit is ordered after."""
+    """Verifies the unit with the host's systemd-analyze. That tool needs the systemd targets that the unit refers to,
+    so they are first copied from the host into the chroot."""
     for target in pathlib.Path("/lib/systemd/system").glob("*.target"):
         shutil.copy(target, (machine.root / UNIT).parent, follow_symlinks=False)
     said = run("sh", "-c", 'systemd-analyze verify --man=no --root "$0" azimuth.service 2>&1', machine.root)
@@ -148,7 +153,8 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
                       "sed -n /azimuth/p /etc/passwd /etc/group /etc/shadow /var/lib/dpkg/status")
     assert not left, left
 
-    # `init` replaces the settings as shipped, with files that the service can read.
+    # `azimuth init` must replace the unedited sample settings, and the service's user must be able to read the new
+    # files.
     machine.sh("dpkg --install /tmp/new.deb")
     assert machine.sh(f"stat -c '%a %U:%G' /{SETTINGS}") == "640 root:azimuth"
     base_port = harness.free_ports(1, (1000, 3000))

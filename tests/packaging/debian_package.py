@@ -1,4 +1,4 @@
-"""The Debian package that a test installs."""
+"""Finds or builds the Debian package that a test installs."""
 import argparse
 import pathlib
 
@@ -12,7 +12,8 @@ def add_package_options(parser: argparse.ArgumentParser) -> None:
 
 
 def package_of(options: argparse.Namespace, work: pathlib.Path) -> pathlib.Path:
-    """Returns the file given by --package. Without that option, cpack packs --build in the empty folder `work`."""
+    """Returns the path of the package given by --package. Without that option, it runs cpack on the build directory
+    given by --build, and writes the package to the empty folder `work`."""
     if options.package:
         return pathlib.Path(options.package)
     run("cpack", "--config", pathlib.Path(options.build, "CPackConfig.cmake").resolve(), "-B", work, umask=0o077)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Renders the Helm chart without a cluster: its values, its refusals, and the manifests that are generated from it."""
+"""Renders the Helm chart without a cluster. Checks the effect of its values, that it rejects bad values, and that the
+checked-in manifests match the chart."""
 # load: 15 s, 60 % of a core
 # checks: release
 import json
@@ -21,11 +22,14 @@ from kubernetes_schema import Schema
 KUBERNETES = EXAMPLES / "kubernetes"
 CHART = KUBERNETES / "chart"
 CLIENTS = provided_by("../lab/tools.sh", "clients")
-ENVIRONMENT = {"PATH": f"{CLIENTS}/bin:{os.environ['PATH']}", "HOME": harness.directory()}  # so no cluster is known
+# HOME is a temporary folder, so that helm finds no kubeconfig and cannot contact a real cluster.
+ENVIRONMENT = {"PATH": f"{CLIENTS}/bin:{os.environ['PATH']}", "HOME": harness.directory()}
 SCHEMA = Schema(provided_by("tools.sh") / "usr/lib/python3/dist-packages/kubernetes/client/models")
-CUSTOM_KINDS = ("Certificate", "ServiceMonitor")  # the schema does not have them
+# These custom resources are not validated, because they are not in the Kubernetes API's schema.
+CUSTOM_KINDS = ("Certificate", "ServiceMonitor")
 
-FORMER_VALUES: dict[str, Any] = {  # all that chart 0.1.0 had
+# This sets every value that version 0.1.0 of the chart offered.
+FORMER_VALUES: dict[str, Any] = {
     "replicas": "5", "image": "example.com/azimuth:1", "keySecret": "key", "zone": "a", "region": "r",
     "zoneSpread": "DoNotSchedule", "monitoringNamespace": "watch", "settings": ["merge.keys=a:*,b:*"],
     "resources": {"limits": {"memory": "100M"}},
@@ -38,7 +42,7 @@ def helm_template(values: object, *options: str, release: str = "jobs") -> subpr
 
 
 def render(values: object, *options: str, release: str = "jobs") -> dict[str, Any]:
-    """The objects by "KIND/NAME", checked against the API's schema."""
+    """Renders the chart, validates the objects against the Kubernetes schema, and returns them keyed by "KIND/NAME"."""
     done = helm_template(values, *options, release=release)
     assert done.returncode == 0 and not done.stderr, done.stderr
     objects = [each for each in yaml.safe_load_all(done.stdout) if each]
@@ -48,7 +52,7 @@ def render(values: object, *options: str, release: str = "jobs") -> dict[str, An
 
 
 def render_upgrade(before: dict[str, Any], values: object) -> dict[str, Any]:
-    """Renders against a mock of the Kubernetes API that has the objects `before`."""
+    """Renders the chart as for an upgrade. A mock Kubernetes API serves `before` as the objects that already exist."""
     usual = render(values).values()
     kinds = {"PersistentVolumeClaim", "Pod", "Secret", *(each["kind"] for each in usual)}
     groups = [{"name": name.split("/")[0], "versions": [{"groupVersion": name, "version": "v1"}]}
@@ -92,7 +96,9 @@ def check_settings(stage: Any, objects: dict[str, Any], address: str = "192.0.2.
     Path(harness.directory(), "default.password").write_text("secret")
     azimuth = containers(objects)[1]
     variables = {each["name"]: expanded(each.get("value", "from-a-secret")) for each in azimuth["env"]}
-    for arguments in (azimuth["args"][1:], azimuth["args"][1:2]):  # as it runs, and as `kubectl exec` sees it
+    # Check first with all of the container's arguments. Then check with only the settings file, because a command that
+    # is started by `kubectl exec` does not get the other arguments.
+    for arguments in (azimuth["args"][1:], azimuth["args"][1:2]):
         run(stage.binary, "check", *map(expanded, arguments), env=variables)
 
 
@@ -117,7 +123,8 @@ def the_schema_and_the_commented_values_name_the_same_keys(_: Any) -> None:
 
     given = yaml.safe_load((CHART / "values.yaml").read_text())
     compare(given, json.loads((CHART / "values.schema.json").read_text()),
-            {"global", "enabled"})  # what a parent chart passes
+            # These two keys are only in the schema, because a parent chart passes them.
+            {"global", "enabled"})
     assert not given.keys() - set(re.findall(r"`(\w+)[`.]", (CHART / "README.md").read_text()))
 
 
@@ -209,7 +216,8 @@ def sentinels_name_one_master_unless_the_release_had_it_otherwise(_: Any) -> Non
     def names_itself(objects: dict[str, Any]) -> bool:
         return "--set=sentinel.names_itself=true" in containers(objects)[1]["args"]
 
-    older = render(values(namesItself=True))  # without annotations, as from an older chart
+    # Rendered without a cluster, these objects lack the chart's annotations, like those of an older chart version.
+    older = render(values(namesItself=True))
     assert names_itself(older) and not names_itself(render(values())) and not names_itself(render_upgrade({}, values()))
     kept = render_upgrade(older, values())
     changed = render_upgrade(kept, values(namesItself=False))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`cmake --install` into a prefix, the manual page, the completion, and FetchContent from a git URL."""
+"""Tests `cmake --install`, the installed man page and bash completion, and using the project through FetchContent."""
 # checks: release --build BUILD
 import argparse
 import functools
@@ -17,7 +17,8 @@ from harness import test
 @functools.cache
 def installed(build: str) -> pathlib.Path:
     prefix = pathlib.Path(harness.directory(), "any prefix")
-    # Naming the component keeps the install_manifest.txt of a real installation.
+    # With --component, CMake does not overwrite the install_manifest.txt that a real installation may have left in the
+    # build directory.
     run("cmake", "--install", build, "--prefix", prefix, "--component", "azimuth")
     return prefix
 
@@ -40,7 +41,8 @@ def the_binary_is_hardened(stage: harness.Stage) -> None:
 
 @test
 def the_tests_do_not_change_how_the_product_is_compiled(stage: harness.Stage) -> None:
-    """Otherwise tests/run.sh would recompile the product, and test a different binary from the one that ships."""
+    """Enabling the tests must not change the product's compiler commands. If it did, tests/run.sh would recompile the
+    product, and test a different binary from the one that ships."""
     def commands(build: object) -> list[str]:
         listed = run("ninja", "-C", build, "-t", "commands", "azimuth")
         return listed.replace(str(build), "BUILD").splitlines()
@@ -62,7 +64,7 @@ def the_manual_has_every_command_and_option(stage: harness.Stage) -> None:
 
 
 def dead_links(documents: pathlib.Path) -> list[str]:
-    """The links in the pages below `documents` that lead to no file there."""
+    """Returns the relative links in the Markdown pages below `documents` whose targets are not in that folder tree."""
     links = [(page, target) for page in documents.rglob("*.md")
              for target in re.findall(r"\]\((?!https?:)([^)#\s]+)", page.read_text())]
     assert len(links) > 100, links

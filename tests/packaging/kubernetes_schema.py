@@ -6,7 +6,8 @@ They are read instead of imported, which would need all of the client's dependen
 import ast
 import re
 
-SCALARS = {"str": (str,), "int": (int,), "bool": (bool,), "object": (int, str)}  # object: IntOrString
+# Maps the models' scalar types to the accepted Python types. The models say "object" for Kubernetes' IntOrString.
+SCALARS = {"str": (str,), "int": (int,), "bool": (bool,), "object": (int, str)}
 
 
 class Schema:
@@ -18,7 +19,7 @@ class Schema:
         return list(self._faults(document, version + document["kind"], document["kind"]))
 
     def _model(self, name):
-        """The type of each field, and the fields that are required."""
+        """Returns two things about the model `name`: a dict of its fields' types, and a list of its required fields."""
         source = self.files[name.lower()].read_text()
         types, keys = (ast.literal_eval(re.search(rf"{table} = ({{.*?}})", source, re.S)[1])
                        for table in ("openapi_types", "attribute_map"))

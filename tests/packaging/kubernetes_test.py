@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Renders the kustomize overlays, checks them, and sends their probes to a real cluster."""
+"""Renders and validates the kustomize overlays, and tries their HTTP probes on a running cluster of azimuth nodes."""
 # load: 20 s, 25 % of a core
 # checks: release
 import pathlib
@@ -19,7 +19,7 @@ SCHEMA = Schema(TOOLS / "usr/lib/python3/dist-packages/kubernetes/client/models"
 
 
 def checked(text):
-    """The objects of a manifest that fits the schema."""
+    """Parses a manifest, asserts that it fits the schema, and returns its objects sorted by kind and name."""
     objects = sorted(yaml.safe_load_all(text), key=identity)
     faults = [fault for each in objects for fault in SCHEMA.faults(each)]
     assert objects and not faults, faults
@@ -89,7 +89,8 @@ def a_member_is_ready_when_its_copy_is_done_and_alive_whatever_redis_does(stage)
             fault()
             answers(replica, {ready: 503, alive: 200})
 
-        tell(others, "CONFIG", "SET", "rdb-key-save-delay", 200_000_000)  # microseconds: the copy stands still
+        # A delay of 200 s per key stalls the replica's full resync, so that the probes can be checked during it.
+        tell(others, "CONFIG", "SET", "rdb-key-save-delay", 200_000_000)
         pathlib.Path(replica.redis.dir, "dump.rdb").unlink(missing_ok=True)
         replica.redis.restart()
         wait_until(lambda: any(node.redis_info("rdb_bgsave_in_progress") == "1" for node in others), 60, "a copy")
@@ -97,7 +98,8 @@ def a_member_is_ready_when_its_copy_is_done_and_alive_whatever_redis_does(stage)
         assert replica.get(ready)[0] == 503
 
         tell(others, "CONFIG", "SET", "rdb-key-save-delay", 0)
-        for node in others:  # SIGUSR1 is how Redis cancels its own fork
+        # End the stalled RDB child, so that the resync starts over. Redis itself uses SIGUSR1 to cancel that child.
+        for node in others:
             subprocess.run(["pkill", "-USR1", "--parent", str(node.redis.process.pid)])
         answers(replica, {ready: 200})
         with replica.redis.connect() as client:

@@ -25,7 +25,8 @@ RULES = {rule["alert"].removeprefix("Azimuth"): rule["expr"]
 LIMIT = 'azimuth_redis_maxmemory_bytes{policy="%s",'
 EVICTED = "azimuth_redis_evicted_keys_total"
 
-# Series of a node, one value a minute, and the alerts that they fire at any time within 20 minutes.
+# Each case pairs a node's time series with the alerts that must fire at some point within 20 minutes. The series have
+# one value a minute, in promtool's notation: "1x20" stays at 1, and "0+9x20" starts at 0 and grows by 9 a minute.
 HISTORIES = [
     ({"azimuth_vacant": "1x20", "azimuth_ready": "0x20"}, ["NoPrimary"]),
     ({"azimuth_ready": "0x20"}, ["NotReady"]),
@@ -41,7 +42,8 @@ HISTORIES = [
      ["CacheTooSmall"]),
     ({EVICTED: "0+9x20", "azimuth_redis_hits_total": "0+9x20", "azimuth_redis_misses_total": "0+1x20"}, []),
     ({EVICTED: "0x20", "azimuth_redis_hits_total": "0+1x20", "azimuth_redis_misses_total": "0+9x20"}, []),
-    # The test's clock starts at 0. In the second case, the node stops reporting.
+    # promtool's clock starts at 0, so -94000 means a backup about 26 hours ago. With "stale" the node stops reporting,
+    # and the alert must still fire.
     ({"azimuth_last_backup_timestamp_seconds": "-94000x20"}, ["BackupOld"]),
     ({"azimuth_last_backup_timestamp_seconds": "-94000 stale"}, ["BackupOld"]),
     ({"azimuth_last_backup_timestamp_seconds": "-86400x20"}, []),
@@ -62,19 +64,19 @@ HISTORIES = [
     ({"azimuth_clock_ahead_seconds": "2x20"}, ["ClockAhead"]),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "1e6x20"}, ["CertificateExpires"]),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "2e6x20"}, []),
-    # A short-lived certificate, before and after its renewal is overdue.
+    # A short-lived certificate is always close to expiry, so it must fire the alert only once its renewal is overdue.
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "3600x20",
       "azimuth_tls_certificate_renew_by_timestamp_seconds": "2880x20"}, []),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "1500x20",
       "azimuth_tls_certificate_renew_by_timestamp_seconds": "780x20"}, ["CertificateExpires"]),
-    # An ordinary failover, which one scrape happens to see.
+    # An ordinary failover must fire no alert, even if a scrape happens to see it.
     ({"azimuth_vacant": "0 1 0x18", "azimuth_ready": "1 0 1x18", "up": "1 0 1x18", "azimuth_epoch": "1 1 2x18",
       "azimuth_member_ready": "1 0 0 0 1x16", "azimuth_errors_total": "0 50x19"}, []),
 ]
 
 
 class Prometheus:
-    """A server with the sample's configuration, which scrapes these nodes instead, and more often."""
+    """A Prometheus server with the sample configuration, changed to scrape `nodes` once a second."""
 
     def __init__(self, nodes):
         folder = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
@@ -91,7 +93,8 @@ class Prometheus:
         wait_until(lambda: "ready to receive web requests" in (folder / "log").read_text(), 120, "Prometheus")
 
     def query(self, expression):
-        """The series that have a number. Fills in the dashboard's variables."""
+        """Runs a PromQL query, after filling in the dashboard's variables such as $job. Returns the labels of each
+        resulting series whose value is not NaN."""
         for name, value in {"$job": self.job, "$instance": ".*", "$__rate_interval": "1m"}.items():
             expression = expression.replace(name, value)
         code, body = get_page(self.port, "/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
@@ -128,7 +131,7 @@ def each_alert_fires_for_its_fault_and_for_no_other(_):
 @test
 def every_query_finds_real_metrics(stage):
     dashboard = json.loads((MONITORING / "dashboard.json").read_text())
-    # Each query, with the labels that its series must have.
+    # Collect the queries of the dashboard and the alert rules, each paired with the labels that its result must have.
     queries = [(target["expr"], re.findall(r"{{(\w+)}}", target["legendFormat"]))
                for panel in dashboard["panels"] for target in panel.get("targets", [])]
     queries += [(expression, [label]) for variable in dashboard["templating"]["list"]

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""examples/packaging/publish.sh pushes to a real registry on loopback, with TLS and a login. All is pulled back.
+"""Runs examples/packaging/publish.sh against a real registry on loopback, with TLS and a login. The tests then pull the
+images and the chart back, and check them.
 
-Without --release, image.sh packs the ordinary binary for both architectures, and a file in each image tells them apart.
-The stock server's image is always a stand-in, made of BusyBox and the libraries that the binary needs.
+Without --release, the images for both architectures contain this machine's binary, and a marker file tells them apart.
+The stock Redis image is always replaced by a stub, made of BusyBox and the libraries that azimuth needs.
 """
 # load: 25 s, 100 % of a core
 # checks: release
@@ -44,7 +45,8 @@ def write(path: Path, text: str, mode: int = 0o644) -> None:
 
 
 class Registry:
-    """Debian's docker-registry. A client that runs in `anonymous` trusts it, and one in `logged_in` may use it too."""
+    """Runs Debian's docker-registry. The attributes `anonymous` and `logged_in` are sets of environment variables for
+    clients. Both make a client trust the registry's certificate, and `logged_in` also provides credentials."""
 
     def __init__(self) -> None:
         folder, identity = new_folder(), pki.Authority(harness.directory()).issue()
@@ -100,8 +102,10 @@ def release() -> Path:
         run("install", "-D", "--strip", options.azimuth, installed / BINARY)
         write(sysroot / "usr/share/ca-certificates/mozilla/none.crt", "")
         write(installed / DOCUMENTS / "architecture", architecture)
-        write(work / f"qemu-{cpu}", '#!/bin/sh\nexec "$@"\n', 0o755)  # Both BusyBoxes are this machine's.
-    write(work / "gzip", f"#!/bin/sh\nexec {shutil.which('gzip')} -1n\n", 0o755)  # The best compression takes seconds.
+        # This stub for qemu runs the program directly, because both images contain this machine's own BusyBox.
+        write(work / f"qemu-{cpu}", '#!/bin/sh\nexec "$@"\n', 0o755)
+    # This wrapper forces gzip's fastest level, because the level 9 that image.sh asks for takes seconds.
+    write(work / "gzip", f"#!/bin/sh\nexec {shutil.which('gzip')} -1n\n", 0o755)
     with open(work / f"azimuth-{VERSION}-image.tar", "wb") as archive:
         subprocess.run([EXAMPLES / "packaging/image.sh", VERSION, work], stdout=archive, check=True,
                        env={"PATH": f"{work}:{os.environ['PATH']}", "SOURCE_DATE_EPOCH": "0"})
@@ -127,7 +131,8 @@ def push_server_image(registry: Registry) -> None:
 
 
 def amd64_only() -> bool:
-    """The build of azimuth-redis runs azimuth, and a real arm64 binary runs only if the kernel knows an emulator."""
+    """Returns whether the arm64 build of azimuth-redis must be left out. That build runs azimuth, and the real arm64
+    binary of a release runs only if an emulator is registered with the kernel."""
     return bool(options.release) and not Path("/proc/sys/fs/binfmt_misc/qemu-aarch64").exists()
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""What examples/quickstart.sh installs and says on machines that lack something. Stand-ins play apt and CMake."""
+"""Checks what examples/quickstart.sh installs and prints on machines that lack a prerequisite. Small shell scripts take
+the place of apt and CMake."""
 # checks: release
 import pathlib
 import shutil
@@ -18,7 +19,8 @@ BARE_DEBIAN = {"dpkg-query": "exit 1", "apt-get": 'echo "$@" >>apt.log', "apt-ca
 
 
 class Machine:
-    """A folder with the scripts, and a PATH that has the basics and the given shell snippets as programs."""
+    """A simulated machine: a folder with a copy of quickstart.sh and a private PATH. The PATH has only the real tools
+    in BASICS and the stubs in `programs`, which maps each stub's name to its shell code."""
 
     def __init__(self, programs: dict[str, str]) -> None:
         self.folder = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
@@ -33,7 +35,7 @@ class Machine:
             (self.folder / "bin" / name).chmod(0o755)
 
     def quickstart(self, status: int = 1) -> list[str]:
-        """The lines that it prints."""
+        """Runs quickstart.sh, asserts that it exits with `status`, and returns the lines that it printed."""
         done = subprocess.run(["examples/quickstart.sh", "--check", "--base-port", str(harness.free_port())],
                               cwd=self.folder, env={"PATH": str(self.folder / "bin")}, text=True, timeout=60,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -65,7 +67,8 @@ def without_root_or_sudo_one_line_says_what_root_should_run(stage: harness.Stage
 
 @test
 def it_needs_no_root_where_nothing_is_missing(stage: harness.Stage) -> None:
-    # dpkg-query fails for the alternative that this system does not know.
+    # The stub reports "installed" and yet exits with 1. The real dpkg-query does that when it is asked about two
+    # alternative packages and knows only one of them.
     machine = Machine({**TOOLS, **BARE_DEBIAN, "id": "echo 1000", "dpkg-query": "echo install ok installed; exit 1"})
     assert machine.quickstart() == ["error: cmake failed"]
 
@@ -92,7 +95,7 @@ def what_is_too_old_takes_one_line(stage: harness.Stage) -> None:
     _, error = Machine({**TOOLS, "cmake": "echo cmake version 3.9.6"}).quickstart()
     assert error.startswith("error: azimuth needs CMake 3.25 or later, and this is 3.9.6"), error
 
-    # The real CMake, for the way it wraps a message.
+    # This case uses the real CMake, which wraps a long error over several lines. The script must join them again.
     machine = Machine({**TOOLS, "cmake": CMAKE + f"exec {shutil.which('cmake')} -P refuse.cmake"})
     (machine.folder / "refuse.cmake").write_text(
         f'function(refuse)\nmessage(FATAL_ERROR "{REFUSAL}")\nendfunction()\nmessage(STATUS "looking")\nrefuse()\n')

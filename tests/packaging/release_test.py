@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The files of examples/packaging/release.sh: checksums, licences, both binaries, the packages and the image."""
+"""Checks the output of examples/packaging/release.sh: checksums, licences, both binaries, the packages and the
+image."""
 # load: 600 s, 100 % of a core
 # full: release --release BUILD/dist
 import argparse
@@ -29,7 +30,8 @@ CLONE_NEWNET = 0x40000000
 VERSION = re.findall(r"project\(azimuth VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())[0]
 CA_BUNDLES = {"Alpine": "etc/ssl/certs/ca-certificates.crt", "RHEL": "etc/pki/tls/certs/ca-bundle.crt",
               "SUSE": "etc/ssl/ca-bundle.pem"}
-# If the static binary obeyed these configuration files, it would lose host name resolution or TLS.
+# These two files imitate another distribution's configuration. The static binary must ignore them, because it cannot
+# load the modules that they name, and would lose host name resolution or TLS.
 FOREIGN_NSSWITCH = "hosts: mdns4_minimal [!SUCCESS=return] resolve myhostname\n"
 FOREIGN_OPENSSL = """config_diagnostics = 1
 openssl_conf = init
@@ -60,7 +62,7 @@ def binary(architecture: str) -> pathlib.Path:
 
 
 def wrapper(command: str) -> str:
-    """A script named azimuth that runs `command` with its arguments."""
+    """Writes a script named azimuth that passes its arguments on to `command`, and returns the script's path."""
     script = new_folder() / "azimuth"
     script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     script.chmod(0o755)
@@ -75,9 +77,11 @@ def passes(program: str, *arguments: object) -> None:
 
 @contextlib.contextmanager
 def foreign_system(stage: Stage, files: dict[str, str]) -> Iterator[None]:
-    """The stage runs the amd64 binary in a chroot without any library, which has these files and the test's own."""
+    """Makes `stage` start the amd64 binary in a chroot without any shared library. The chroot's root is the test's
+    temporary folder. During the block it also contains `files`, which maps paths to contents."""
     root = pathlib.Path(harness.directory())
-    itself = root / root.relative_to("/")  # so that the test's paths mean the same inside
+    # A symlink at this path leads back to the root, so that the test's absolute paths also work inside the chroot.
+    itself = root / root.relative_to("/")
     if not itself.is_symlink():
         itself.parent.mkdir(parents=True)
         itself.symlink_to(os.path.relpath(root, itself.parent))
@@ -95,7 +99,8 @@ def foreign_system(stage: Stage, files: dict[str, str]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def own_network(names: list[str]) -> Iterator[None]:
-    """A network namespace with only loopback, where a name server on 127.0.0.1 knows these names."""
+    """Runs the block in a new network namespace with only loopback, where a DNS server resolves `names` to
+    127.0.0.1."""
     with open("/proc/self/ns/net") as outside:
         assert harness.LIBC.unshare(CLONE_NEWNET) == 0
         try:
@@ -113,7 +118,7 @@ def own_network(names: list[str]) -> Iterator[None]:
 
 
 class NamedRedis(RedisServer):
-    """Azimuth is given its host name, not its address."""
+    """A Redis server that appears in azimuth's settings under a host name instead of an IP address."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -164,7 +169,8 @@ def it_prints_its_version_in_an_empty_chroot(stage: Stage) -> None:
 @test
 def it_serves_a_cluster_of_three_over_tls_by_host_names(stage: Stage) -> None:
     in_hosts, in_dns = ["a.test"], ["b.test", "c.test"]
-    hosts = "DNS:a.test,DNS:b.test,DNS:c.test,DNS:localhost,IP:127.0.0.1"  # the last two for the test's clients
+    # The certificate also covers localhost and 127.0.0.1, because the test's own clients connect to those.
+    hosts = "DNS:a.test,DNS:b.test,DNS:c.test,DNS:localhost,IP:127.0.0.1"
     identity = pki.Authority(harness.directory()).issue(hosts=hosts)
     files = {"etc/hosts": "127.0.0.1 a.test\n", "etc/resolv.conf": "nameserver 127.0.0.1\n"}
     with (own_network(in_dns), foreign_system(stage, files), unittest.mock.patch.object(harness, "tls", identity),
@@ -213,7 +219,8 @@ def the_package_installs_and_serves_on_debian_12_and_13(stage: Stage) -> None:
 def the_image_has_both_architectures_and_runs(stage: Stage) -> None:
     archive = release / f"azimuth-{VERSION}-image.tar"
     for architecture in ARCHITECTURES:
-        copy = new_folder()  # skopeo verifies every digest
+        # Copying the image also checks its integrity, because skopeo verifies every digest.
+        copy = new_folder()
         run("skopeo", "--insecure-policy", "--override-arch", architecture, "copy", f"oci-archive:{archive}",
             f"dir:{copy}")
         (layer,) = json.loads((copy / "manifest.json").read_text())["layers"]

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The sidecar's snippets render, fit the API's schema and pass `azimuth check`; the whole examples agree with them."""
+"""Checks that the kustomize snippets in examples/sidecar render, fit the Kubernetes schema and pass `azimuth check`.
+The self-contained examples, pod.yaml and pod-cluster.yaml, must define the same sidecar as the snippets."""
 # load: 5 s, 80 % of a core
 # checks: release
 import pathlib
@@ -22,7 +23,8 @@ SNIPPETS = ("chart", "sentinel", "redis-cluster", "managed")
 
 
 class Sample:
-    """The objects of a file, or of a folder for kustomize."""
+    """Holds the validated Kubernetes objects of one sample. `path` is a manifest, or a folder that kustomize
+    renders."""
 
     def __init__(self, path: pathlib.Path) -> None:
         text = run(TOOLS / "usr/bin/kubectl", "kustomize", path) if path.is_dir() else path.read_text()
@@ -36,8 +38,8 @@ class Sample:
         assert mounted == self.objects["ConfigMap"]["metadata"]["name"]
 
     def environment(self, fields: dict[str, str]) -> dict[str, str]:
-        """Builds the environment as the kubelet does. A missing label is empty, and $(NAME) expands an earlier
-        variable."""
+        """Returns the sidecar's environment variables as the kubelet would set them. `fields` holds the values for
+        fieldRef paths, and a path that it lacks gives an empty string. $(NAME) expands to an earlier variable."""
         made: dict[str, str] = {}
         for each in self.sidecar["env"]:
             if "value" in each:

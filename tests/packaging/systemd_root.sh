@@ -1,6 +1,7 @@
 #!/bin/sh
-# systemd_root.sh: makes (once) a Debian root file system that boots systemd, and prints its folder. It is this
-# machine's suite with redis-server and what the manual's checklist uses. Needs root; exits 77 where it cannot.
+# systemd_root.sh: prints the folder of a Debian root file system that boots systemd, and creates it on first use. It
+# has this machine's Debian suite, redis-server, and the programs that the manual's checklist uses. The script needs
+# root, and exits with 77 (skipped) if it cannot create the file system.
 set -eu
 here=$(dirname "$0")
 
@@ -19,7 +20,8 @@ if [ ! -d "$root" ]; then
   mkdir "$root.new"
   tar -C "$root.new" -xf "$tar"
   "$here/lend_network.sh" "$root.new"
-  printf '#!/bin/sh\nexit 101\n' >"$root.new/usr/sbin/policy-rc.d" # installing must start no service on this machine
+  # This policy-rc.d keeps the packages from starting their services, which would run on the real machine.
+  printf '#!/bin/sh\nexit 101\n' >"$root.new/usr/sbin/policy-rc.d"
   chmod +x "$root.new/usr/sbin/policy-rc.d"
   DEBIAN_FRONTEND=noninteractive chroot "$root.new" sh -efc "apt-get -qq update --error-on=any
     apt-get -qq -o Dpkg::Options::=--force-unsafe-io --no-install-recommends install $packages

@@ -1,6 +1,7 @@
 #!/bin/bash
-# Unpacks kubectl, the Kubernetes API's models, Prometheus and promtool (once) and prints their folder; exits 77 without
-# a mirror. They come from Debian 13: Debian 12's kubectl and models know neither native sidecars nor today's kustomize.
+# Prints a folder with kubectl, the Kubernetes API's Python models, Prometheus and promtool, and downloads them on first
+# use. Exits with 77 (skipped) if no mirror has them. The packages come from Debian 13, because those of Debian 12 are
+# too old for native sidecar containers and for the current kustomize syntax.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . tests/packages.sh
