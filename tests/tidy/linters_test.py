@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Shows that each linter passes a good file and fails a bad one, and that a missing linter is a failure.
 
-Also shows that a kept verdict of clang-tidy holds only for the very same input.
+Also shows that a cached pass of clang-tidy (a "verdict") is reused only if the input is exactly the same.
 """
 import os
 import shutil
@@ -25,7 +25,8 @@ class WithEmptyCache(unittest.TestCase):
 class Linters(WithEmptyCache):
     def passes(self, linter: str, suffix: str, *texts: str) -> bool:
         MODULES.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=MODULES) as folder:  # eslint reads nothing outside the repository
+        # The samples are written inside the repository, because eslint ignores files outside it.
+        with tempfile.TemporaryDirectory(dir=MODULES) as folder:
             files = [Path(folder, f"sample{number}{suffix}") for number in range(len(texts))]
             for path, text in zip(files, texts):
                 path.write_text(text + "\n")
@@ -84,7 +85,8 @@ class Verdicts(WithEmptyCache):
 
 
 class VerdictsOfClangTidy(WithEmptyCache):
-    """Each test begins with a tiny project whose two units have just passed."""
+    """Each test begins with a tiny project that has two translation units, "product" and "tests". Both have just passed
+    clang-tidy, so their results are in the cache."""
 
     def setUp(self) -> None:
         super().setUp()

@@ -1,6 +1,7 @@
-"""The rules inside proxy/: the direction of includes, who does I/O, what has one place, and sizes.
+"""Checks the structure of proxy/: which folder may include which, which code may do I/O, which operations are reserved
+for one file, and how large files and classes may be. The include rules also apply to health/.
 
-Pure: each rule takes a file's path from the root and its text, and yields (line, finding).
+The rules do no I/O. Each takes a file's path, relative to the repository, and its text, and yields (line, finding).
 """
 import re
 
@@ -15,18 +16,22 @@ LINES = {
 # Files allowed directly in a parent folder. They may include from all of its subfolders.
 ON_TOP = re.compile(r"proxy/(?:main\.cpp|cli\.h|cli\.cpp|control/[^/]+)")
 
-# The core of leadership, and the types that it builds on. They include no other file of leadership or replication.
+# Matches the consensus core and the files with the types that it builds on. These files may include each other, but no
+# other file of health/leadership or health/replication.
 CORE = re.compile(r"health/leadership/(?:consensus/"
                   r"|(?:choice|era|group_state|leadership_messages|leadership_types)\.)")
-# The header with the core's commands, and the files that may include it. All others can only read the core.
+# COMMANDS is the header whose methods change the consensus state, and only files that match FACADE may include it. All
+# other files get read-only access, through consensus_state.h.
 COMMANDS = "health/leadership/consensus/consensus.h"
 FACADE = re.compile(r"health/leadership/(?:consensus/.+|leadership\.h)")
 
-# proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.
+# Matches the headers that proxy/redis must not include, because that folder is tested and simulated without sockets.
+# <sys/uio.h> is allowed on purpose, since iovec only describes memory.
 SOCKET_HEADER = re.compile(r"proxy/net/|uv[./]|hiredis/|openssl/|netinet/|arpa/|net/"
                            r"|(?:sys/)?(?:socket|un|e?poll|select|ioctl|netdb|unistd|fcntl)\.h")
 
-# These do their I/O through proxy/net and proxy/base/event_loop.h, so that it can be replaced in one place.
+# These folders of proxy/ must do all I/O through proxy/net and proxy/base/event_loop.h, so that the I/O layer can be
+# replaced in one place. OWN_IO matches the direct uses of libuv and sockets that are forbidden in them.
 DATA_PATH = ("data", "command", "shards", "front")
 OWN_IO = re.compile(r"\b(?:uv|UV)_\w+|<(?:uv|netinet/\w+|arpa/\w+|sys/(?:socket|epoll|timerfd|ioctl))\.h>"
                     r"|\b(?:connect_to|accept_from|listen_on|hearing_of|[gs]etsockopt)(?=\()"
@@ -57,7 +62,8 @@ def without_comments_and_strings(text):
 
 
 def rank(parent, path):
-    """Returns the file's position in LINES[parent], counted from the left, or None if it has none."""
+    """Returns the index in LINES[parent] of the subfolder that contains the file. A file that matches ON_TOP ranks
+    after all subfolders. Returns None for any other file."""
     if ".." in path:
         return None
     folders = LINES[parent]
@@ -105,7 +111,8 @@ def one_place(path, text):
 
 
 def outline(code, start):
-    """The class body that begins at `start`, with its brackets emptied and template arguments removed."""
+    """Returns the class body that begins at offset `start`, reduced to its declarations. The text inside all brackets
+    is dropped, and so are template arguments."""
     kept, depth = "", 0
     for letter in code[start:]:
         depth -= letter in ")}]"
@@ -118,11 +125,13 @@ def outline(code, start):
     removed = True
     while removed:
         kept, removed = re.subn(r"(?<=\w)<[^<>;]*>|\btemplate <[^<>;]*>", "", kept)
-    return re.sub(r"\(\)\s*:(?:\s*[\w:]+(?:\(\)|\{\}),?)+", "()", kept)  # constructors' initialisers
+    # Finally, remove the constructors' member initialiser lists.
+    return re.sub(r"\(\)\s*:(?:\s*[\w:]+(?:\(\)|\{\}),?)+", "()", kept)
 
 
 def count_members(name, body, public):
-    """(public methods, data members) of an outline. Constructors, destructors and static data do not count."""
+    """Returns the numbers of public methods and of data members in `body`, a result of outline(). `public` says whether
+    members are public by default, as in a struct. Constructors, destructors and static data do not count."""
     methods = data = 0
     for statement in re.split(r";|(?<=\{\})(?!,)", body):
         *labels, statement = re.split(r"\b(public|protected|private):", statement)
@@ -140,7 +149,8 @@ def count_members(name, body, public):
 
 
 def classes(text):
-    """(line, name, public methods, data members) of each class and struct in clang-formatted text."""
+    """Yields (line, name, number of public methods, number of data members) for each class and struct in `text`, which
+    must have been formatted by clang-format."""
     code = re.sub(r"^#.*", "", without_comments_and_strings(text), flags=re.M)
     for head in CLASS_HEAD.finditer(code):
         if not head[1]:
@@ -150,7 +160,8 @@ def classes(text):
 
 
 def is_one_class(text):
-    """Whether one class accounts for most of the file and for every definition outside the anonymous namespace."""
+    """Returns whether the file implements a single class. That is so if all functions outside the anonymous namespace
+    are methods of one class, and the anonymous namespace takes up less than half of the file."""
     rest = without_comments_and_strings(re.sub(r"^namespace \{$.*?^\}  // namespace$", "", text, flags=re.M | re.S))
     owners = {head[1] for head in re.finditer(r"^(?:[\w\[][^(\n=]*?)??(?:(\w+)::)?~?\w+\(", rest, re.M)}
     return len(owners) == 1 and None not in owners and rest.count("\n") * 2 > text.count("\n")

@@ -1,6 +1,7 @@
-"""Remembers, for all clones, the inputs in which a linter has found nothing.
+"""Caches which inputs have passed a linter. All clones of the repository share the cache.
 
-A verdict is an empty file, named by the hash of the input. Findings are never kept, so each run prints them.
+A pass is recorded as a "verdict", an empty file whose name is the hash of the input. Failures are never cached, so each
+run prints their findings again.
 """
 import contextlib
 import hashlib
@@ -18,7 +19,8 @@ def folder() -> Path:
 
 
 def keep(verdict: Path) -> None:
-    """Stores a verdict and evicts the least recently used ones. Write errors are ignored, since they only cost time."""
+    """Stores a verdict, and evicts the least recently used ones above VERDICTS_MAX. Write errors are ignored, because a
+    missing verdict only means that the linter runs again."""
     with contextlib.suppress(OSError):
         verdict.parent.mkdir(parents=True, exist_ok=True)
         verdict.touch()
@@ -27,7 +29,10 @@ def keep(verdict: Path) -> None:
 
 
 def is_clean(subject: str, read_input: Callable[[], bytes | None], lint: Callable[[], bool]) -> bool:
-    """Calls `lint`, unless it has passed this very input before. `read_input` returns None if the input is unknown."""
+    """Returns whether the input passes `lint`, and skips the call if exactly this input has passed before.
+
+    `read_input` returns all the bytes that the result depends on. If it returns None, the cache is not used.
+    """
     whole_input = read_input()
     if whole_input is None:
         return lint()
@@ -37,6 +42,7 @@ def is_clean(subject: str, read_input: Callable[[], bytes | None], lint: Callabl
         keep(verdict)
         return True
     clean = lint()
-    if clean and read_input() == whole_input:  # a file may have been edited while the linter ran
+    # Read the input again before caching the pass, because a file may have been edited while the linter ran.
+    if clean and read_input() == whole_input:
         keep(verdict)
     return clean
