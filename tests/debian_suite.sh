@@ -1,14 +1,16 @@
 # shellcheck shell=bash
-# Downloads packages from another Debian suite, for tests/servers.sh and tests/packaging/tools.sh. Read with `.` by bash.
-# Nothing is installed and no root is needed: apt gets folders of its own, and checks signatures as usual.
+# These bash functions download packages from another Debian suite. Scripts such as tests/servers.sh source this file.
+# Nothing is installed and no root is needed, because apt works in temporary folders. It checks signatures as usual.
 
-# The mirrors that this machine's apt has Debian from (others among them have no such suite, or not Debian's key).
+# suite_sources SUITE: prints a sources.list line for SUITE at each repository that this machine's apt uses. A
+# repository that is not a Debian mirror does no harm: apt rejects it, because it lacks the suite or Debian's signature.
 suite_sources() {
   apt-get update --print-uris | sed -n "s|^'\(.*\)/dists/[a-z]*/InRelease'.*|\1|p" | sort -u |
     sed "s|.*|deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] & $1 main|"
 }
 
-# suite_unpack SUITE FOLDER APT-ARGUMENTS...: replaces FOLDER (absolute) by the files of what apt-get downloads.
+# suite_unpack SUITE FOLDER APT-ARGUMENTS...: runs apt-get with these arguments against SUITE, and extracts the
+# downloaded packages into FOLDER. FOLDER must be an absolute path, and its old contents are deleted.
 suite_unpack() (
   suite=$1 folder=$2 own=$(mktemp -d)
   trap 'rm -rf "$own"' EXIT

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# An earlier release's binary for the upgrade tests, built from git history.
+# Builds the binary of an earlier release from git history, for the upgrade tests.
 set -euo pipefail
 
 LAST_RELEASE=691dd83bb71572a4ca22d454c42009d55e1820c9 # 0.4.0
@@ -18,7 +18,8 @@ TEXT
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/packages.sh
 
-# The upgrade tests need the release's messages and files, not its speed, so the build saves the time of optimising.
+# Compile without optimisation to save time. The upgrade tests depend only on the release's protocol and file formats,
+# not on its speed.
 options=(-DAZIMUTH_TESTS=OFF -DCMAKE_BUILD_TYPE=None "-DCMAKE_CXX_FLAGS=-O0 -DNDEBUG -w" -DCMAKE_EXE_LINKER_FLAGS=-s)
 
 no_history() { azimuth_skip_unless_strict "$1 is built from git history, and $2"; }
@@ -59,5 +60,6 @@ mkdir -p "$releases"
   "$folder/azimuth" --version >/dev/null 2>&1 || build
   touch "$folder"
 ) 9>"$folder.lock"
-find "$releases" -mindepth 1 -maxdepth 1 -mtime +90 -exec rm -rf {} + # releases that no run has used for that long
+# Remove the cached releases that have not been used for 90 days.
+find "$releases" -mindepth 1 -maxdepth 1 -mtime +90 -exec rm -rf {} +
 echo "$folder/azimuth"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Other servers for the tests, from Debian's other suites or conda-forge: beside each other, each with its own libraries.
+# Downloads other versions of Redis and Valkey for the tests, from Debian's other suites or from conda-forge. Each
+# version gets its own folder under build/servers, together with the libraries that it needs.
 set -euo pipefail
 shopt -s nullglob
 

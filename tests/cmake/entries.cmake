@@ -1,8 +1,12 @@
-# How ctest entries are named, labelled and scheduled. tests/run.sh puts the entries of all builds into one queue.
+# These functions name, label and schedule ctest entries. An entry is one ctest test, which runs a test program or
+# compiles a target. tests/run.sh puts the entries of all builds into one queue.
 #
-# Labels: `suite` runs in a plain tests/run.sh, `checks` and `quick` in tests/run.sh of that name. `full` is a long
-# run, which tests/run.sh BUILD leaves out. tests/run.sh full runs every entry, also those without a label.
-# ctest's -j is a budget in per cent of a core, and an entry's PROCESSORS is its share.
+# Labels decide when an entry runs. `tests/run.sh` without arguments runs the label `suite`. `tests/run.sh checks` and
+# `tests/run.sh quick` run the labels of those names. The label `full` is for long runs, which `tests/run.sh BUILD`
+# leaves out. `tests/run.sh full` runs every entry, including those without a label.
+#
+# Both ctest's -j and an entry's PROCESSORS property are given in per cent of a core here, not in cores. For example,
+# four entries with PROCESSORS 25 run at the same time under -j 100.
 
 if(AZIMUTH_FUZZ)
   set(build fuzz)
@@ -13,14 +17,20 @@ elseif(AZIMUTH_SANITIZE)
 else()
   set(build release)
 endif()
-string(REPLACE "release." "" prefix "${build}.")  # names are unique across builds
-set(python /usr/bin/python3)  # the system's own: it sees python3-redis, whatever else is on the PATH
+# Entry names start with the build's name, as in "dev.", to be unique across builds. The release build has no prefix.
+string(REPLACE "release." "" prefix "${build}.")
+# Use the system's Python, because another Python on the PATH may not see Debian's package python3-redis.
+set(python /usr/bin/python3)
 
 # azimuth_entry(NAME [LABELS ...] [NEEDS TARGET...] [SECONDS N] [SHARE PER-CENT] [IDLE] [LOCK NAME] COMMAND ...)
-# NEEDS: it waits for those build entries. SECONDS: the longest begin first. IDLE: it only computes and has no
-# deadline, so it gets the processor time that others leave. LOCK: entries with the same one run one at a time.
+# Adds a ctest entry.
+# - NEEDS lists the targets that must be compiled before the entry starts.
+# - SECONDS is the expected duration. ctest starts the longest entries first.
+# - SHARE is the expected processor load, in per cent of a core.
+# - IDLE runs the command at the lowest priority. Use it for pure computation, where timing does not matter.
+# - LOCK names a lock. Entries with the same lock run one at a time.
 function(azimuth_entry name)
-  # Defaults come first: the last value of a keyword wins.
+  # `SECONDS 10` is a default. The caller's value comes later in the list, and so overrides it.
   cmake_parse_arguments(arg "IDLE" "SECONDS;SHARE;LOCK" "NEEDS;LABELS;COMMAND" SECONDS 10 ${ARGN})
   set(share 25)
   if(arg_IDLE)
@@ -37,7 +47,8 @@ function(azimuth_entry name)
   add_test(NAME ${prefix}${name} COMMAND ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/timed.sh ${arg_COMMAND})
   set_tests_properties(${prefix}${name} PROPERTIES LABELS "${arg_LABELS}" COST ${arg_SECONDS} TIMEOUT ${timeout}
                        PROCESSORS ${share} RESOURCE_LOCK "${arg_LOCK}" SKIP_RETURN_CODE 77)
-  # A program that has skipped all its tests has not passed. The line of timed.sh shows that this count is the last one.
+  # Report a program that skipped all its tests as skipped, not as passed. The pattern includes the "cpu:" line that
+  # timed.sh prints at the very end, so that it matches only the program's final count.
   set_tests_properties(${prefix}${name} PROPERTIES SKIP_REGULAR_EXPRESSION "\n0 passed, 0 failed\n+cpu: ")
   if(arg_NEEDS)
     list(TRANSFORM arg_NEEDS PREPEND "${prefix}")
@@ -45,15 +56,16 @@ function(azimuth_entry name)
   endif()
 endfunction()
 
-# Compiling a target is an entry too, so that tests run while other builds compile. One compiles at a time: the
-# highest `rank` first. Further arguments go to azimuth_entry.
+# Adds an entry that compiles `target`. Compiling inside ctest lets one build's tests run while other builds compile.
+# These entries run one at a time, the highest `rank` first. Further arguments are passed to azimuth_entry.
 function(azimuth_build_entry target rank)
   azimuth_entry(build.${target} IDLE LOCK compiler SECONDS ${rank} ${ARGN}
                 COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target ${target})
   set_tests_properties(${prefix}build.${target} PROPERTIES FIXTURES_SETUP ${prefix}${target})
 endfunction()
 
-# Builds an earlier release as the target release-NAME, so that no test's deadline includes the compiler's time.
+# Adds an entry that builds an earlier release. Tests wait for it with `NEEDS release-NAME`, so the compile time does
+# not count against their own timeouts.
 function(azimuth_release_entry name)
   if(NOT TEST ${prefix}build.release-${name})
     azimuth_entry(build.release-${name} IDLE LOCK compiler SECONDS 640

@@ -1,6 +1,8 @@
-# The entries of the Python programs. Each program says in comment lines when it runs; see "Marks" in tests/README.md.
+# Creates the ctest entries for the Python test programs. A program declares when it runs in special comment lines, such
+# as `# checks: release`. These lines are called marks; see "Marks" in tests/README.md.
 
-# The name of an entry: "valkey-9.e2e.reads.part" for `--server valkey-9 --only ...` in e2e/reads_test.py.
+# Stores an entry's name in the variable that `result` names. For example, e2e/reads_test.py with the options `--server
+# valkey-9 --only ...` gets the name "valkey-9.e2e.reads.part".
 function(azimuth_entry_name program options tier result)
   set(name ${program})
   if(options MATCHES "--server ([^ ]+)")
@@ -18,14 +20,15 @@ function(azimuth_entry_name program options tier result)
   set(${result} ${name} PARENT_SCOPE)
 endfunction()
 
-# The entries of this build for FOLDER/NAME_test.py.
+# Adds this build's ctest entries for the test program at `path`, which ends in FOLDER/NAME_test.py.
 function(azimuth_program path)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
   string(REGEX REPLACE "^.*/([^/]+)/([^/]+)_test[.]py$" "\\1.\\2" program ${path})
   set(scheduling NEEDS azimuth)
   set(command ${python} ${path} --azimuth $<TARGET_FILE:azimuth>)
   if(program MATCHES "^packaging")
-    list(APPEND scheduling LOCK packages)  # they install from the build directory, and share a root file system
+    # Packaging tests run one at a time, because they install from the build directory and share a root file system.
+    list(APPEND scheduling LOCK packages)
   endif()
   file(STRINGS ${path} load REGEX "^# load:")
   if(load MATCHES "^# load: ([0-9]+) s, ([0-9]+) % of a core$")
@@ -33,7 +36,8 @@ function(azimuth_program path)
   elseif(load)
     message(FATAL_ERROR "${path}: not a mark: ${load}")
   endif()
-  if(program MATCHES "^lab")  # the share that such a program prints leaves out the lab's daemons
+  # Lab tests get a fixed processor share, because the load that they measure does not include the lab's daemons.
+  if(program MATCHES "^lab")
     list(APPEND scheduling LOCK lab SHARE 75)
   endif()
 
@@ -43,7 +47,9 @@ function(azimuth_program path)
   endif()
   set(usual_options "")
   foreach(mark ${marks})
-    if(NOT mark MATCHES "--only" AND mark MATCHES "^# run: (-.*)$")  # the suite runs every test
+    # A `# run:` line gives the options for the default suite. --only is refused there, because that suite must run
+    # every test of the program.
+    if(NOT mark MATCHES "--only" AND mark MATCHES "^# run: (-.*)$")
       separate_arguments(usual_options UNIX_COMMAND "${CMAKE_MATCH_1}")
     elseif(NOT mark MATCHES "^# (checks|full): (release|dev|tsan)( .*)?$")
       message(FATAL_ERROR "${path}: not a mark: ${mark}")
@@ -51,7 +57,8 @@ function(azimuth_program path)
       set(tier ${CMAKE_MATCH_1})
       set(options "${CMAKE_MATCH_3}")
       azimuth_entry_name(${program} "${options}" ${tier} name)
-      # These entries repeat a program that has another entry, so they use the other I/O transport.
+      # Runs under TSan or against another server repeat tests that already run with the default I/O transport. They use
+      # epoll instead, which covers both transports at no extra cost.
       if(build STREQUAL "tsan" OR options MATCHES "--server")
         string(APPEND options " --epoll")
       endif()
@@ -66,8 +73,9 @@ function(azimuth_program path)
     endif()
   endforeach()
 
-  # These entries need no comment line in the program. Each whole program runs on the release binary and under ASan, and
-  # also under TSan if a part of it does.
+  # The entries below are added without the program asking for them. Except for lab and packaging tests, every program
+  # runs in full on the release binary and under ASan (the dev build). A program that asks for some of its tests to run
+  # under TSan also gets a complete TSan run, with the label `full`.
   if(program MATCHES "^(lab|packaging)")
     return()
   elseif(build STREQUAL "release")
@@ -75,7 +83,8 @@ function(azimuth_program path)
     if(program MATCHES "^e2e")
       list(APPEND labels quick)
     endif()
-    if(NOT TEST ${program})  # a program that the checks run whole is left out of the suite
+    # If a `# checks:` line has already added an entry for the complete program, the suite does not repeat it.
+    if(NOT TEST ${program})
       azimuth_entry(${program} ${scheduling} LABELS ${labels} COMMAND ${command} ${usual_options})
     endif()
     azimuth_entry(epoll.${program} ${scheduling} LABELS full COMMAND ${command} --epoll)

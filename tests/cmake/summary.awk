@@ -1,5 +1,6 @@
-# Reads ctest's LastTest.log, and prints what ctest does not show of entries that pass: second tries, and what was
-# skipped, by reason. Each entry's processor time goes to the file `cpu_file`, and the ten highest are printed.
+# Reads ctest's LastTest.log, and prints details that ctest hides when an entry passes: the tests that passed only when
+# the harness retried them, and the skipped tests, grouped by reason. It also writes each entry's processor time to the
+# file `cpu_file`, and prints the ten highest times.
 function skipped(what, why) {
   if (!(why in names)) reasons[++reason_count] = why
   names[why] = names[why] "\n     " what
@@ -19,6 +20,6 @@ END {
   if (!reason_count) print "== nothing was skipped"
   close("sort -rn >" cpu_file)
   printf "== %.0f s of processor time; %s has each entry's, and these took the most:\n", cpu_seconds, cpu_file
-  # If no entry ran, the file is that of an earlier run.
+  # Print nothing if no entry ran (cpu_seconds is 0), because cpu_file is then left over from an earlier run.
   for (i = 1; cpu_seconds && i <= 10 && (getline line <cpu_file) > 0; i++) print line
 }

@@ -1,4 +1,5 @@
 #!/bin/bash
-# timed.sh COMMAND...: runs it, and prints the processor time of it and its children for the summary of tests/run.sh.
+# timed.sh COMMAND...: runs COMMAND, and then prints the processor time that the command and its children used.
+# summary.awk reads that line for the summary of tests/run.sh.
 TIMEFORMAT=$'\ncpu: %1U user, %1S system'
 time "$@"
