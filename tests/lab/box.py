@@ -141,8 +141,8 @@ class Host:
     def wait_for(self, daemon: str, condition: Callable[[], object]) -> None:
         """Waits until `condition` shows that `daemon` has started.
 
-        If the daemon takes too long or exits, this raises Late with the daemon's log, and the harness retries the test.
-        An exit is treated like a timeout because Kubernetes' daemons exit when their own deadlines pass.
+        Raises Late if the daemon takes too long, or NotStaged if it exits, each with the daemon's log. Both let the
+        harness retry the test. An exit is worth a retry because Kubernetes' daemons exit when their own deadlines pass.
         """
         def started() -> bool:
             staged(self.has_daemon(daemon), f"{daemon} on {self.name} has ended")
