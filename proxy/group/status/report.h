@@ -1,7 +1,7 @@
 // What a node reports about itself and its group: the facts behind /status, /metrics, /readyz and
 // the status page. Plain values, gathered by the control thread.
 //
-// This file is large because ClusterReport has a member for each field of /status.
+// Large because ClusterReport has a member for each field of /status.
 #pragma once
 
 #include <array>
