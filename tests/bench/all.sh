@@ -1,5 +1,5 @@
 #!/bin/bash
-# All figures of results.md in one run of at most 55 minutes, the most important first. Run it as root on an idle machine.
+# All figures of results.md in one run of at most 61 minutes, the most important first. Run it as root on an idle machine.
 #
 #   tests/bench/all.sh DIR [--predixy PATH]
 #
@@ -7,7 +7,7 @@
 # A step that fails does not stop the others, but makes the exit code 1. AZIMUTH names another binary than
 # build/release/azimuth, and STEPS="tls zones" runs only those steps.
 set -u
-readonly budget_s=3300 grace_s=15
+readonly budget_s=3660 grace_s=15
 
 if ! [[ $# -eq 1 || ($# -eq 3 && $2 == --predixy && -x $3) ]] || [[ $1 == -* ]]; then
   echo "usage: $0 DIR [--predixy PATH]" >&2
@@ -71,6 +71,10 @@ step zones 65 zones.py
 step workloads 115 workloads.py
 step failover 160 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step short_lease 40 failover.py --only machine --lease-ms 300 --rounds 15
+step lost_machine 135 outages.py --only machine
+step partitions 90 outages.py --only cut --rounds 1 --jobs 5
+step power_cuts 90 outages.py --only power
+step own_write 45 outages.py --only reads --jobs 1 --rounds 1
 step sick_zones 320 sick_zones.py
 step reads 30 reads.py --seconds 3
 step pools 110 pools.py

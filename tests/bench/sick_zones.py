@@ -29,7 +29,7 @@ import harness  # noqa: E402
 from harness import Stage, wait_until  # noqa: E402
 from load import Loop, Loops  # noqa: E402
 from netns import PlacedRedis  # noqa: E402
-from regions import Lines, compiled  # noqa: E402
+from regions import Lines, compiled, zone_of  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 from sick_zone import CONGESTION, MEMBERS, SlowDisk, Zones, doctor  # noqa: E402
 
@@ -41,8 +41,8 @@ WARM_UP_S, FAULT_S, LAST_S, IDLE_S = 10, 40, 10, 20
 
 
 class WithAzimuth:
-    def __init__(self, stage: Stage, redis_options: list[str]) -> None:
-        self.lines = self.cluster = Zones(stage, sidecars=[SIDECAR], redis=redis_options)
+    def __init__(self, stage: Stage, redis_options: list[str], listen: str = "") -> None:
+        self.lines = self.cluster = Zones(stage, sidecars=[SIDECAR], redis=redis_options, listen=listen)
         self.disks = self.cluster.disks
         self.redis = {name: self.cluster[name].redis for name in MEMBERS}
         self.monitors = {name: self.cluster[name] for name in MEMBERS}
@@ -50,15 +50,15 @@ class WithAzimuth:
     def primary(self) -> str | None:
         return (self.cluster[HEALTHY].status() or {}).get("primary")
 
-    def connect(self, host: str) -> Client:
-        return self.cluster[host].client(timeout=CLIENT_TIMEOUT_S)
+    def connect(self, host: str, timeout: float = CLIENT_TIMEOUT_S) -> Client:
+        return self.cluster[host].client(timeout=timeout)
 
     def findings(self) -> set[str]:
         return {each["name"] for each in doctor(self.cluster[HEALTHY])}
 
 
 class WithSentinel:
-    def __init__(self, stage: Stage, redis_options: list[str]) -> None:
+    def __init__(self, stage: Stage, redis_options: list[str], down_after_ms: int = DOWN_AFTER_MS) -> None:
         self.lines = Lines([*MEMBERS, SIDECAR], CONGESTION, between_zones=True)
         self.disks = {name: SlowDisk() for name in MEMBERS}
         self.redis, self.monitors = {}, {}
@@ -70,19 +70,20 @@ class WithSentinel:
             self.monitors[name] = followed.Sentinel(host=host.address)
         followed.replicate(*self.redis.values())
         for name, sentinel in self.monitors.items():
-            sentinel.watch(self.redis[PRIMARY], self.monitors.values(), DOWN_AFTER_MS)
+            sentinel.watch(self.redis[PRIMARY], self.monitors.values(), down_after_ms)
             sentinel.lines.append(f"sentinel failover-timeout {followed.NAME} 60000")
             with self.lines.hosts[name].net.inside(), self.disks[name].attached():
                 sentinel.start()
 
-    def primary(self) -> str:
-        with self.lines.hosts[HEALTHY].net.inside():
-            address, _ = followed.ask(self.monitors[HEALTHY], "SENTINEL", "GET-MASTER-ADDR-BY-NAME", followed.NAME)
+    def primary(self, zone: str = HEALTHY) -> str:
+        """Returns the name of the member that the Sentinel in `zone` takes for the primary."""
+        with self.lines.hosts[zone].net.inside():
+            address, _ = followed.ask(self.monitors[zone], "SENTINEL", "GET-MASTER-ADDR-BY-NAME", followed.NAME)
         return next(name for name, redis in self.redis.items() if redis.host == address.decode())
 
-    def connect(self, host: str) -> Client:
+    def connect(self, host: str, timeout: float = CLIENT_TIMEOUT_S) -> Client:
         with self.lines.hosts[host].net.inside():
-            return Client(self.redis[self.primary()].address, timeout=CLIENT_TIMEOUT_S)
+            return Client(self.redis[self.primary(zone_of(host)[0])].address, timeout=timeout)
 
     def findings(self) -> set[str]:
         return set()
@@ -262,7 +263,7 @@ def measure(stage: Stage, name: str, system: str) -> list[str]:
     return measure_fault(SYSTEMS[system](stage, [*row.redis_options, *module]), row)
 
 
-def measure_all(runs: list[tuple[str, str]], jobs: int) -> dict[tuple[str, str], list[str]]:
+def measure_all(runs: list[tuple[str, str]], jobs: int) -> dict[tuple[str, str], Any]:
     """Leaves out the runs that fail. Each has its own process, so that clients do not wait for Python's lock."""
     processes: list[subprocess.Popen[bytes]] = []
     for run in runs:

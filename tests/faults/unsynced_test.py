@@ -81,10 +81,10 @@ class Rack:
 
 
 @contextlib.contextmanager
-def new_rack(stage: Stage, options: Sequence[str]) -> Iterator[Rack]:
+def new_rack(stage: Stage, options: Sequence[str], durability: str = "quorum") -> Iterator[Rack]:
     enter_mount_namespace()
     with contextlib.ExitStack() as stack, owning_cluster(stage, options=options, start=False,
-                                                         listen='durability = "quorum"\n') as cluster:
+                                                         listen=f'durability = "{durability}"\n') as cluster:
         disks = {node: stack.enter_context(contextlib.closing(LoopDisk(node.data_dir))) for node in cluster.nodes}
         for node in cluster.nodes:
             node.redis.command[:0] = ENDS_WITH_ITS_NODE

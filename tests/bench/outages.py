@@ -1,0 +1,275 @@
+"""Compares azimuth with plain Redis and Sentinel: the pause and the lost writes in an outage, and a read after a write.
+
+Needs root. A round takes about three minutes; `--only WORD` runs the rows whose names contain WORD.
+Not part of CI. README.md gives the method.
+
+    /usr/bin/python3 tests/bench/outages.py --azimuth build/release/azimuth [--rounds 3] [--jobs 4]
+"""
+import argparse
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import random
+import signal
+import statistics
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "..", "faults"), os.path.join(HERE, "..", "e2e")]
+
+import disks  # noqa: E402
+import followed  # noqa: E402
+import harness  # noqa: E402
+from harness import RedisServer, Stage, wait_until  # noqa: E402
+from load import Loop, Loops  # noqa: E402
+from loop_disk import LoopDisk, enter_mount_namespace  # noqa: E402
+from resp import Client, Closed  # noqa: E402
+from sick_zones import HEALTHY, MEMBERS, PRIMARY, WithAzimuth, WithSentinel, World, measure_all  # noqa: E402
+from splits import wait_settled  # noqa: E402
+from unsynced_test import new_rack  # noqa: E402
+
+ROUND_TRIP_MS = 2
+BATCH, BATCH_PAUSE_S = 10, 0.02
+# A client of Sentinel asks for the new primary only after a timeout, so a long timeout would add to Sentinel's pause.
+CLIENT_TIMEOUT_S = 0.25
+READS = 1000
+Figures = dict[str, float]  # The keys are the headings of the table's columns.
+
+
+class System(NamedTuple):
+    """The settings of one contestant. It is plain Redis with Sentinel if `down_after_ms` is set, and else azimuth."""
+    down_after_ms: int = 0
+    durability: str = "async"
+    redis_options: tuple[str, ...] = ()
+    reads_at_replica: bool = False
+
+
+AZIMUTH = {"azimuth, default settings": System(), "azimuth, `quorum`": System(durability="quorum")}
+USUAL = {**AZIMUTH, "Sentinel, down-after 30 s (default)": System(30_000), "Sentinel, down-after 1 s": System(1000)}
+FENCED = {"Sentinel, down-after 1 s, `min-replicas-to-write 1`, `min-replicas-max-lag 1`":
+          System(1000, redis_options=("--min-replicas-to-write", "1", "--min-replicas-max-lag", "1"))}
+READERS = {"azimuth, default settings": System(), "plain Redis, at the primary": System(30_000),
+           "plain Redis, at the local replica": System(30_000, reads_at_replica=True)}
+
+
+class Writer(Loop):
+    """Sets new keys in pipelined batches, and connects again after any error or timeout."""
+
+    client: Client | None
+
+    def __init__(self, name: str, connect: Callable[..., Client]) -> None:
+        super().__init__(name, BATCH_PAUSE_S)
+        self.connect, self.serials = connect, itertools.count()
+        self.acknowledged: dict[bytes, float] = {}  # For each key, the time at which its write was acknowledged.
+
+    def step(self) -> None:
+        keys = [f"key:{self.name}:{next(self.serials)}".encode() for _ in range(BATCH)]
+        replies = []
+        with contextlib.suppress(OSError, Closed):
+            self.client = self.client or self.connect(timeout=CLIENT_TIMEOUT_S)
+            replies = self.client.pipeline(*(["SET", key, "x" * 100] for key in keys))
+        self.acknowledged.update({key: time.monotonic() for key, reply in zip(keys, replies) if reply == "OK"})
+        if replies == ["OK"] * BATCH:
+            self.done += 1
+        else:
+            self.close()
+            self.client = None
+
+
+def warm_up(load: Loops) -> None:
+    """Lets the load run for a random time, so that faults do not keep step with the servers' one-second timers."""
+    load.progress()
+    time.sleep(random.uniform(2, 3))
+
+
+def losses(load: Loops, primary: Client) -> Figures:
+    """Stops the writers, and counts their acknowledged keys that are missing at the primary."""
+    load.stop()
+    acknowledged = {key for writer in load.clients for key in writer.acknowledged}
+    with primary:
+        kept = primary.cmd("KEYS", "key:*")
+    assert isinstance(kept, list), kept
+    return {"acknowledged writes": len(acknowledged), "of which lost": len(acknowledged - set(kept))}
+
+
+def three_zones(stage: Stage, system: System) -> World:
+    options = list(system.redis_options)
+    world: World = (WithSentinel(stage, options, system.down_after_ms) if system.down_after_ms
+                    else WithAzimuth(stage, options, listen=f'durability = "{system.durability}"\n'))
+    for zone in MEMBERS:
+        world.lines.shape(zone, ROUND_TRIP_MS)
+    return world
+
+
+def lose_primary(stage: Stage, system: System, cut_s: float | None = None) -> Figures:
+    """Cuts the primary's zone off for `cut_s` seconds. Without `cut_s`, the primary's machine is lost for good."""
+    world = three_zones(stage, system)
+    inside, outside = (Writer(zone, partial(world.connect, zone)) for zone in (PRIMARY, HEALTHY))
+    with Loops([inside, outside]) as load:
+        warm_up(load)
+        harness.staged(world.primary() == PRIMARY, "the primary moved before the fault")
+        began = time.monotonic()
+        world.lines.cut_off(PRIMARY)
+        if cut_s is None:
+            world.redis[PRIMARY].process.kill()
+            world.monitors[PRIMARY].kill()
+            inside.over.set()
+        else:
+            time.sleep(cut_s)
+            world.lines.shape(PRIMARY, ROUND_TRIP_MS)
+            wait_until(lambda: sum(followed.info(redis).get("master_link_status") == "up"
+                                   for redis in world.redis.values()) == 2, 90, "two replicas are in sync")
+            if isinstance(world, WithAzimuth):
+                wait_settled(world.cluster)
+        goal = outside.done + 50
+        wait_until(lambda: outside.done >= goal, 180, "writes go on")
+        lost = losses(load, world.redis[wait_until(world.primary)].connect())
+    pauses = [end - start for start, end in itertools.pairwise(outside.acknowledged.values()) if end > began]
+    return {"longest pause outside the primary's zone, s": max(pauses), **lost}
+
+
+class SentinelRack:
+    """Three plain servers on disks that can lose power, and three Sentinels. The Sentinels' files always survive."""
+
+    def __init__(self, options: list[str], down_after_ms: int) -> None:
+        enter_mount_namespace()
+        self.servers = [RedisServer(*disks.AOF, *followed.QUICK_SYNC, *options, start=False) for _ in MEMBERS]
+        self.sentinels = [followed.Sentinel() for _ in MEMBERS]
+        self.disks = []
+        primary = self.servers[0]
+        for server in self.servers:
+            os.rmdir(server.dir)
+            self.disks.append(LoopDisk(server.dir))
+            server.options += [] if server is primary else ["--replicaof", primary.host, str(primary.port)]
+            server.start()
+        followed.wait_in_sync(*self.servers)
+        for sentinel in self.sentinels:
+            sentinel.watch(primary, self.sentinels, down_after_ms).start()
+
+    def connect(self, timeout: float = 20) -> Client:
+        host, port = followed.ask(self.sentinels[0], "SENTINEL", "GET-MASTER-ADDR-BY-NAME", followed.NAME)
+        return Client((host.decode(), int(port)), timeout=timeout)
+
+    def cut(self) -> None:
+        for server in self.servers + self.sentinels:
+            os.killpg(server.process.pid, signal.SIGKILL)
+        for server, disk in zip(self.servers, self.disks):
+            server.process.wait()
+            disk.lose_power()
+        for disk in self.disks:
+            disk.recover()
+
+    def boot(self) -> None:
+        for server, sentinel in zip(self.servers, self.sentinels):
+            # A server may refuse its damaged file. The run then goes on without it, as it would in production.
+            server.start(wait=False)
+            sentinel.lines = pathlib.Path(sentinel.dir, "sentinel.conf").read_text().splitlines()
+            sentinel.restart()
+
+    def close(self) -> None:
+        for disk in self.disks:
+            disk.close()
+
+
+def time_power_cut(connect: Callable[..., Client], cut: Callable[[], None], boot: Callable[[], None]) -> Figures:
+    writer = Writer("writer", connect)
+    with Loops([writer]) as load:
+        warm_up(load)
+        cut()
+        booted = time.monotonic()
+        boot()
+        load.progress()
+        lost = losses(load, connect())
+    first_write = min(at for at in writer.acknowledged.values() if at > booted)
+    return {"from the start of the processes to the first write, s": first_write - booted, **lost}
+
+
+def power_cut(stage: Stage, system: System, appendfsync: str) -> Figures:
+    options = ["--appendfsync", appendfsync]
+    if system.down_after_ms:
+        with contextlib.closing(SentinelRack(options, system.down_after_ms)) as plain:
+            return time_power_cut(plain.connect, plain.cut, plain.boot)
+    with new_rack(stage, options, system.durability) as rack:
+        nodes = rack.cluster.nodes
+        return time_power_cut(nodes[0].client, partial(rack.cut, nodes), partial(disks.boot, nodes))
+
+
+def read_own_write(stage: Stage, system: System) -> Figures:
+    """A client in a replica's zone reads each of its writes as soon as the write is acknowledged."""
+    world = three_zones(stage, system)
+    local, writer = world.redis[HEALTHY], world.connect(HEALTHY)
+    reader = local.connect() if system.reads_at_replica else writer
+    read_ms, write_ms, stale = [], [], 0
+    with Loops([Writer("other", partial(world.connect, PRIMARY))]) as load:
+        warm_up(load)
+        for serial in range(READS):
+            began = time.monotonic()
+            assert writer.cmd("SET", "own", serial) == "OK"
+            written = time.monotonic()
+            stale += int(reader.cmd("GET", "own") or -1) != serial
+            read_ms.append(1000 * (time.monotonic() - written))
+            write_ms.append(1000 * (written - began))
+        load.stop()
+    harness.staged(world.primary() == PRIMARY, "the primary moved")
+    return {"read, median, ms": statistics.median(read_ms), "read, p99, ms": statistics.quantiles(read_ms, n=100)[-1],
+            "write, median, ms": statistics.median(write_ms), "stale reads, %": 100 * stale / READS}
+
+
+# Each row has a measurement and its contestants. The slow rows come first, so that the others can run beside them.
+ROWS: dict[str, tuple[Callable[[Stage, System], Figures], dict[str, System]]] = {
+    **{f"the primary is cut off for {seconds} s": (partial(lose_primary, cut_s=seconds), USUAL | FENCED)
+       for seconds in (40, 10)},
+    "the primary's machine is lost": (lose_primary, USUAL),
+    **{f"all members lose power, `appendfsync {policy}`": (partial(power_cut, appendfsync=policy), USUAL)
+       for policy in ("everysec", "always")},
+    "a client reads its own write": (read_own_write, READERS),
+}
+
+
+def report(name: str, by_system: dict[str, list[Figures]]) -> None:
+    """Prints one table. A cell holds the median of the rounds that finished, and their range."""
+    columns = list({column: None for rounds in by_system.values() for figures in rounds for column in figures})
+    print(f"\n| {' | '.join([name, 'rounds', *columns])} |\n|" + " --- |" * (len(columns) + 2))
+    for system, rounds in by_system.items():
+        cells = []
+        for column in columns:
+            values = [round(figures[column], 2) for figures in rounds]
+            cells.append(f"{statistics.median(values):,g} ({min(values):,g} to {max(values):,g})" if values
+                         else "failed")
+        print(f"| {' | '.join([system, str(len(rounds)), *cells])} |")
+
+
+def main() -> None:
+    def add(parser: argparse.ArgumentParser) -> None:
+        parser.add_argument("--rounds", type=int, default=3)
+        parser.add_argument("--jobs", type=int, default=4, help="how many clusters run side by side")
+        parser.add_argument("--run", nargs=2, help=argparse.SUPPRESS)
+
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    options = harness.parse_options(__doc__, add)
+    if options.run:
+        measure, systems = ROWS[options.run[0]]
+        print(json.dumps(measure(Stage(options), systems[options.run[1]])))
+        return
+    if min(options.jobs, options.rounds) < 1:
+        sys.exit("--jobs and --rounds must be at least 1")
+    for word in options.only:
+        if not any(word in name for name in ROWS):
+            sys.exit(f"--only {word}: no row has that in its name")
+    names = [name for name in ROWS if any(word in name for word in options.only)]
+    runs = [(name, system) for name in names for system in ROWS[name][1]]
+    rounds = [measure_all(runs, options.jobs) for _ in range(options.rounds)]
+    for name in names:
+        report(name, {system: [each[name, system] for each in rounds if (name, system) in each]
+                      for system in ROWS[name][1]})
+    sys.exit(0 if all(len(each) == len(runs) for each in rounds) else 1)
+
+
+if __name__ == "__main__":
+    main()
