@@ -38,13 +38,15 @@ mkdir -p "$out" && : >"$out/steps.txt" || exit 2
   [[ $# -eq 0 ]] || "$2" --version
 } >"$out/machine.txt" 2>&1
 
-# timeout leaves the terminal's process group, so an interrupt must be passed on to it.
+# The `timeout` command runs in a process group of its own, where the terminal's Ctrl-C does not reach it. This script
+# therefore passes the interrupt on.
 running=
 trap '[[ -z $running ]] || kill "$running"; wait; exit 130' INT TERM
 failed=0
 
 # step NAME USUAL_SECONDS SCRIPT ARGUMENT...
-# A step may take twice its usual time. It is skipped if its usual time is not left in the budget.
+# Runs one benchmark, and stops it after twice USUAL_SECONDS or when the budget of the whole run is used up. The step is
+# skipped if less than USUAL_SECONDS of that budget remains.
 step() {
   local name=$1 usual_s=$2 script=$3 began=$SECONDS left_s=$((budget_s - grace_s - SECONDS)) code=skipped
   shift 3

@@ -1,9 +1,11 @@
 #!/usr/bin/python3
-"""The chart beside a Sentinel group behind HAProxy, in the lab: how long writes pause, and how many are lost.
+"""Compares azimuth's Helm chart with a Sentinel group behind HAProxy, in the Kubernetes cluster of tests/lab. It
+measures how long writes pause after a fault, and how many are lost.
 
     tests/bench/kubernetes.py --azimuth build/release/azimuth [--rounds 5] [--sides SIDE...] [--rows ROW...]
 
-Each round installs each side anew. Needs what the lab needs. Not part of CI: its numbers are the machine's.
+A side is one of the compared installations, and each round installs each side anew. tests/lab/README.md lists the
+requirements. CI does not run this script, because its figures depend on the machine.
 """
 import argparse
 import collections
@@ -27,7 +29,9 @@ from sentinel_group import TUNED, SentinelGroup, install_other, service_address 
 from snippets import SIDECAR, Pod, apply_snippet, pods_of, ready_pods, sample_application, start_of  # noqa: E402
 
 CLIENT_TIMEOUT_SECONDS = 2
-WHOLE_SECONDS_MAX = 40  # A Sentinel asks for INFO every 10 s, so this allows four rounds.
+# How long a Sentinel group may take to know all its members. A Sentinel discovers replicas through INFO, which it sends
+# every 10 s, so this allows for four such requests.
+WHOLE_SECONDS_MAX = 40
 TUNED_HAPROXY = {"checkInterval": "250ms", "checkTimeout": "500ms", "connectTimeout": "500ms",
                  "serverOptions": "fall 1 rise 1 on-marked-down shutdown-sessions"}
 TITLES = {"install": "`helm install` to the first write", "pod": "the primary's pod is deleted",
@@ -40,9 +44,10 @@ def now() -> float:
 
 
 class Side:
-    """One installation, made by the constructor without waiting for its pods."""
+    """One of the compared installations. The constructor of a subclass installs it, but does not wait for its pods."""
 
-    app: str  # the label of the servers' pods
+    # The value of the label `app` on the pods that run Redis.
+    app: str
     column: str  # The heading of the result column for clients that use the Service.
     address: Address
     password: str | None = None
@@ -97,7 +102,8 @@ SIDES: dict[str, Callable[[Kubernetes, Namespace], Side]] = {
 
 
 class TimedAcknowledgements(list[str]):
-    """Takes the place of Writers.acknowledged, and notes when each client was answered."""
+    """A replacement for the list Writers.acknowledged that also records, for each client, the time of every
+    acknowledgement."""
 
     def __init__(self) -> None:
         self.times: dict[str, list[float]] = collections.defaultdict(list)
@@ -209,7 +215,8 @@ def play(side: Side, row: str, results: Results) -> bool:
 def play_round(lab: Lab, name: str, rows: list[str], results: Results) -> None:
     """Installs one side and runs the faults in `rows`. If a fault leaves it broken, installs it again for the remaining
     rows."""
-    kube = lab.kubernetes()  # also brings back the node that the last round powered off
+    # This call also restarts the Kubernetes node that the previous round powered off.
+    kube = lab.kubernetes()
     with kube.namespace() as ns:
         began = now()
         side = SIDES[name](kube, ns)

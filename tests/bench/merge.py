@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""What a merge costs: time, azimuth's memory, and the longest transaction that the primary's clients wait for."""
+"""Measures the cost of merging the writes of a network split's losing side into the winning side: the duration,
+azimuth's memory, and the longest of the merge's transactions, during which the primary's clients must wait."""
 import os
 import sys
 import time

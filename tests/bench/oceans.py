@@ -1,6 +1,7 @@
-"""Three regions, 80 and 250 ms from the primary: azimuth beside plain REPLICAOF and direct clients, on the same lines.
+"""Compares azimuth with plain Redis replication and direct clients, over the same simulated links between three
+regions. The round trip from the primary's region (eu) is 80 ms to the region us, and 250 ms to the region ap.
 
-Needs root. About five minutes; `--only WORD` runs the parts whose names hold it. Not part of CI.
+Needs root, and takes about five minutes. `--only WORD` runs the parts whose names contain WORD. Not part of CI.
 
     /usr/bin/python3 tests/bench/oceans.py --azimuth build/release/azimuth
 """
@@ -24,12 +25,14 @@ from harness import Stage, only_azimuth, wait_until  # noqa: E402
 from resp import Client, encode  # noqa: E402
 from values import Values, encoded  # noqa: E402
 
-Batch = tuple[bytes, int]  # commands, and how many they are
+# A batch consists of RESP-encoded commands and their number.
+Batch = tuple[bytes, int]
 MB = 1_000_000
 
 
 class Azimuths:
-    """The primary in eu, and a reader each in us and ap."""
+    """An azimuth cluster with its primary in the region eu. The regions us and ap can each have a reader, which is a
+    member that has a replica but no vote."""
 
     def __init__(self, world: regions.Regions) -> None:
         self.world = world
@@ -42,7 +45,7 @@ class Azimuths:
         self.world[name].start()
 
     def writer(self, name: str) -> Client:
-        """Returns a client on that machine that may write."""
+        """Returns a client that runs on the host `name`, and whose connection accepts writes."""
         return self.world[name].client(timeout=60)
 
     def reader(self, name: str) -> Client:
@@ -88,7 +91,8 @@ class Plain(Azimuths):
 
 def compare(stage: Stage, rows: Sequence[str], measure: Callable[[Azimuths], Sequence[float]],
             readers: Sequence[str] = ("us1", "ap1"), far_ms: int = 250) -> None:
-    """Prints a row for each figure of `measure`: azimuth's, plain Redis's, and their ratio."""
+    """Runs `measure` once with azimuth and once with plain Redis. For each figure that it returns, prints a table row
+    with the title from `rows`, both values and their ratio."""
     figures = []
     for kind in (Azimuths, Plain):
         with regions.Regions(stage, ["eu1"], ["us1", "ap1"], start=False) as world:
@@ -110,7 +114,8 @@ def compare(stage: Stage, rows: Sequence[str], measure: Callable[[Azimuths], Seq
 
 @functools.cache
 def realistic() -> list[Batch]:
-    """Returns batches of 100 kB, more in all than any compressor's window holds."""
+    """Returns batches of about 100 kB of realistic writes. Together they exceed the compressor's window, so that
+    sending them repeatedly does not make them compress better."""
     commands, batches = map(encoded, Values()), []
     for _ in range(200):
         batch = list(itertools.islice(commands, 180))
@@ -119,7 +124,7 @@ def realistic() -> list[Batch]:
 
 
 def noise(count: int, prefix: str = "k") -> Batch:
-    """Returns values of 10 kB that do not compress."""
+    """Returns a batch of `count` SET commands. Their values are 10 kB of random bytes, which do not compress."""
     return b"".join(encode(["SET", f"{prefix}{index}", os.urandom(10_000)]) for index in range(count)), count
 
 
@@ -136,7 +141,8 @@ def pipeline(client: Client, batch: Batch) -> None:
 
 @contextlib.contextmanager
 def meanwhile(client: Client, step: Callable[[Client], float]) -> Iterator[list[float]]:
-    """Repeats `step`, which returns the seconds until its next turn. Yields how many ms each turn took."""
+    """Calls `step` repeatedly in a background thread while the `with` block runs. `step` returns the interval to its
+    next call, in seconds. Yields a list that collects the duration of each call, in ms."""
     over, took = threading.Event(), []
 
     def repeat() -> None:

@@ -1,8 +1,9 @@
-"""What open status pages cost a node, and how soon Chromium shows that the primary's node was killed.
+"""Measures the CPU time that open status pages cost a node, and how soon the page in Chromium shows that the primary's
+node was killed.
 
     /usr/bin/python3 tests/bench/page.py --azimuth build/release/azimuth [--seconds 20] [--rounds 10]
 
-Not part of CI: its numbers are the machine's.
+CI does not run this script, because its figures depend on the machine.
 """
 import http.client
 import json
@@ -18,11 +19,12 @@ from browser import Browser  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from harness import only_azimuth  # noqa: E402
 
-POLL_S = 0.4  # as in the page's main.js
+# The interval at which the status page polls its node. It must match the interval in the page's main.js.
+POLL_S = 0.4
 
 
 class Viewer:
-    """Makes the requests of one open page."""
+    """Imitates one open status page by sending the HTTP requests that a browser would send."""
 
     def __init__(self, node):
         self.connection = http.client.HTTPConnection("127.0.0.1", node.admin_port, timeout=20)

@@ -1,4 +1,5 @@
-// Clients that each repeat a script, and wait for a step's replies before they take the next step.
+// A load generator. Each of its clients repeats a script of steps. A step sends some requests, and
+// the client waits for all their replies before it takes the next step.
 //
 //   player SECONDS < SCRIPTS
 //
@@ -8,7 +9,7 @@
 // that reconnects plays each pass of its script on a new connection. An error reply ends the run.
 //
 // Prints the number of timed steps, their rate a second, and their median time in microseconds.
-// The last two leave out the first quarter of the run.
+// The rate and the median leave out the first quarter of the run, which serves as a warm-up.
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -85,7 +86,8 @@ bool read_script(Client& client) {
   return true;
 }
 
-// Counts off the whole RESP2 values at the front of `unread`, and removes them.
+// Removes the complete RESP2 values from the front of `client.unread`, and subtracts them from
+// `client.values_owed`. The header of an array adds its elements to the values that are owed.
 void take_values(Client& client) {
   std::string_view rest = client.unread;
   for (size_t line = 0; (line = rest.find('\n')) != std::string_view::npos;) {
@@ -199,7 +201,8 @@ class Player {
   const int64_t end_us_;
   const int64_t measured_us_;
   const int epoll_ = epoll_create1(0);
-  std::multimap<int64_t, Client*> resting_;  // by due_us
+  // The clients that wait until their next timed step is due, keyed by that time (`due_us`).
+  std::multimap<int64_t, Client*> resting_;
   std::array<char, 65536> block_{};
   int64_t timed_ = 0;
   std::vector<int64_t> took_us_;

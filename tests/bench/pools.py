@@ -1,4 +1,5 @@
-"""An application's pool with default settings, on cores that are not saturated: where its reads go, and what they take.
+"""Measures where the reads of an application's connection pool are answered, and how long they take. Azimuth has its
+default settings, and the load does not saturate the cores.
 
 Every node has a pool that reads nine times and writes once. One node is measured, with and without a subscriber there.
 The messages are published at the primary's node. `--before BINARY` measures another release too, in alternating turns.
@@ -69,7 +70,9 @@ class Figures:
     """The results for the measured node, collected over all turns."""
 
     def __init__(self) -> None:
-        self.ms: dict[str, list[float]] = collections.defaultdict(list)  # by command, and for "message"
+        # Latencies in ms, keyed by the command's name. The key "message" holds the delivery times of published
+        # messages.
+        self.ms: dict[str, list[float]] = collections.defaultdict(list)
         self.elsewhere = 0  # The number of GETs that ran at a Redis other than the nearest.
         self.reasons: collections.Counter[str] = collections.Counter()
         # For each turn, the CPU time of all azimuth processes divided by the requests at all nodes.
@@ -87,13 +90,16 @@ def uptime_and_idle_s() -> tuple[float, float]:
 
 
 class Traffic(contextlib.ExitStack):
-    """All clients of one cluster, in one thread. Only the measured node reads by GET, so Redis counts its reads."""
+    """Runs all clients of one cluster in one thread. The measured node's clients read with GET and all others with
+    MGET, so each Redis's count of GET calls shows where the measured node's reads were answered."""
 
     def __init__(self, world: regions.Regions, measured: PlacedNode, row: Row, rate: float) -> None:
         super().__init__()
         self.world, self.measured, self.row, self.pause_s = world, measured, row, POOL / rate
-        self.selector = self.enter_context(selectors.SelectSelector())  # epoll would round pauses up to milliseconds
-        # The delay function does nothing, because the default one would sleep after each action.
+        # Use select(), because epoll would round the pauses between requests up to whole milliseconds.
+        self.selector = self.enter_context(selectors.SelectSelector())
+        # The scheduler gets a delay function that does nothing. By default it would call time.sleep(0) after each
+        # action, and play() already does all the waiting in select().
         self.timers = sched.scheduler(time.monotonic, lambda _: None)
         self.asked: dict[Client, tuple[str, float]] = {}
         self.end, self.owed, self.requests = 0.0, 0, 0

@@ -1,4 +1,5 @@
-// The least that a proxy on io_uring can cost: it parses nothing. Clients must send one small
+// A relay that parses no request, and so shows the least CPU time that a proxy on io_uring can
+// need. It is a baseline for benchmarks and works only under one condition: clients send one small
 // request at a time, as redis-benchmark does at P=1. They share one connection to Redis, and a
 // reply's length is taken from its first line.
 //
@@ -28,8 +29,10 @@ io_uring ring;
 
 int open_socket(const char* port, bool listens) {
   const int fd = socket(AF_INET, SOCK_STREAM, 0), on = 1;
-  setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));  // accepted sockets inherit it
-  setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);     // as azimuth on loopback
+  // Accepted sockets inherit these options from the listening socket.
+  setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+  // Azimuth uses Reno congestion control on loopback, so a fair comparison needs it here too.
+  setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_port = htons(static_cast<uint16_t>(std::strtol(port, nullptr, 10)));
@@ -57,7 +60,8 @@ void receive(int fd) {
   request->user_data = static_cast<uint64_t>(fd);
 }
 
-// `bytes` must stay until the next submission.
+// Queues a send without copying `bytes`. The caller must keep that memory valid and unchanged until
+// the ring's requests are next submitted to the kernel.
 void send_later(int fd, const char* bytes, size_t size) {
   io_uring_sqe* const request = io_uring_get_sqe(&ring);
   io_uring_prep_send(request, fd, bytes, size, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -65,7 +69,8 @@ void send_later(int fd, const char* bytes, size_t size) {
   request->user_data = 0;
 }
 
-// The size of the reply at `at`, or 0 if it is not whole yet.
+// Returns the size in bytes of the reply that starts at offset `at`, or 0 if part of that reply has
+// not arrived yet.
 size_t reply_size(const std::string& replies, size_t at) {
   const size_t line_end = replies.find('\n', at);
   if (line_end == std::string::npos) return 0;
@@ -80,7 +85,9 @@ size_t reply_size(const std::string& replies, size_t at) {
   size_t answered = 0;  // The number of bytes of `replies` already passed to clients.
   for (;;) {
     io_uring_submit_and_wait(&ring, 1);
-    // The kernel can leave this flag set while it has no work, so the loop has a bound.
+    // Collect further completions while IORING_SQ_TASKRUN says that the kernel has some pending.
+    // The kernel can leave that flag set although it has no work, so the number of calls is
+    // limited.
     for (int calls = 1; calls < kCallsPerTurnMax; ++calls) {
       if ((IO_URING_READ_ONCE(*ring.sq.kflags) & IORING_SQ_TASKRUN) == 0) break;
       io_uring_get_events(&ring);
@@ -99,13 +106,15 @@ size_t reply_size(const std::string& replies, size_t at) {
         if (fd == redis) {
           replies += bytes;
         } else if (bytes.starts_with("*3\r\n$6\r\nCONFIG")) {
-          shutdown(fd, SHUT_RDWR);  // redis-benchmark carries on if its initial CONFIG GET fails.
+          // redis-benchmark begins with CONFIG GET, whose array reply this relay cannot measure.
+          // Ending that connection is harmless, because the benchmark runs without the answer.
+          shutdown(fd, SHUT_RDWR);
         } else {
           requests += bytes;
           waiting.push_back(fd);
         }
         provide(buffer);
-        // The kernel may end a multishot receive at any time.
+        // The kernel may end a multishot receive at any time, and a new one must then be started.
         if ((done->flags & IORING_CQE_F_MORE) == 0) receive(fd);
       } else if (fd != 0) {
         close(fd);

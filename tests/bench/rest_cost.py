@@ -1,4 +1,5 @@
-"""What a REST request costs azimuth, beside the same commands by RESP and beside webdis, on one Redis.
+"""Measures the CPU time of a REST request in azimuth. It is compared with the same commands sent to azimuth over RESP,
+and with the HTTP proxy webdis. All use the same Redis.
 
     /usr/bin/python3 tests/bench/rest_cost.py --azimuth build/release/azimuth
 
@@ -30,7 +31,7 @@ def output_of(argv):
 
 
 def by_http(port, path, body, headers):
-    """Posts for a second, and returns how many requests were answered."""
+    """Sends POST requests with wrk for one second, and returns how many were answered."""
     script = os.path.join(harness.directory(), "post.lua")
     with open(script, "w") as file:
         file.write(f'wrk.method = "POST"\nwrk.body = [==[{body}]==]\n')

@@ -1,4 +1,5 @@
-"""How soon a member with `redis.command` is in sync after an orderly restart, with 1 GB of data under load.
+"""Measures how soon a member is in sync again after an orderly restart, with 1 GB of data and under write load. Each
+member's azimuth starts its own Redis (`redis.command`).
 
     /usr/bin/python3 tests/bench/restart.py --azimuth build/release/azimuth [--gigabytes 1] [--rate 2000]
 """
@@ -26,7 +27,8 @@ def measure(stage: Stage, options: argparse.Namespace) -> None:
         for each in cluster.nodes:
             wait_for_aof(each)
         writers = Writers(primary.listen_port, options.rate, os.sched_getaffinity(0))
-        time.sleep(10)  # the backlog is sized by the rate of writes
+        # Azimuth sizes the replication backlog by the write rate that it observes, so give it time to see this load.
+        time.sleep(10)
         node, other = (each for each in cluster.nodes if each is not primary)
         copies = copies_given([primary, other])
         stopped = time.monotonic()

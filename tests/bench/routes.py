@@ -29,8 +29,10 @@ Address = tuple[str, int]
 
 class Route(NamedTuple):
     lines: regions.Lines
-    entries: dict[str, list[Address]]  # for the clients of each host: one address, or one for each shard
-    pids: list[int]  # of all servers and proxies
+    # Maps a host's name to the addresses that its clients connect to: a single address, or one for each shard.
+    entries: dict[str, list[Address]]
+    # The process ids of all servers and proxies on this route.
+    pids: list[int]
     replicas: int
 
     def address(self, host: str, key: str) -> Address:
@@ -47,7 +49,7 @@ def pids_of(servers: Sequence[Any]) -> list[int]:
 
 
 def start_servers(stage: Stage, lines: regions.Lines, mode: str) -> tuple[list[RedisServer], list[RedisServer]]:
-    """Returns the primaries and the replicas, without azimuth."""
+    """Starts the plain Redis servers that `mode` needs, and returns the primaries and the replicas."""
     home = lines.hosts[PRIMARY]
     with home.net.inside():
         if mode == "shards":

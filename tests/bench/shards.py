@@ -1,4 +1,4 @@
-"""What azimuth costs in front of a Redis Cluster, beside predixy, redis-cluster-proxy and a client that goes direct.
+"""Measures azimuth in front of a Redis Cluster, and compares it with predixy, redis-cluster-proxy and direct access.
 
     /usr/bin/python3 tests/bench/shards.py --azimuth build/release/azimuth --predixy PATH --cluster-proxy PATH
 
@@ -7,7 +7,8 @@ to itself, and reads at primaries; the servers and redis-benchmark share the oth
 figures are medians. "direct" is `redis-benchmark --cluster`, the best case of a cluster client: each connection keeps
 to one node. It cannot split a command or a pipeline.
 
-`--only dead_shard`: the p99 of one client's GET at a healthy shard, beside another's, before and after a shard dies.
+`--only dead_shard`: the p99 latency of a GET at a healthy shard, before and after another shard dies. It is compared
+with the same GET in a second cluster, in which no shard dies.
 
 `--only crowd`: connections and memory with 100 simulated nodes and 10,000 clients. Not part of CI.
 """
@@ -31,7 +32,8 @@ from sharded import Sharded, SimulatedCluster, expect  # noqa: E402
 KEYS, KEY, VALUE = 10_000, "key:__rand_int__", "x" * 16
 
 Load = collections.namedtuple("Load", "name clients depth command direct")
-Target = collections.namedtuple("Target", "name port pid")  # A target without a pid is direct access.
+# A target is what redis-benchmark connects to. `pid` is the proxy's process id, or None for direct access to Redis.
+Target = collections.namedtuple("Target", "name port pid")
 Sample = collections.namedtuple("Sample", "proxy_us servers_us rate")
 
 LOADS = [Load("GET, P=1", 50, 1, ["GET", KEY], True),
@@ -89,11 +91,14 @@ def measure(cluster, target, load, requests):
 
 
 def compare(cluster, targets, load, options):
-    """Returns the samples of each target. Two runs come first, which warm it up and find its rate."""
+    """Returns the samples of each target, by its name. A target's first two runs are left out. They warm the target up
+    and find its request rate, from which the number of requests in the next run is calculated."""
     samples = {target: [measure(cluster, target, load, 20_000 / len(load.command))] for target in targets}
     for seconds in [options.seconds / 2] + [options.seconds] * options.rounds:
         for target, taken in samples.items():
-            longer = 1 if target.pid else 2  # with --cluster, a run ends on a tick of 250 ms
+            # Direct access uses `redis-benchmark --cluster`, which checks only every 250 ms whether it has finished.
+            # Those runs are twice as long, so that this delay distorts the rate less.
+            longer = 1 if target.pid else 2
             taken.append(measure(cluster, target, load, taken[-1].rate * seconds * longer))
     return {target.name: taken[2:] for target, taken in samples.items()}
 
@@ -102,7 +107,8 @@ def compare(cluster, targets, load, options):
 def speed(stage):
     options = stage.options
     os.sched_setaffinity(0, {CLIENT_CORE})
-    # Allow failovers, because predixy misreads the `nofailover` flag.
+    # Replicas that must not fail over have the flag `nofailover` in CLUSTER NODES, which predixy misreads. Failovers
+    # are allowed here only to avoid that flag.
     cluster = RedisCluster.of(stage, "--cluster-replica-no-failover", "no", replicas=1)
     for node in cluster.primaries:  # Every primary is sent all keys, and accepts only those of its own slots.
         node.pipeline(*(["SET", f"key:{n:012}", VALUE] for n in range(KEYS)))
@@ -127,7 +133,8 @@ def speed(stage):
 
 @harness.only_azimuth
 def dead_shard(stage):
-    """Each figure is a ratio to the same GET at a second azimuth, whose cluster stays whole."""
+    """Measures whether a dead shard slows requests to a healthy one. Each p99 latency is also given as a ratio to that
+    of the same commands at a second azimuth, whose cluster loses no shard."""
     hold_s = 8
     site, whole = (Sharded(stage, RedisCluster.of(stage), hold_ms=hold_s * 1000, workers=1) for _ in range(2))
     asker, waiter, bystander, control = site.connect(), site.connect(), site.connect(), whole.connect()

@@ -1,6 +1,7 @@
-"""One of three zones is slow, but not dead: the writes of a healthy zone, through azimuth and with Redis Sentinel.
+"""Measures the writes of clients in a healthy zone while another of the three zones is slow, but not dead. Azimuth is
+compared with plain Redis and Sentinel.
 
-Needs root. About five minutes; `--only WORD` runs the rows whose names hold it. Not part of CI.
+Needs root, and takes about five minutes. `--only WORD` runs the rows whose names contain WORD. Not part of CI.
 results.md gives the method.
 
     /usr/bin/python3 tests/bench/sick_zones.py --azimuth build/release/azimuth [--jobs 6]
@@ -94,7 +95,8 @@ SYSTEMS: dict[str, Callable[[Stage, list[str]], World]] = {"azimuth": WithAzimut
 
 
 class PacedWriter(Loop):
-    """Plans a SET every PACE_S, and skips those that are PROMPT_S overdue. After any failure it connects again."""
+    """A client that schedules one SET every PACE_S seconds. If a slow reply makes later SETs more than PROMPT_S seconds
+    overdue, the client skips them. After any failure it connects again."""
 
     client: Client | None
 
@@ -132,7 +134,8 @@ def median_ms(writers: list[PacedWriter], begin: float, end: float) -> str:
     return f"{1000 * statistics.median(times):.1f} ms" if times else "no write"
 
 
-# A fault yields the seconds until its next step.
+# A fault is a generator that disturbs the cluster in steps. After each step it yields the number of seconds to wait
+# before the next one.
 Fault = Callable[[World], Iterator[float]]
 
 
@@ -190,7 +193,8 @@ class FaultLoop(Loop):
 @dataclasses.dataclass(frozen=True)
 class Row:
     fault: Fault
-    bulk_bytes: int = 0  # the size of a third client's values, whose writes are not counted
+    # If not 0, an extra client writes values of this size to load the links. Its writes do not count in the results.
+    bulk_bytes: int = 0
     redis_options: tuple[str, ...] = ()
     systems: tuple[str, ...] = tuple(SYSTEMS)
 
@@ -220,7 +224,7 @@ def promotions(world: World) -> int:
 
 
 def measure_fault(world: World, row: Row) -> list[str]:
-    """Returns the cells of one system in one row."""
+    """Applies the row's fault to `world` under write load, and returns the results as the cells of a table row."""
     usual_findings = world.findings()
     writers = [PacedWriter(world, host, 100) for host in (HEALTHY, SIDECAR)]
     bulk = [PacedWriter(world, HEALTHY, row.bulk_bytes)] if row.bulk_bytes else []
@@ -264,13 +268,17 @@ def measure(stage: Stage, name: str, system: str) -> list[str]:
 
 
 def measure_all(runs: list[tuple[str, str]], jobs: int) -> dict[tuple[str, str], Any]:
-    """Leaves out the runs that fail. Each has its own process, so that clients do not wait for Python's lock."""
+    """Measures each run, which is a pair of a row's name and a system's name, and returns the results of those that
+    succeed. At most `jobs` run at once. Each run starts the main script again with `--run`, so that the clients of
+    different runs do not compete for Python's global interpreter lock."""
     processes: list[subprocess.Popen[bytes]] = []
     for run in runs:
         wait_until(lambda: sum(each.poll() is None for each in processes) < jobs, 600, "a run ends")
         processes.append(harness.spawn([sys.executable, "-B", *sys.argv, "--run", *run], None, stdout=subprocess.PIPE,
                                        env={**os.environ, "TMPDIR": harness.directory()}))
-        time.sleep(1)  # several starts at once would take the cores from the runs that measure
+        # Stagger the starts, because several clusters starting at once would take CPU time from runs that are already
+        # measuring.
+        time.sleep(1)
     outputs = [process.communicate(timeout=600)[0] for process in processes]
     return {run: json.loads(output) for run, process, output in zip(runs, processes, outputs) if not process.returncode}
 

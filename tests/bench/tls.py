@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What TLS costs, beside HAProxy that terminates it and beside redis-server's own: CPU per request, memory per idle
+"""Compares the cost of TLS in azimuth, in HAProxy and in redis-server itself: CPU per request, memory per idle
 client, and the latency of a connected client during a storm of handshakes."""
 import argparse
 import contextlib
@@ -50,7 +50,8 @@ class Bench:
         return Target(name, port, daemon)
 
     def start(self, stack):
-        """Returns Redis at its port without TLS, and the targets in the order of NAMES."""
+        """Starts Redis and the proxies. Returns a Target for Redis's plaintext port, and the list of TLS targets in the
+        order of NAMES."""
         own, plain, ports = self.identity, free_port(), [free_port() for _ in NAMES]
         bundle, config = pathlib.Path(self.directory, "bundle.pem"), pathlib.Path(self.directory, "haproxy.cfg")
         bundle.write_text(pathlib.Path(own.cert).read_text() + pathlib.Path(own.key).read_text())
@@ -78,14 +79,18 @@ class Bench:
             return (rss_kib(target.daemon.pid) - before) / clients
 
     def storm(self, port, clients):
-        """Sends every ClientHello before it finishes any handshake."""
-        os.nice(10)  # the probe on this core must not wait for the storm's own cryptography
+        """Opens `clients` TLS connections. Every ClientHello is sent before any handshake is finished, so that the
+        server faces all handshakes at once."""
+        # This process shares its core with the client that measures latency. Lower its priority, so that the client
+        # side of the handshakes does not add to the measured latency.
+        os.nice(10)
         links = [self.open(port, do_handshake_on_connect=False) for _ in range(clients)]
         for link in links:
             link.setblocking(False)
             with contextlib.suppress(ssl.SSLWantReadError):
                 link.do_handshake()
-        # On a slow machine the storm outlasts the time that a handshake may take.
+        # On a slow machine the server's handshake timeout may close some connections before their turn comes. They are
+        # counted and reported, but do not fail the run.
         dropped = clients
         for link in links:
             link.settimeout(60)

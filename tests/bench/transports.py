@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""CPU for a request on io_uring and on epoll, beside a relay on io_uring that parses nothing (relay.cpp).
+"""Measures azimuth's CPU time per request on io_uring and on epoll. The baseline is a relay on io_uring that parses no
+request (relay.cpp).
 
     tests/bench/transports.py --azimuth build/release/azimuth [--previous OLDER_BINARY]
 
@@ -41,7 +42,8 @@ def main() -> None:
                 azimuths[-1].name = name
         print("| load | through | CPU, us a request | requests/s | CPU to epoll | to the relay |\n|" + " --- |" * 6)
         for load in (BY_NAME[name] for name in options.loads.split(",")):
-            # The relay can serve only the load p1.
+            # The relay needs small requests without pipelining, so it takes part only in the load p1 (pipeline depth
+            # 1).
             proxies = [Target("relay", port, relay)] * (load.name == "p1") + azimuths
             result = run_load(load, redis, proxies, options.rounds, options.seconds)
             for name in (proxy.name for proxy in proxies):

@@ -1,4 +1,5 @@
-"""What applications send beside plain GET and SET: through azimuth and HAProxy, as ratios to direct access.
+"""Measures workloads other than plain GET and SET, such as transactions and blocking pops. The results through azimuth
+and through HAProxy are given as ratios to direct access.
 
     /usr/bin/python3 tests/bench/workloads.py --azimuth build/release/azimuth [--modes cluster] [--rows pops logins]
 
@@ -28,19 +29,22 @@ from routes import LOGIN, MEMBER, MODES, PRIMARY, SIDECAR, Route, started  # noq
 from values import Values  # noqa: E402
 
 VALUE = "x" * 100
-PIPELINE = 50  # documents in each step of loading
+# The number of documents that the workload `loading` sends in one pipeline.
+PIPELINE = 50
 
 
 def step(kind: str, *commands: Sequence[object]) -> bytes:
-    """Commands that are sent together. player.cpp explains the kinds."""
+    """Encodes one step of a script for the load generator player.cpp. The step's commands are sent together. `kind` is
+    `once` (not repeated), `timed` (repeated and measured) or `plain` (repeated, but not measured)."""
     requests = b"".join(map(encode, commands))
     return f"{kind} {len(commands)} {len(requests)}\n".encode() + requests
 
 
 class Script(NamedTuple):
-    """What one client repeats, after its login."""
+    """The steps that one client of the load generator repeats after it has logged in."""
     steps: list[bytes]
-    key: str = ""  # chooses the shard
+    # On a route with one address for each shard, the client connects to the shard that owns this key.
+    key: str = ""
     period_us: int = 0
     reconnects: bool = False
 
@@ -56,7 +60,8 @@ def keys(prefix: str, count: int) -> list[str]:
 
 @functools.cache
 def documents() -> list[tuple[str, str, str]]:
-    """Returns SET commands whose total size exceeds a compressor's window."""
+    """Returns SET commands for JSON documents. Together they exceed the compressor's window, so that sending them
+    repeatedly does not make them compress better."""
     values = Values()
     return [values.document() for _ in range(16_000)]
 
@@ -71,7 +76,8 @@ def transactions(_: str) -> list[Script]:
 
 
 def pops(_: str) -> list[Script]:
-    """Each job queues another. A queue has ten workers and five jobs, so half of the workers are always blocked."""
+    """Returns the scripts of workers that pop a job and then push a new one. A queue has ten workers but only five
+    jobs, so about half of the workers are blocked at any time."""
     turn = os.urandom(4).hex()
     return [Script([step("once", ["LPUSH", queue, VALUE])] * (worker % 2)
                    + [step("timed", ["BRPOP", queue, 0]), step("plain", ["LPUSH", queue, VALUE])], queue)
@@ -89,7 +95,8 @@ def read_after_write(_: str) -> list[Script]:
 
 def megabyte_a_second() -> list[Script]:
     steps = [step("timed", each) for each in documents()]
-    # Start at random, since the previous turn's data may still be in a compressor's window.
+    # Start at a random document. The documents of the previous run may still be in the compressor's window, and sending
+    # the same ones again would make them compress unrealistically well.
     first = random.randrange(len(steps))
     return [Script(steps[first:] + steps[:first], period_us=round(document_bytes()))]
 

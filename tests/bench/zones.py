@@ -1,9 +1,10 @@
-"""What a write costs a cluster of three zones, beside a primary with two plain replicas.
+"""Compares the CPU time of a write in an azimuth cluster of three zones with that in a plain Redis primary with two
+replicas.
 
     /usr/bin/python3 tests/bench/zones.py --azimuth build/release/azimuth
 
-50 clients send SET with 100 bytes, over 100,000 keys, to the primary's node. The two take turns. CPU time is that of
-all servers and proxies together, and figures are medians.
+50 clients send SET with 100 bytes, over 100,000 keys, to the primary's node. The two setups are measured alternately.
+CPU time is that of all servers and proxies together, and figures are medians.
 """
 import argparse
 import os
@@ -17,7 +18,8 @@ import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from machine import cpu_ns  # noqa: E402
 
-REQUESTS = {1: 30_000, 16: 250_000}  # by the depth of the pipelines
+# Maps each pipeline depth to the number of requests in one run.
+REQUESTS = {1: 30_000, 16: 250_000}
 
 
 def cost(port: int, depth: int, *groups: list[int]) -> list[float]:
@@ -42,7 +44,8 @@ def writes(stage: harness.Stage) -> None:
         print("| pipeline | plain, us | servers, us | proxies, us | ratio to plain |\n|" + " --- |" * 5)
         for depth in REQUESTS:
             rounds = []
-            for _ in range(1 + stage.options.rounds):  # the first warms up
+            # The first round is a warm-up, and is left out of the medians.
+            for _ in range(1 + stage.options.rounds):
                 (alone,) = cost(primary.address[1], depth, [server.process.pid for server in plain])
                 together = cost(client.sock.getpeername()[1], depth, servers, proxies)
                 rounds.append((alone, *together, sum(together) / alone))
