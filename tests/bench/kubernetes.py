@@ -32,8 +32,9 @@ CLIENT_TIMEOUT_SECONDS = 2
 # How long a Sentinel group may take to know all its members. A Sentinel discovers replicas through INFO, which it sends
 # every 10 s, so this allows for four such requests.
 WHOLE_SECONDS_MAX = 40
-TUNED_HAPROXY = {"checkInterval": "250ms", "checkTimeout": "500ms", "connectTimeout": "500ms",
-                 "serverOptions": "fall 1 rise 1 on-marked-down shutdown-sessions"}
+TUNED_HAPROXY: dict[str, object] = {
+    "checkInterval": "250ms", "checkTimeout": "500ms", "connectTimeout": "500ms",
+    "serverOptions": "fall 1 rise 1 on-marked-down shutdown-sessions"}
 TITLES = {"install": "`helm install` to the first write", "pod": "the primary's pod is deleted",
           "all": "all pods are deleted: the whole pause", "after": "... of that, after the last is running",
           "node": "the primary's node is powered off"}
@@ -90,7 +91,7 @@ class Sentinel(Side):
         super().__init__(kube, ns)
         self.column = "Sentinel, tuned" if tuned else "Sentinel, usual"
         sentinel, haproxy = (TUNED, TUNED_HAPROXY) if tuned else ({}, {})
-        install_other(ns, sentinel=sentinel, haproxy={"enabled": True, **haproxy})
+        install_other(ns, sentinel=sentinel, haproxy=dict(haproxy, enabled=True))
         self.address = service_address(ns, "haproxy")
 
     def primary(self) -> str:
