@@ -1,11 +1,12 @@
-// Patterns of keys, as Redis's KEYS takes them (stringmatchlen in its util.c), and lists of them.
+// Matches keys against glob patterns, and against lists of patterns. The syntax is that of the KEYS
+// command (stringmatchlen in Redis's util.c).
 //
 //   *  any bytes, or none      [abc] [a-c]  one of these bytes       \x  the byte x itself
 //   ?  any one byte            [^abc]       any other byte
 //
-// Every text is a pattern: a class that is not closed ends with the pattern, and a final backslash
-// stands for itself. A range compares bytes as 0 to 255, where Redis goes by the sign of its
-// machine's `char`. Pure.
+// No pattern is invalid: a `[` without a `]` extends to the end of the pattern, and a final
+// backslash stands for itself. A range compares bytes as 0 to 255. In Redis, that comparison
+// depends on whether `char` is signed. Pure.
 #pragma once
 
 #include <string>

@@ -43,9 +43,9 @@ Result<std::string> place_name(std::string_view bytes);
 using Environment = char* (*)(const char* name);
 
 // Returns the value of the environment variable if `text` is "env:NAME", and otherwise `text`
-// itself. An empty or unset variable is an error, with one exception. If `may_be_literal` is true
-// and the unset variable's name has lower-case letters, `text` is taken for a password that happens
-// to begin with "env:", and is returned unchanged.
+// itself. An empty or unset variable is normally an error. The exception serves passwords that
+// happen to begin with "env:", such as "env:x7ab". `text` is returned unchanged if `may_be_literal`
+// is true, the variable is unset, and its name has lower-case letters.
 Result<std::string> from_environment(std::string_view text, Environment environment,
                                      bool may_be_literal);
 

@@ -12,7 +12,7 @@
 
 namespace azimuth {
 
-// Whether the row's addresses may be written as URLs.
+// Returns true if the setting that `row` describes accepts a URL in place of an address.
 bool takes_url(const SettingRow& row);
 
 // Parses the URL `text`, and returns the address to store in the setting `row`. The address is

@@ -1,3 +1,5 @@
+// A "stand-in" is an unassigned code point that temporarily replaces a character which toml++
+// cannot parse safely.
 #include "conf/stand_ins.h"
 
 #include <cstddef>

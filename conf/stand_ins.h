@@ -1,9 +1,10 @@
 // Hides from toml++ the characters that cause undefined behaviour in its parser.
 //
-// Outside of a string, and behind a line-ending backslash, toml++ 3.3 and 3.4 ask whether a letter
-// is a space. For three ranges, among them Latin, Greek and Cyrillic, that function runs into
-// __builtin_unreachable(). So each such letter is parsed as a stand-in: the same code point in
-// plane 13, where Unicode has no characters. Lines and columns do not change. Pure.
+// Outside of a string, and behind a line-ending backslash, toml++ 3.3 and 3.4 test whether a
+// character is white space. That test reaches __builtin_unreachable() for three ranges of Unicode,
+// which include Latin, Greek and Cyrillic letters. So before parsing, each such character is
+// replaced by a stand-in: the same code point in plane 13, where Unicode has no characters. Lines
+// and columns do not change. Pure.
 #pragma once
 
 #include <string>

@@ -19,7 +19,9 @@ std::optional<std::uint64_t> count_with_unit(std::string_view key, std::string_v
 
 enum class SizeStyle : std::uint8_t {
   kShort,  // "250 B", "1.5 KiB" or "64 MiB": at most seven characters
-  kLong,   // "250 bytes", "1.5 KiB" or "64.0 MiB": for copies and backups, whose progress must show
+  // "250 bytes", "1.5 KiB" or "64.0 MiB". The decimal place makes the progress of a full resync or
+  // a backup visible.
+  kLong,
 };
 // Formats a size for people, rounded.
 std::string size_text(std::uint64_t bytes, SizeStyle style = SizeStyle::kShort);

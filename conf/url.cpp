@@ -100,8 +100,8 @@ class UrlReader {
     if (login.find(kSchemeEnd) != kNowhere) {
       fail("holds more than one URL: write one, such as \"sentinel://s1,s2/mymaster\"");
     }
-    // The last @ may be inside an option, as in "host?password=a@b". Then "b" would be taken for
-    // the host, and would receive the password.
+    // The last @ may be inside an option, as in "host?password=a@b". Reject such a URL, because
+    // azimuth would take "b" for the host and send it part of the password.
     if (holds_option(login) || login.find(kPasswordOption) != kNowhere) {
       fail("has an @ behind an option: write @ in an option as %40, and ? in a password as %3F");
     }

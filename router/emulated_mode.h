@@ -1,5 +1,5 @@
-// What kind of server a listener claims to be, where that differs from the one behind it. Client
-// libraries choose their mode by INFO, HELLO and CLUSTER. Pure.
+// Lets a listener present a Redis Cluster as a single Redis, or a single Redis as a cluster. Client
+// libraries detect the kind of server from the replies to INFO, HELLO and CLUSTER. Pure.
 #pragma once
 
 #include <cstddef>

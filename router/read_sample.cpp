@@ -1,3 +1,5 @@
+// Samples the reads at replicas, and builds TOUCH commands that keep the primary from evicting
+// those keys. The "budget" limits how many keys are touched.
 #include "router/read_sample.h"
 
 #include <algorithm>
@@ -89,7 +91,8 @@ std::vector<ReadSample::Touch> ReadSample::take(std::uint64_t now_ms) {
   }
   const std::uint64_t seen = std::exchange(seen_, 0);
   if (!waiting_.empty()) return touches;
-  // The budget has room, so double the sampling rate, or raise it further if reads were few.
+  // All sampled keys fitted into this period's budget, so about double the sampling rate. If the
+  // period had few reads, raise the rate further, to one that would have filled the budget.
   every_ = std::min(every_ / 2, seen / room_) + 1;
   skip_ = next_skip();
   return touches;

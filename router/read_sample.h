@@ -2,11 +2,11 @@
 // the primary evicts. Under maxmemory-policy *-lru or *-lfu, keys that are read only at replicas
 // would look unused to it, and be evicted from all servers.
 //
-// Requests are drawn at random, each with all of its keys, so every key is touched in proportion to
-// its reads. Drawn keys wait in random order. In each period some are sent, as one TOUCH for each
-// user and database. The "share" is this worker's budget in keys per second. When more than a
-// second's share waits, a random half is dropped and the sampling rate is halved. So the last read
-// of a burst has the same chance as the first.
+// Requests are sampled at random, each with all of its keys, so every key is touched in proportion
+// to its reads. Sampled keys are queued in random order. In each period some are sent, as one TOUCH
+// for each user and database. The "share" is this worker's budget in keys per second. When the
+// queue exceeds one second's budget, a random half of its keys is dropped and the sampling rate is
+// halved. So the last read of a burst has the same chance of being touched as the first.
 //
 // Invariant: the TOUCH commands cost the primary no more than the share, however many reads there
 // are. The waiting keys take less than a megabyte. Pure; owned by one worker.
@@ -38,7 +38,7 @@ class ReadSample {
   void set_share(std::uint32_t keys_per_s);
   bool counts() const { return share_ != 0; }
 
-  // Call for each read at a replica. Returns true if the read is drawn, and must be passed to
+  // Call for each read at a replica. Returns true if the read is sampled, and must be passed to
   // add().
   bool draws() {
     ++seen_;

@@ -15,11 +15,11 @@ namespace azimuth {
 
 struct ShardServer {
   std::string id;         // the server's node id in the cluster
-  Endpoint endpoint;      // as the cluster announces it, with a missing host filled in
+  Endpoint endpoint;      // the announced address, with the host filled in if it was missing
   std::string address;    // numeric "host:port" that `endpoint` resolves to; empty: unresolved
-  std::string zone;       // empty: unknown
-  bool online = true;     // the cluster does not count it as failed
-  bool diverged = false;  // a replica that has failed to apply a write (I15)
+  std::string zone;       // the server's availability zone; empty if unknown
+  bool online = true;     // false if the cluster considers the server failed
+  bool diverged = false;  // true for a replica that has failed to apply a write (invariant I15)
 
   friend bool operator==(const ShardServer&, const ShardServer&) = default;
 };

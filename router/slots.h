@@ -31,10 +31,12 @@ struct SlotRoute {
   int slot = -1;   // -1 if the request has no key
   int shard = -1;  // an index into ShardMap::shards; -1 if no shard has the slot
   std::string primary;
-  std::string_view reason = "no-key";  // or "slot", "several-slots", "unassigned"
+  // One of "no-key", "slot", "several-slots" and "unassigned".
+  std::string_view reason = "no-key";
   bool one_key = false;
 };
-// Looks up the slot and the shard of the first key in `args`. `row` is null for an unknown command.
+// Looks up the slot and the shard of the first key in `args`. `row` is the entry in the command
+// table, or null for an unknown command.
 SlotRoute route_by_slot(const ShardMap& map, const CommandRow* row,
                         std::span<const std::string_view> args);
 

@@ -55,8 +55,8 @@ Transient transient_of(std::string_view reply, bool of_script) noexcept {
 bool Outage::outlasts(std::uint64_t hold_ms, std::uint64_t now_ms) noexcept {
   if (now_ms >= ends_ms_) since_ms_ = now_ms;
   const bool over = now_ms - since_ms_ >= hold_ms;
-  // After the timeout azimuth stops retrying, so refusals come only as often as clients send
-  // commands. A longer gap is then needed to end the outage.
+  // Once the outage has lasted `hold_ms`, azimuth stops retrying. Refusals then come only as often
+  // as clients send commands. So a longer gap is needed to end the outage.
   ends_ms_ = now_ms + (over ? hold_ms : kRefusalGapMsMax);
   return over;
 }

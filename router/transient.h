@@ -1,6 +1,6 @@
-// The errors with which a server refuses a command, without running it, for a reason that may pass.
-// Azimuth retries after these errors, for a single data set as for shards, and times the wait with
-// an Outage. Pure.
+// Recognizes temporary errors, such as -LOADING, with which Redis refuses a command without running
+// it. Azimuth retries such commands, with or without a Redis Cluster. The class Outage limits how
+// long the retries go on. Pure.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 namespace azimuth {
 
 enum class Transient : std::uint8_t {
-  kNone,         // an ordinary error, for the client
+  kNone,         // an ordinary error, which is forwarded to the client
   kLoading,      // the server is loading its data set
   kNotPrimary,   // the server has become a replica
   kNoReplicas,   // the server has fewer replicas than min-replicas-to-write
@@ -23,9 +23,9 @@ enum class Transient : std::uint8_t {
 // because a script that has already run may return a similar error of its own.
 Transient transient_of(std::string_view reply, bool of_script) noexcept;
 
-// Tracks how long a server has been refusing commands. The hold timeout, which limits how long
-// azimuth retries, is measured from the first refusal of the outage. If the timeout restarted for
-// each command, every command would delay the later ones by a full timeout (I14).
+// Tracks how long a server has been refusing commands. The hold timeout limits how long azimuth
+// retries. It is measured from the first refusal of the outage. If the timeout restarted for each
+// command, every command would delay the later ones by a full timeout (I14).
 class Outage {
  public:
   // Records a refusal. Returns true if the outage has lasted `hold_ms`, so that the caller should

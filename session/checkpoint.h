@@ -1,6 +1,7 @@
-// A checkpoint is the primary's position, stored in its own data. So it reaches every replica and
-// every file in the same order as the writes. health/replication/checkpoints.md has the design, and
-// this file the two forms in which Redis stores it. Pure.
+// A checkpoint records the primary's replication position inside the primary's own data set. Like
+// any write, it then reaches every replica, RDB file and AOF in order. This file defines the two
+// ways to store a checkpoint: as a function library or as a key. See
+// health/replication/checkpoints.md for the design. Pure.
 #pragma once
 
 #include <cstdint>

@@ -67,7 +67,7 @@ std::optional<std::string> take_library(std::string_view& bytes) {
   const bool compressed = bytes.starts_with(kCompressedString);
   if (compressed) bytes.remove_prefix(1);
   const std::size_t size = take_rdb_length(bytes);
-  if (compressed) take_rdb_length(bytes);  // the size when unpacked
+  if (compressed) take_rdb_length(bytes);  // skip the uncompressed size
   if (size > bytes.size()) return std::nullopt;
   const std::string_view code = bytes.substr(0, size);
   bytes.remove_prefix(size);

@@ -1,5 +1,6 @@
-// Hides the checkpoint's function library (checkpoint.h) from replies, and removes it from dumps
-// that clients restore.
+// Azimuth stores a replication position in Redis as a function library, called the checkpoint
+// (checkpoint.h). These functions hide that library from replies, and remove it from dumps that
+// clients restore.
 //
 // Invariant: errors and unrecognised input are returned unchanged. Pure.
 #pragma once

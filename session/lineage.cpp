@@ -7,7 +7,7 @@
 namespace azimuth {
 namespace {
 
-// Epochs start at 1, so a position in epoch 0 always counts as lost.
+// A position that always counts as lost in a failover, because real epochs start at 1.
 constexpr Position kLostPosition{0, 1};
 
 // Returns 0 for an empty or all-zero id.
@@ -30,9 +30,9 @@ void Lineage::begin(std::string_view replid, std::string_view parent, std::uint6
   remember(digest_of(parent), fork);
 
   const std::uint64_t epoch = starts_.empty() ? 1 : starts_.back().epoch + 1;
-  // Forget all earlier epochs if the new history has nothing in common with the previous one. A
-  // primary without replicas stays at offset 0 whatever it writes, so even a position at offset 0
-  // must count as lost.
+  // Forget all earlier epochs if the new history has nothing in common with the previous one. Every
+  // earlier position then counts as lost, even one at offset 0. That is needed because a primary
+  // without replicas stays at offset 0 whatever it writes.
   if (shared == 0) starts_.clear();
   if (starts_.size() == kKeptMax) starts_.erase(starts_.begin());
   starts_.push_back({epoch, shared});

@@ -1,10 +1,10 @@
-// Records the past replication histories of the servers in follow mode, and how much of each the
-// current history contains.
+// Records past replication histories, and how much of each the current history contains. It is used
+// in follow mode, where an external system such as Sentinel performs the failovers.
 //
-// Redis names a history by a replication id. A promoted replica takes a new id, and reports the one
-// that it came from and the offset of the fork. Each node numbers the primaries that it has seen as
-// its own epochs, so that a session's floor (the position that its reads must see, floor.h)
-// survives a failover as in a cluster.
+// Redis names a history by a replication id. A promoted replica takes a new id, and reports its
+// previous id and the offset at which the two histories diverge. Each azimuth node numbers the
+// primaries that it has seen, and calls these numbers epochs. A session's floor is the epoch and
+// offset that its reads must see (floor.h). The recorded histories let a floor survive a failover.
 //
 // Invariant: a write that is not known to be in the present history counts as lost. Pure.
 #pragma once
@@ -42,8 +42,8 @@ class Lineage {
   bool is_past(std::string_view replid) const;
   bool knows(std::string_view replid) const;
 
-  // Returns the position for a client's token. Epoch numbers differ between nodes, so a digest of
-  // the replication id replaces the epoch.
+  // Returns the position for a client's read-your-writes token. Epoch numbers differ between nodes,
+  // so a digest of the replication id replaces the epoch.
   Position to_token(std::uint64_t offset) const;
   // Converts the position in a client's token back to a floor in this node's epochs. Returns
   // nullopt if the token's replication id is unknown. If a failover has lost the token's writes,

@@ -35,9 +35,9 @@ std::optional<bool> is_own_line(std::string_view bytes) noexcept {
   if (to != head.npos) {
     const std::string_view name = head.substr(from, to - from);
     if (!head.substr(0, before).ends_with(" lua")) return is_own_name(name);
-    // This line shows a command that a script has called. Its spelling proves nothing, because a
-    // client's script could imitate azimuth's. So azimuth's own script is recognised by its use of
-    // the checkpoint key.
+    // This line shows a command that a script has called. is_own_name() cannot be trusted here,
+    // because a client's script could copy azimuth's special spelling, as in "seT". So azimuth's
+    // own script is recognised by its use of kCheckpointKey.
     if (name != "persist" && name != "set") return false;
     const std::string key = std::string("\" \"") + kCheckpointKey + '"';
     if (head.size() - to >= key.size()) return head.substr(to).starts_with(key);

@@ -1,3 +1,5 @@
+// Checks ACL rights for commands that azimuth answers itself. A "probe" is a harmless command that
+// needs the same right, and is sent to Redis as the client's user.
 #include "session/permission.h"
 
 #include <algorithm>
@@ -50,10 +52,10 @@ constexpr Row kRows[] = {
     {"azimuth", "elect", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "region", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "member", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
-    // Any user with a valid login may run AZIMUTH STATUS, so even -NOPERM counts as permitted, but
-    // that user sees fewer details. -BUSY counts too, because Redis sends it only after the ACL
-    // check has passed. The probe names no section of INFO, because an ACL could allow just that
-    // section.
+    // Any user with a valid login may run AZIMUTH STATUS, so even -NOPERM counts as permitted. A
+    // user who gets -NOPERM just sees fewer details. -BUSY counts too, because Redis sends it only
+    // after the ACL check has passed. The probe names no section of INFO, because an ACL could
+    // allow just that section.
     {"azimuth", "status", "", {"INFO"}, {"$", "=", "-BUSY ", "-NOPERM "}},
     // No ACL can forbid HELLO, so this probe only checks that the user's login is still valid.
     {"azimuth", "members", "", {"HELLO", "2"}, {"*", "%"}},
@@ -93,12 +95,14 @@ std::vector<std::string_view> kill_nobody(std::span<const std::string_view> args
 
 AclQuestion question_for(std::span<const std::string_view> args, bool has_failover) {
   const Row* const row = row_for(args);
-  // If the subcommand has no row, send just the command's name. says_yes() will deny the request
-  // whatever Redis answers, but the caller needs some reply in order to continue.
+  // If the subcommand has no row in the table of probes, send just the command's name. says_yes()
+  // will deny the request whatever Redis answers, but the caller needs some reply in order to
+  // continue.
   if (row == nullptr) return {{args[0]}};
   if (row->question[0].empty()) return {kill_nobody(args)};
   if (row->question[0] == "FAILOVER" && !has_failover) return {{"REPLICAOF", "azimuth", "?"}};
-  // Send CLIENT LIST with the client's filters, so that Redis validates them. The list is ignored.
+  // Send CLIENT LIST with the client's filters, so that Redis validates them. The clients in
+  // Redis's reply are ignored.
   if (args.size() > 2 && same_word(args[1], "list")) return {{args.begin(), args.end()}};
   AclQuestion question{{}, row->queued};
   for (const std::string_view word : row->question) {

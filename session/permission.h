@@ -1,12 +1,12 @@
 // ACL checks for the commands that azimuth answers itself. Redis never sees these commands, so
 // azimuth first sends Redis a probe (a "question") as the client's user.
 //
-// Only the exact reply that a permitted user gets means yes. A missing or unrecognised reply means
-// no, and so does one from before the connection was made. That includes "unknown command" for a
-// renamed command.
+// The command is allowed only if the probe gets exactly the reply that a permitted user would get.
+// It is denied if the reply is missing, dates from before the connection was made, or is
+// unrecognised. For example, "unknown command" for a renamed command is a denial.
 //
 // A question is a harmless form of the same command, or of Redis's closest equivalent. It changes
-// nothing and matches no client. The table is in permission.cpp. Pure.
+// nothing and matches no client. The table of probes is in permission.cpp. Pure.
 #pragma once
 
 #include <span>
@@ -32,8 +32,9 @@ AclQuestion question_for(std::span<const std::string_view> args, bool has_failov
 bool says_yes(std::span<const std::string_view> args, std::string_view reply);
 
 // Returns the Redis setting that can restrict this command to local clients, or an empty view. This
-// covers DEBUG, MODULE LOAD and CONFIG SET of a path. Azimuth must check it, because Redis sees
-// azimuth as a local client. `command` is the real name with its subcommand, such as "config|set".
+// covers DEBUG, MODULE LOAD and CONFIG SET of a path. Azimuth must enforce that setting itself,
+// because Redis sees azimuth as a local client. `command` is the real name with its subcommand,
+// such as "config|set".
 std::string_view local_only_setting(std::string_view command,
                                     std::span<const std::string_view> args);
 // Like local_only_setting(), for a command whose real name is unknown because it may be renamed.

@@ -1,6 +1,7 @@
-// Parses replication offsets and replica lists from ROLE and INFO replication. Follow mode uses
-// INFO, because there only the replication id shows which history an offset belongs to. Every
-// `info` is a complete reply in RESP2 or RESP3. Pure.
+// Parses replication offsets and replica lists from ROLE and INFO replication. In follow mode, an
+// external system such as Sentinel performs the failovers. That mode uses INFO, because only the
+// replication id shows which history an offset belongs to. Every `info` is a complete reply in
+// RESP2 or RESP3. Pure.
 #pragma once
 
 #include <cstddef>
@@ -30,9 +31,10 @@ std::vector<std::uint64_t> acknowledged_offsets(std::string_view info);
 // ROLE gives a primary's offset, and shows whether the reads pipelined right after it at a replica
 // can be trusted.
 //
-// A replica reports the port that it replicates from, and its node opens a different tunnel port
-// for each epoch. So one reply proves which epoch's primary the replica follows, that it is
-// connected, and which offset it has applied. Source: roleCommand in Redis 7.0's replication.c.
+// A replica replicates through a loopback port of its azimuth node, the "tunnel port", and reports
+// that port in ROLE. The node opens a different port for each epoch (the term of one primary). So
+// one reply proves which epoch's primary the replica follows, that it is connected, and which
+// offset it has applied. Source: roleCommand in Redis 7.0's replication.c.
 
 // Returns a primary's offset, or nullopt for any other reply. This function and copies_at() also
 // accept INFO replication, which follow mode uses instead of ROLE.
@@ -73,9 +75,9 @@ GateVerdict judge(std::string_view role, const ReadGate& gate, std::uint16_t por
 GateVerdict judge(std::string_view info, const ReadGate& gate, std::string_view replid) noexcept;
 
 // --- the replicas that a client is shown --------------------------------------------------------
-// Clients are shown only the replicas that WAIT counts, because Redisson waits for as many as are
-// listed. For example, azimuth's own replication connections (taps), which announce port 0, are
-// hidden.
+// Clients are shown only the replicas that WAIT counts, because the Redisson library waits for as
+// many replicas as are listed. For example, azimuth hides its own replication connections, which
+// announce port 0.
 
 struct CountedReplicas {
   std::ptrdiff_t most = PTRDIFF_MAX;

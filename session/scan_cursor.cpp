@@ -104,9 +104,9 @@ CursorMark mark_of_server(std::string_view name) {
 CursorMark mark_of_primary(std::string_view replid, std::uint64_t epoch) {
   const std::uint64_t hash = fnv1a(replid) % (kMarks / kDistinctEpochs - 1) + 1;
   const std::uint64_t turn = epoch % kDistinctEpochs;
-  // A network split or a lost region makes the epoch jump, often by a multiple of 64. `turn` alone
-  // would then give the old and the new primary the same code, so the epoch's higher digits are
-  // mixed in.
+  // After a network split or the loss of a region, the epoch often jumps by a multiple of 64, which
+  // leaves `turn` unchanged. Mix in the epoch's higher digits, so that the old and the new primary
+  // do not get the same `code`.
   const std::uint64_t jump =
       epoch < kFirstSplitEpoch ? 0 : epoch / kSplitEpochStep % kServerCodes + 1;
   const std::uint64_t code =
@@ -134,7 +134,8 @@ ScanHead read_scan_head(std::string_view reply) {
   const std::string_view head = reply.substr(0, kScanHeadBytesMax);
   constexpr std::string_view kBegin = "*2\r\n$";
   if (!kBegin.starts_with(head.substr(0, kBegin.size()))) return {};
-  const std::size_t digits = head.find('\n', kBegin.size()) + 1;  // 0: not found
+  // `digits` is the index at which the cursor begins, or 0 if no newline was found.
+  const std::size_t digits = head.find('\n', kBegin.size()) + 1;
   const std::size_t end = digits != 0 ? head.find("\r\n", digits) : head.npos;
   if (end == head.npos) return {.unfinished = head.size() < kScanHeadBytesMax};
   ScanHead found;

@@ -1,6 +1,7 @@
 // The cursors of SCAN, HSCAN, SSCAN and ZSCAN. Each Redis process seeds its hash function anew, so
-// a cursor from another process would skip elements. A client's cursor therefore carries the mark
-// of the server that gave it, and a scan starts again when a server with another mark answers.
+// a cursor from another process would skip elements. A client's cursor therefore carries a "mark",
+// a small number that identifies the server which issued the cursor. A scan restarts when a server
+// with another mark answers. A client's cursor has one of two formats:
 //
 //   short   2^29 + code * 2^23 + Redis's cursor                          below 2^31
 //   long    3 * 2^43 + restarts * 2^43 + mark * 2^29 + Redis's cursor     below 10^14
@@ -11,13 +12,14 @@
 //         128 to 190  one of 9 such marks, after each of 7 restarts
 //
 // Many programs keep a cursor in 32 bits, so a scan begins with short cursors. It changes to long
-// ones for good when the cursor exceeds 23 bits. Lua prints both exactly. Redis ignores the
-// bits above its table's size, so a marked cursor also works in a script and at an older node.
+// ones for good when the cursor exceeds 23 bits. Lua prints both formats without rounding. Redis
+// ignores a cursor's bits above the size of its hash table, so a marked cursor also works in a
+// script and at an older node.
 //
-// Some services show another server on each connection, so there are at most 7 restarts. A scan
-// goes on without marks for good when it has no restart left, or the server's cursor needs more
-// than 29 bits. If such a cursor looks like a marked one, 2^52 is added. A cursor holds all state,
-// so it is valid at any node. Pure.
+// Some Redis services appear as a different server on each connection, which would restart a scan
+// for ever. So a scan restarts at most 7 times. A scan goes on without marks for good when it has
+// no restart left, or the server's cursor needs more than 29 bits. If such a cursor looks like a
+// marked one, 2^52 is added. A cursor holds all state, so it is valid at any node. Pure.
 #pragma once
 
 #include <cstddef>

@@ -114,7 +114,7 @@ struct SentinelSubcommand {
   Argument argument;
   std::string (SentinelWriter::*reply)(std::string_view master_name) const;
 };
-// The names with "primary" are Valkey's.
+// The subcommands with "primary" in their names are Valkey's aliases.
 constexpr SentinelSubcommand kSentinelSubcommands[] = {
     {"get-master-addr-by-name", SentinelSubcommand::kAnyName, &SentinelWriter::master_address},
     {"get-primary-addr-by-name", SentinelSubcommand::kAnyName, &SentinelWriter::master_address},

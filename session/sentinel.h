@@ -22,12 +22,13 @@ struct SentinelView {
     Endpoint address;
   };
 
-  std::vector<std::string> names;  // the master names that are answered; the first is the main one
+  std::vector<std::string> names;  // the master names that clients may ask for; the main one first
   Node self;                       // This node. Its address is empty if it has no TCP listener.
-  Node master;                     // where this client is sent
+  Node master;                     // the node that this client is told to use as its master
   bool serving = false;            // Whether `master` is serving. If not, `master` equals `self`.
-  bool self_serving = false;       // this node serves, and is not avoided as impaired
-  std::vector<Node> sentinels;     // the other nodes
+  // True if this node is serving, and clients are not being steered away because it is impaired.
+  bool self_serving = false;
+  std::vector<Node> sentinels;  // the other nodes
 };
 
 // Records which SENTINEL subcommand a connection sent first. This serves to recognize node-redis,

@@ -1,7 +1,9 @@
-// A replication offset in the current epoch, which workers can read and wait for. A node has two:
-//   - How far the local replica has applied, as its tap reports (proxy/group/redis/tap.h). This is
-//     a hint that a read is worth trying there, not a proof that the reply is fresh.
-//   - On the primary's node, how far a quorum of voters holds the stream
+// A replication offset in the current epoch, which workers can read and wait for. An epoch is the
+// term of one primary. A node has two such offsets:
+//   - The offset that the local replica has applied, as seen on azimuth's own replication
+//     connection (proxy/group/redis/tap.h). This is a hint that a read is worth trying at that
+//     replica, not a proof that the reply is fresh.
+//   - On the primary's node, the offset that a quorum of the voting nodes has reached
 //     (health/replication/safe_offset.h).
 //
 // Invariants: within an epoch the offset only grows. A worker that waits for an offset is woken

@@ -228,7 +228,8 @@ class OutQueue {
 
 // The buffer that all sockets of a thread are read into, so that idle connections need none. The
 // block is reused from its start if no slice refers to it. Otherwise reads continue behind the used
-// part, and a nearly full block is left to its slices and replaced.
+// part, until the block is nearly full and a new one is allocated. The old block lives as long as
+// slices refer to it.
 class ReceiveBuffer {
  public:
   struct Space {
@@ -304,7 +305,8 @@ class ByteRing {
     if (head_ == bytes_.size()) {
       bytes_.clear();
       head_ = 0;
-    } else if (head_ > 256 * 1024 && head_ > size() / 2) {  // amortized: two moves per byte
+    } else if (head_ > 256 * 1024 && head_ > size() / 2) {
+      // Compact only after much has been consumed, so the amortized cost is two moves per byte.
       bytes_.erase(bytes_.begin(), bytes_.begin() + static_cast<ptrdiff_t>(head_));
       head_ = 0;
     }

@@ -1,10 +1,10 @@
-// The clocks. clock_now(), which times leases and deadlines, is monotonic and keeps running during
-// a suspend.
+// Functions that read the system's clocks. Leases and deadlines use clock_now(), which is monotonic
+// and keeps running while the machine is suspended.
 //
 // It uses CLOCK_BOOTTIME, not CLOCK_MONOTONIC, because an expired lease must not look valid after a
-// suspended machine wakes up. Whether it also counts the time for which a hypervisor has paused a
-// virtual machine depends on that hypervisor (examples/manual/consistency.md). Reading it is a vDSO
-// call of about 20 ns. Thread-safe.
+// suspended machine wakes up. In a paused virtual machine, the hypervisor determines whether this
+// clock keeps running (examples/manual/consistency.md). Reading the clock is a vDSO call of about
+// 20 ns. Thread-safe.
 #pragma once
 
 #include <cstdint>

@@ -25,9 +25,10 @@ int nearness_of(std::string_view node_ip, std::string_view client_ip) {
 }
 
 // Returns true if a client that reaches this node at `own` can probably also reach another node at
-// `other`. That is assumed if `other` has a host name. Otherwise `own` must have none either, since
-// the client may need a name to verify a certificate. The two IP addresses must also share their
-// first 8 bits, since behind NAT only this node may have a public address.
+// `other`. The result is always true if `other` has a host name. If only `own` has a host name, it
+// is false, because the client may need a name to verify a certificate. If neither has a name, the
+// IP addresses must share their first 8 bits. That test rejects a private `other` when `own` is a
+// public address.
 bool is_reached_alike(const ServiceAddress& own, const ServiceAddress& other) {
   return !other.name.empty() || (own.name.empty() && common_prefix_bits(own.ip, other.ip) >= 8);
 }

@@ -43,8 +43,8 @@ struct ServiceAddress {
 
 struct DirectoryEntry {
   std::string id, zone;
-  // Clients may be sent to this node. Unlike readiness, this stays true during an ordinary
-  // failover.
+  // True if clients may be sent to this node. Unlike the readiness that /readyz reports, this flag
+  // stays true during an ordinary failover.
   bool serving = false;
   std::vector<ServiceAddress> addresses;
   // True if the node runs an older release. In SENTINEL replies, that release always names itself
@@ -52,8 +52,8 @@ struct DirectoryEntry {
   bool older = false;
   std::string region = {};
   bool has_redis = true;
-  // True if clients should be sent to another node where possible, because this node is impaired
-  // and is in the zone that is worst affected (I17).
+  // True if clients should be sent to another node where possible. The flag is set if this node is
+  // impaired (for example by a slow network) and lies in the worst affected zone (invariant I17).
   bool avoided = false;
 
   // Returns the first address of that service, or null.
@@ -88,12 +88,13 @@ int common_prefix_bits(std::string_view a, std::string_view b);
 
 // Chooses the serving node that the client at `client_ip` (from ip_of()) should use for `service`,
 // or returns null. All nodes apply the same ranking:
-// 1. A node on the client's machine, even if avoided, since the client shares its network anyway.
-// 2. A node that is not avoided.
+// 1. A node on the client's machine, even if `avoided` is set, since both use the same network.
+// 2. A node for which `avoided` is not set.
 // 3. The node whose network is nearest to the client's.
 // A hash breaks ties, so a node that joins or leaves moves only its own clients, and a change of
-// primary moves none. If this node is serving, it replaces a winner that the client may be unable
-// to reach, or that is in another region and not near the client.
+// primary moves none. The best-ranked node is unsuitable if the client may be unable to reach it,
+// or if it is in another region and not near the client. The local node is then returned instead,
+// provided that it is serving.
 const DirectoryEntry* node_for(const Directory& directory, Service service,
                                std::string_view client_ip);
 

@@ -10,9 +10,9 @@ namespace azimuth {
 
 // Replaces libc's syscall() in order to refuse io_uring_setup. Since 1.45, libuv opens an io_uring
 // for each loop through syscall(), and since 1.50 no option prevents that. A seccomp filter could
-// then kill azimuth, whatever node.io says. The workers' rings still work, because liburing
-// bypasses libc on these two architectures. The symbol is weak, because tests/cmake/tsan_close.cpp
-// also replaces syscall().
+// then kill azimuth, even if the setting node.io turns io_uring off. The workers' own io_urings
+// still work, because liburing bypasses libc on these two architectures. The symbol is weak,
+// because tests/cmake/tsan_close.cpp also replaces syscall().
 #if defined(__x86_64__) || defined(__aarch64__)
 [[gnu::weak, gnu::visibility("default")]] long syscall_without_rings(long number, long a, long b,
                                                                      long c, long d, long e,

@@ -1,5 +1,5 @@
-// A thread's event loop, and its timers. The data path waits and tells the time only through these,
-// base/clock.h and net/wire.h. Used on the loop's thread.
+// A thread's event loop, and its timers. Code that serves clients uses only this file, base/clock.h
+// and net/wire.h to wait for events and to read the time. Used on the loop's thread.
 #pragma once
 
 #include <uv.h>

@@ -1,6 +1,6 @@
-// This node's permission to write to its local Redis: the epoch that it leads, when the lease
-// expires, and which redis-server process was promoted. A worker checks it immediately before each
-// write to the local Redis (I2: no write without a lease).
+// This node's permission to write to its local Redis: the epoch (election term) in which this node
+// is the primary, when the lease expires, and which redis-server process was promoted. A worker
+// checks the lease immediately before each write to the local Redis (I2: no write without a lease).
 //
 // Invariants: within an epoch the expiry only moves forward, until drop() sets it to zero. A lease
 // is valid only for its own epoch. The process id names a redis-server whose promotion was seen to
@@ -51,17 +51,19 @@ class Lease {
 
   // How many replicas must confirm a `quorum` write in the epoch that this node leads.
   QuorumCount quorum;
-  // The offset that a quorum of voters holds. `quorum` writes up to it may be acknowledged.
+  // The replication offset that a quorum of the voting nodes has reached. Writes with `quorum`
+  // durability may be acknowledged up to this offset.
   Applied safe;
   // The time at which a worker last waited for replicas to confirm a write, on the clock of
   // uv_now(). It is 0 if no worker has waited yet. Unlike the other members, this one is written by
   // workers.
   std::atomic<std::uint64_t> copies_awaited_ms{0};
-  // The time until which the local Redis may serve replica reads while there is a primary, on the
-  // clock of uv_now(). Up to that time its ACL is known to be current, because the cluster
-  // acknowledges no change of users before this Redis has received it (I12).
+  // While the cluster has a primary, the local Redis may serve replica reads only until this time,
+  // on the clock of uv_now(). Until then, the cluster acknowledges no ACL change that the local
+  // Redis has not received. Reads are thus never checked against an outdated ACL (invariant I12).
   std::atomic<std::uint64_t> reads_until_ms{UINT64_MAX};
-  // The id of the local redis-server process that has received all of the cluster's users (I12).
+  // The id of the local redis-server process that has received all of the cluster's ACL users
+  // (invariant I12).
   std::atomic<std::uint64_t> users_process{kAnyProcess};
   Standbys standbys;
 

@@ -34,10 +34,12 @@ namespace azimuth {
 // does not list events with this reason.
 inline constexpr const char* kLostForNoPrimary = "there is no primary";
 
-// Limits that only the log uses. Those that other code depends on are in conf/limits.h.
+// Limits that only the log uses. Limits that other code depends on are in conf/limits.h.
 inline constexpr size_t kLogLineBytesMax = 4000;  // pipe writes are atomic up to 4096 bytes
-inline constexpr size_t kLogEventNamesMax = 256;  // event names with their own rate limit
-inline constexpr size_t kLogRecentMax = 256;      // events that wait for take_recent()
+// The maximum number of event names that each get their own rate limit.
+inline constexpr size_t kLogEventNamesMax = 256;
+// The maximum number of events that are buffered for take_recent().
+inline constexpr size_t kLogRecentMax = 256;
 // The event for one log line of a supervised Redis. Its rate limit is higher, because a crash
 // report has hundreds of lines.
 inline constexpr std::string_view kRedisLogEvent = "redis_log";

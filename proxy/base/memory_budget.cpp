@@ -53,9 +53,9 @@ class LargeHolders {
   // count, because they keep filling after the slowdown.
   bool tight() const { return bytes_ > room_ / 4 * (with_kernel_ ? 2 : 3); }
 
-  // Returns the clients to disconnect so that the others fit, largest first. A stalled client's
-  // size is raised by a quarter of the limit, so that many stalled clients are disconnected before
-  // one active client with a large value.
+  // Returns the clients to disconnect, largest first, so that the remaining clients fit the limit.
+  // For this ranking, a quarter of the limit is added to each stalled client's size. Many stalled
+  // clients are thus disconnected before one active client with a large value.
   std::vector<Holder> leavers() {
     if (!above()) return {};
     const auto rank = [&](const Holder* of) { return size(*of) + (of->stalled ? limit_ / 4 : 0); };
@@ -146,8 +146,8 @@ void MemoryBudget::enforce(Holders& holders, const Limits& limits, uint64_t now_
   const uint64_t parts = kCountsPerLimit * limits.workers;
   const uint64_t kernel_step = limit_with_kernel(limits) / parts;
   // Socket buffers are measured only after every `kernel_step` bytes of traffic, because measuring
-  // takes a system call for each busy client. If the buffers held much at the last measurement,
-  // they are also measured again after kStandsStillMs, because they drain without azimuth noticing.
+  // takes a system call for each busy client. However, the buffers drain without azimuth noticing.
+  // So a result above `kernel_step` bytes is also refreshed after kStandsStillMs.
   bool measures = passed_ - measured_at_ >= kernel_step ||
                   (count_.socket_bytes > kernel_step && now_ms - measured_ms_ >= kStandsStillMs);
   Verdict verdict;

@@ -1,9 +1,10 @@
-// Decides when the clients' memory is counted, and who is disconnected for it (I8).
+// Decides when the clients' memory is counted, and which clients are disconnected to keep it
+// bounded (invariant I8).
 //
 // All workers together keep to two limits:
-//   - What the process holds for clients fits limits.buffered_bytes_max.
-//   - With what the kernel holds in their sockets, it fits 60 % of the control group's or the
-//     machine's memory. Clients that make progress may take it to 70 %.
+//   - The memory that the process holds for clients stays within limits.buffered_bytes_max.
+//   - That memory plus the kernel's socket buffers stays within 60 % of the cgroup's or the
+//     machine's memory. Clients that are actively sending or reading may raise the sum to 70 %.
 // Clients that hold only a few KiB are never disconnected. However much those small clients use in
 // total, the larger clients may always use an eighth of each limit. Well before a limit, memory is
 // tight(), and clients are slowed down.
@@ -100,7 +101,7 @@ class MemoryBudget {
   bool tight() const { return tight_; }
 
  private:
-  // What is remembered of each client.
+  // The state that is kept for each client from one count to the next.
   struct Seen {
     uint32_t traffic = 0;
     uint32_t moved_ms = 0;  // when `traffic` was last seen to change; wraps around

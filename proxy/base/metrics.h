@@ -77,16 +77,16 @@ inline constexpr std::array<std::string_view, 4> kCommandRouteNames = {"reads", 
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wshadow"
 enum class CutReason : uint8_t {
-  kClosed,          // the client closed it, or QUIT
-  kReset,           // an error on its socket
-  kIdle,            // client_idle_timeout_s
-  kOutputLimit,     // did not read its replies
+  kClosed,          // the client closed the connection or sent QUIT
+  kReset,           // the client's socket had an error
+  kIdle,            // the client was idle for client_idle_timeout_s
+  kOutputLimit,     // the client did not read its replies
   kBufferedLimit,   // the node's buffers were full and this client held the most
-  kProtocol,        // sent invalid RESP
-  kCrossProtocol,   // sent POST or Host:, as a browser would
-  kKilled,          // CLIENT KILL, ACL DELUSER
+  kProtocol,        // the client sent invalid RESP
+  kCrossProtocol,   // the client sent POST or Host:, as a browser would
+  kKilled,          // CLIENT KILL or ACL DELUSER disconnected the client
   kTooManyClients,  // refused on accept: clients_max was reached
-  kUpstream,        // its dedicated connection to Redis ended
+  kUpstream,        // the client's dedicated connection to Redis ended
   kDrain,           // this process is shutting down
   kTls,             // TLS failed, or the client used TLS on a plain listener
 };
@@ -96,8 +96,8 @@ inline constexpr std::array<std::string_view, 12> kCutReasonNames = {
 
 // The kinds of error reply sent to clients.
 enum class ErrorKind : uint8_t {
-  kUncertain,    // -UNCERTAIN: sent, and the connection was lost before the reply
-  kClusterDown,  // -CLUSTERDOWN: never sent, because Redis stayed unreachable
+  kUncertain,    // -UNCERTAIN: the command was sent, but the connection broke before the reply
+  kClusterDown,  // -CLUSTERDOWN: the command was never sent, because Redis stayed unreachable
   kProtocol,     // -ERR Protocol error
   kRefused,      // a command that azimuth does not let through
   kRedis,        // Redis's own error reply, forwarded
@@ -108,9 +108,9 @@ inline constexpr std::array<std::string_view, 5> kErrorKindNames = {"uncertain",
 // Why a client's well-formed request or its connection was refused.
 enum class RefusalCause : uint8_t {
   kLogin,       // a wrong user or password
-  kPermission,  // NOPERM, NOAUTH
+  kPermission,  // the reply was NOPERM or NOAUTH
   kServer,      // OOM, MISCONF, CLUSTERDOWN and similar errors
-  kConnection,  // clients_max, or a failure of TLS
+  kConnection,  // clients_max was reached, or TLS failed
 };
 inline constexpr std::array<std::string_view, 4> kRefusalCauseNames = {"login", "permission",
                                                                        "server", "connection"};
@@ -130,8 +130,9 @@ struct alignas(64) WorkerMetrics {
   // Commands by id and route, counted when forwarded or answered locally. Commands that are not in
   // the command table share kExtraCommandId.
   std::array<std::array<Counter, kCommandRouteNames.size()>, kCommandIdCount> commands;
-  std::array<Counter, kReasonCount> reads_by_reason;  // the router's reason for each read
-  Histogram read_latency, write_latency;              // from request parsed to reply parsed
+  // Counts reads by the reason for which they were routed to the primary or to a replica.
+  std::array<Counter, kReasonCount> reads_by_reason;
+  Histogram read_latency, write_latency;  // from request parsed to reply parsed
 
   Counter client_bytes_in, client_bytes_out;
   Counter upstream_bytes_in, upstream_bytes_out;
@@ -141,7 +142,7 @@ struct alignas(64) WorkerMetrics {
   std::array<Counter, kCutReasonNames.size()> connections_cut;
 
   Counter upstream_connects, upstream_connect_failures;
-  Gauge upstream_connections;  // open now, shared and dedicated
+  Gauge upstream_connections;  // open connections to Redis, both shared and dedicated
   Gauge upstream_queued;       // requests that wait for a connection
   Gauge upstream_in_flight;    // requests sent and not answered
   Gauge upstream_away_ms;      // how long the primary has been unreachable
@@ -150,7 +151,7 @@ struct alignas(64) WorkerMetrics {
   std::array<Counter, kRefusalCauseNames.size()> refusals;
   Counter floors_lost;       // sessions that had seen data which a failover lost
   Counter gates_closed;      // batches of reads whose replica failed the freshness check
-  Counter commands_resent;   // reads, and commands known not to have run
+  Counter commands_resent;   // retries of reads, and of commands that are known not to have run
   Counter scripts_reloaded;  // SCRIPT LOAD repeated after NOSCRIPT
 
   // These measure the back-pressure from a lagging replica. They are the number of delayed batches
@@ -166,7 +167,8 @@ struct alignas(64) WorkerMetrics {
   // `pause_ms` is how long writes had to wait when the primary last changed. `pause_epoch` is the
   // new primary's epoch, or 0 if the primary has never changed.
   Gauge pause_ms, pause_epoch;
-  std::array<Histogram, kCommandIdCount> command_latency;  // by id, measured like read_latency
+  // The latency for each command id, from parsing the request to parsing the reply.
+  std::array<Histogram, kCommandIdCount> command_latency;
 
   void count_command(size_t id, CommandRoute route, uint64_t n = 1) {
     commands[id < kCommandIdCount ? id : kExtraCommandId][static_cast<size_t>(route)].add(n);

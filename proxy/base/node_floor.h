@@ -2,9 +2,9 @@
 // whatever its session. It covers all writes that preceded a pub/sub message or an invalidation
 // delivered by this node, and the offsets announced by the primary's node.
 //
-// Invariants: a message is recorded here before it is sent. This floor only routes reads. It is
-// never added to a session's floor, so no client is notified if a failover loses the position.
-// Thread-safe.
+// Invariants: a message is recorded here before it is sent. The node's floor is used only to route
+// reads. Unlike the floor of a client's session, it causes no error for any client if a failover
+// loses the writes up to that position. Thread-safe.
 #pragma once
 
 #include <atomic>
@@ -32,9 +32,9 @@ class NodeFloor {
     return {epoch_.load(), offset};
   }
 
-  // Call for a message whose position is unknown. Reads must then see everything that the primary
-  // had written by `now_ms` (from monotonic_next_ms()). The matching offset is learned later
-  // (session/freshness.h).
+  // Call for a pub/sub message or an invalidation whose replication position is unknown. Reads must
+  // then see everything that the primary had written by `now_ms` (from monotonic_next_ms()). The
+  // matching offset is learned later (session/freshness.h).
   void raise_to_time(std::uint64_t now_ms) {
     std::uint64_t last = time_ms_.load();
     while (last < now_ms && !time_ms_.compare_exchange_weak(last, now_ms)) {

@@ -1,10 +1,12 @@
-// How many replicas must hold a `quorum` write before it is acknowledged. Used where Redis does the
-// counting, with WAIT: for nodes of an older release, and where nobody may run ROLE. All other
-// writes use health/replication/safe_offset.h. The primary's control thread sets the count.
+// How many replicas must hold a `quorum` write before it is acknowledged. This count is used only
+// for writes that are confirmed with Redis's WAIT command. WAIT is needed for nodes of an older
+// release, and where no user may run ROLE. All other writes use health/replication/safe_offset.h.
+// The primary's control thread sets the count.
 //
 // WAIT returns how many replicas have acknowledged. Only replicas that count towards the quorum are
-// included, because a relay hides the others' offsets (health/replication/ack_filter.h). The
-// required count can change while a WAIT is in flight, so the two sides keep this order:
+// included, because azimuth hides the other replicas' offsets from Redis
+// (health/replication/ack_filter.h). The required count can change while a WAIT is in flight, so
+// the control thread and the workers keep this order:
 //
 //   control   raises the count, and only then adds the voter or replica that requires it
 //   worker    reads WAIT's reply, then reads the count, and passes the count on ahead of the reply
@@ -15,9 +17,9 @@
 // `most`. On a link between nodes the count travels in a QUORUM frame ahead of the reply, and the
 // client's node uses the largest count that has arrived since it sent the WAIT.
 //
-// A replica that stops counting can only have acknowledged what the primary had written by then. So
-// the leader removes it, then reads the primary's offset, and continues once the remaining replicas
-// have reached that offset (Leadership::Machine::copies_are_there).
+// A replica that is removed from the quorum can only have acknowledged writes from before its
+// removal. So the leader removes the replica, then reads the primary's offset, and continues once
+// the remaining replicas have reached that offset (Leadership::Machine::copies_are_there).
 //
 // Invariants: the count is stored before any message that relies on it leaves this node, before the
 // lease of its epoch, and before the set of counted replicas. Only the control thread writes; any
@@ -65,9 +67,9 @@ class QuorumCount {
   }
 
   // Returns true if acknowledgements from the replica of `node` count right now. A worker calls
-  // this for each acknowledgement that it forwards. If each worker had its own copy of the counted
-  // nodes instead, a lagging worker could forward a removed replica's acknowledgement after the
-  // leader had read the primary's offset.
+  // this for each acknowledgement that it forwards. All workers share one list of counted nodes, so
+  // that a replica's removal takes effect at once. With a copy for each worker, an acknowledgement
+  // could still be forwarded after the removal.
   bool counts(std::uint64_t epoch, std::string_view node) const {
     const std::lock_guard lock(mutex_);
     return epoch == counted_epoch_ &&

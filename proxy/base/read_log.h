@@ -24,8 +24,8 @@ class ReadLog {
 
   struct Excerpt {
     std::string lines;
-    uint64_t cursor = 0;  // for the next read()
-    bool gap = false;     // lines in front of these were dropped unread
+    uint64_t cursor = 0;  // the cursor to pass to the next read()
+    bool gap = false;     // earlier lines were dropped before this reader got them
   };
 
   bool wanted(uint64_t now_ms) const {

@@ -1,8 +1,8 @@
 // Reads whole RESP2 replies on azimuth's own connections to Redis, with hiredis 0.14 or 1.x.
 // Clients' replies are never parsed: session/reply_framer.h only finds their ends.
 //
-// Invariant: a header cannot make the reader allocate for more than `elements_max` elements, or
-// nest deeper than the stack goes. The owner bounds the bytes that it feeds. Pure.
+// Invariant: an array's header cannot make the parser allocate more than `elements_max` elements,
+// and nested arrays cannot overflow the stack. The caller must limit the size of the input. Pure.
 #pragma once
 
 #include <cstddef>

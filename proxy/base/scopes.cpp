@@ -1,3 +1,5 @@
+// A scope is a consistency session that several connections share. Its "floor" is the replication
+// position that a replica must have reached to serve their reads.
 #include "proxy/base/scopes.h"
 
 #include <algorithm>
@@ -65,7 +67,8 @@ bool Scope::carry(const std::vector<EpochStart>& starts) {
 
 void Scope::recover(const MergedTails& tails, const std::vector<EpochStart>& starts) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  // A worker with an outdated topology leaves the recovery to workers that know the floor's epoch.
+  // Do nothing if the calling worker has not yet learned of the floor's epoch. A worker with a
+  // current `starts` will do the recovery.
   if (starts.empty() || starts.back().epoch != floor_.floor().epoch) return;
   if (azimuth::recover(lost_, tails, starts) != nullptr) floor_.raise(std::exchange(lost_, {}));
   for (auto& [user, report] : reports_) {
@@ -154,9 +157,9 @@ std::shared_ptr<Scope> Scopes::find(SessionScope kind, std::string_view user,
   return scopes_.emplace(name, std::make_shared<Scope>(name)).first->second;
 }
 
-// Returns the overflow scope, for a user or client name that cannot get its own. That name may
-// earlier have had a scope that was evicted. The overflow scope's floor does not cover the replies
-// that the evicted scope had seen, so the floor is marked as incomplete.
+// Returns the shared overflow scope, for a user or client name that cannot get its own scope.
+// Clients of that name may have received replies in an earlier scope that was evicted. The overflow
+// scope's floor does not cover those replies, so show_unplaced() flags the floor as incomplete.
 std::shared_ptr<Scope> Scopes::join_overflow() {
   overflow_->show_unplaced();
   return overflow_;

@@ -1,6 +1,8 @@
-// Sessions that span connections: all connections of a user, of a client name, or of this node.
-// What one connection writes or reads, on any worker, raises the scope's floor: the replication
-// position that the next read of every other connection must reach (session/floor.h).
+// A scope is a consistency session that several connections share: all connections of a user, of a
+// client name, or of this node. The scope's floor is the replication position that a replica must
+// have reached to serve these connections (session/floor.h). Their writes and reads raise the
+// floor, on any worker. A "loss report" tells a client that a failover has lost data which the
+// scope had seen.
 //
 // Workers share scopes on the data path, so each scope has a lock. It is held for a few
 // instructions, once per read and once per batch. Consistency rests on this order: a reply is
@@ -64,14 +66,15 @@ class Scope {
   // failover lost data that the scope had seen, and there is a user to report that to (see
   // enter()).
   bool carry(const std::vector<EpochStart>& starts);
-  // Withdraws the pending loss reports if a merge has since copied the lost writes to the new
-  // primary. If the merge kept newer values in place of some lost writes, maybe_superseded()
-  // becomes true for the users whose reports were withdrawn.
+  // Withdraws the pending loss reports if the lost writes have since been merged from the former
+  // primary into the new one. A merge skips a lost write if the new primary has a newer value. In
+  // that case, maybe_superseded() becomes true for the users whose reports were withdrawn.
   void recover(const MergedTails& tails, const std::vector<EpochStart>& starts);
 
   // Registers `user` for loss reports. A loss is reported to one connection of each user who
-  // entered before the loss. Reports are per user because anybody can join a scope, for example by
-  // taking a client name, and must not consume the writer's report (I9).
+  // entered before the loss. Reports are kept per user, because anybody can join a scope by taking
+  // its client name. Such a user must not consume the report that is meant for the writer
+  // (invariant I9).
   void enter(std::string_view user);
   // Makes a loss report pending for every user of the scope.
   void owe_word();
@@ -90,7 +93,9 @@ class Scope {
   struct Report {
     bool owed = false;
     bool superseded = false;
-    Position lost;  // the last floor that was lost, unless an earlier loss is still unreported
+    // The floor that the latest failover lost. It is zero if an earlier loss was still unreported
+    // at that time.
+    Position lost;
     Position told;  // the highest lost floor that a report covers
   };
   Report& report_of(std::string_view user);
@@ -104,7 +109,8 @@ class Scope {
   std::uint64_t last_replica_offset_ = 0;
   // Reports by user name. Users beyond kScopesMax share the entry with the empty name.
   std::map<std::string, Report, std::less<>> reports_;
-  std::atomic<bool> pending_{false};  // some report is owed or superseded
+  // True if some entry of `reports_` has `owed` or `superseded` set.
+  std::atomic<bool> pending_{false};
 };
 
 // A batch of requests keeps one ScopePart for each scope that its clients belong to. It holds the

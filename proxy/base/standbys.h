@@ -1,6 +1,6 @@
-// Counts the subscribers that are moving to the local Redis and are not subscribed there yet, so
-// that its promotion can wait for them (proxy/data/switchover.md). Workers count, and the control
-// thread asks.
+// Counts the pub/sub clients whose subscriptions are still being moved to the local Redis. The
+// promotion of that Redis to primary waits for them (proxy/data/switchover.md). Workers update the
+// count, and the control thread reads it.
 #pragma once
 
 #include <atomic>

@@ -1,3 +1,5 @@
+// Polls the other nodes for their journals, which record each node's load and events for the status
+// page. "Rankings" list the clients, keys and commands that cause the most load.
 #include "proxy/live/collector.h"
 
 #include <algorithm>
@@ -40,8 +42,9 @@ void Collector::add_sample(Instant now, int64_t slot, const Load& load) {
   if (slot <= settled_slot(now)) ++late_samples_;
 }
 
-// A time slot is settled one second plus `round_` after its end. Each node needs up to a second to
-// record the slot at its next tick, and this node needs `round_` to ask all of them.
+// A time slot is settled once all nodes' samples for it should have arrived. That is one second
+// plus `round_` after the slot ends. Each node needs up to a second to record the slot at its next
+// tick, and this node needs `round_` to ask all of them.
 int64_t Collector::settled_slot(Instant now) const {
   return slot_of(now - seconds(1) - round_) - 1;
 }
@@ -78,7 +81,8 @@ void Collector::poll(Instant now, Roster roster, bool watched) {
 }
 
 void Collector::poll_vitals(Instant now, const NodeRecord& node) {
-  watched_ = false;  // so the query asks for no rankings
+  // Clearing this flag keeps ask() from requesting rankings.
+  watched_ = false;
   Source& source = source_for(node);
   if (now >= source.asked + kSlot) ask(now, source, kJournalEnd);
 }

@@ -1,5 +1,6 @@
-// Merges this node's journal and those of the others into one history and one timeline, and answers
-// the others' queries. README.md says who asks whom, and when.
+// Collects the data for the status page. Each node keeps a journal of its own load and events. The
+// Collector merges all nodes' journals into one load history and one event timeline, and answers
+// other nodes' queries for the local journal. README.md says when queries are sent.
 //
 // Invariants: each sample and event of a node counts once, whether datagrams are lost, late or
 // repeated. Nodes' clocks need not agree. Pure.
@@ -21,9 +22,9 @@
 
 namespace azimuth::live {
 
-// Each second, at most this many queries go to members, and as many again to sidecars. The answers
-// arrive on the same socket as the messages that renew leases, so they must not fill that socket's
-// buffer.
+// Each second, at most this many queries go to the cluster's members. The same limit applies
+// separately to sidecars (nodes that run beside an application). The answers arrive on the same
+// socket as the messages that renew leases, so they must not fill that socket's buffer.
 inline constexpr size_t kQueriesMax = 24;
 inline constexpr size_t kSidecarsAskedMax = 10 * kQueriesMax;
 
@@ -43,13 +44,15 @@ class Collector {
   void record(const NodeReport& node, const Reading& reading);
   void observe(const NodeReport& node) { journal_.observe(node); }
   void note(const Event& event);
-  // `rank` makes this node's rankings. It is called only while some node's page is open.
+  // Sets the callback that ranks this node's clients, keys and commands by load. `rank` is called
+  // only while some node's status page is open.
   void rank_by(std::function<Rankings()> rank) { rank_ = std::move(rank); }
 
-  // Sends the queries that are due. Call once a second. `watched` says that this node's page is
-  // open.
+  // Sends the queries that are due. Call once a second. `watched` says that this node's status page
+  // is open.
   void poll(Instant now, Roster roster, bool watched);
-  // Asks `node` only for its Vitals. Sends at most one query per kSlot, however often it is called.
+  // Asks `node` only for its current state (Vitals). Sends at most one query per kSlot, however
+  // often it is called.
   void poll_vitals(Instant now, const NodeRecord& node);
   void on_message(Instant now, std::string_view address, std::string_view sender,
                   std::string_view message);
@@ -77,11 +80,12 @@ class Collector {
     Cursor read;
     Instant asked, heard;
     unsigned unanswered = 0;
-    std::optional<Duration> clock_shift;  // added to that node's timestamps to get local time
+    // The offset that converts the remote node's timestamps to local time.
+    std::optional<Duration> clock_shift;
     Vitals vitals;
     Rankings rankings;
     Instant ranked;
-    std::optional<Query> its_query;  // the last query that this node received from that node
+    std::optional<Query> its_query;  // the last query that the remote node sent to this node
   };
 
   Source& source_for(const NodeRecord& node);

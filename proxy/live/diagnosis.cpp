@@ -1,3 +1,4 @@
+// A "finding" is the result of one health check, with advice for the operator.
 #include "proxy/live/diagnosis.h"
 
 #include <fmt/core.h>
@@ -78,9 +79,9 @@ Reasons other_reasons(const NodeReport& node, bool shows_outage) {
   return rest;
 }
 
-// A starting node cannot tell a peer or a Redis that is down from one that has not answered yet.
-// So it advises waiting. The findings themselves stay, because a node that crashes again and again
-// is always starting, and its faults must still show.
+// A starting node cannot tell a peer or a Redis that is down from one that has not answered yet. So
+// this function changes the advice of such findings to waiting. The findings themselves stay,
+// because a node that crashes again and again is always starting, and its faults must still show.
 void advise_waiting(Findings& findings) {
   for (Finding& each : findings) {
     if (std::ranges::count(kFindingsOfSilence, each.name) == 0) continue;

@@ -15,15 +15,15 @@ namespace azimuth::live {
 
 struct Diagnosis {
   bool clients_suffer = false;
-  std::string service;                  // "Clients are served"
-  std::string headline;                 // "a1 is the primary"
+  std::string service;                  // how clients are affected, such as "Clients are served"
+  std::string headline;                 // a summary, such as "a1 is the primary"
   std::vector<std::string> notes = {};  // further remarks, which come without advice
-  Findings findings = {};               // the worst first
+  Findings findings = {};               // sorted with the most severe finding first
 };
 
 // Returns true while the node is still starting up. Startup ends once the node is ready, is in sync
-// and hears all voters, and after five seconds at the latest. The caller must remember the first
-// false result, so that a later fault is not mistaken for startup.
+// and has heard from all voting nodes, and after five seconds at the latest. The caller must
+// remember the first false result, so that a later fault is not mistaken for startup.
 bool is_still_starting(const NodeReport& node);
 
 Diagnosis diagnose(const NodeReport& node);

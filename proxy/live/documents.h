@@ -16,8 +16,8 @@ struct Revisions {
 
 // Describes the client of the admin listener that requests a document.
 struct Viewer {
-  bool has_password = false;  // admin.password is set, so the viewer knows it
-  bool is_local = false;      // a program or a browser on this machine
+  bool has_password = false;  // admin.password is set, and the viewer has supplied it
+  bool is_local = false;      // the viewer connects from this machine
 };
 
 // Returns /live/now. Key names are user data, so only a viewer with the password sees them all. A

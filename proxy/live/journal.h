@@ -24,7 +24,7 @@ struct Load {
   // Writes, reads and errors are rates per second.
   float writes = 0;
   float reads_local = 0, reads_remote = 0, reads_primary = 0;
-  float errors = 0;  // azimuth's own error replies, and clients cut because Redis was lost
+  float errors = 0;  // azimuth's own error replies, plus clients disconnected after losing Redis
   float redis_errors = 0;
 
   float clients = 0;
@@ -122,19 +122,21 @@ struct Vitals {
   uint64_t epoch = 0;
   Load load;
   float cpu_percent = 0;  // azimuth's CPU use; 100 is one core
-  std::string server;     // "Redis 7.0.15"
+  std::string server;     // the server's name and version, such as "Redis 7.0.15"
   Activity activity = Activity::kServing;
-  float copy_percent = 0;  // 0: unknown
+  float copy_percent = 0;  // the progress of a full resync; 0 if unknown
   std::string trouble;     // a description of the node's problem, or empty if it has none
   // On a replica: the node that it replicates from, and the bytes per second that arrive.
   std::string source;
   float stream_rate = 0, stream_wire_rate = 0;
-  // The replicas' lags, slowest first. Set on the primary, and on a node in follow mode.
+  // The replicas' lags, slowest first. The list is filled on the primary's node, and on a node that
+  // follows externally managed Redis servers (follow mode).
   std::vector<ReplicaLag> lags;
   uint64_t write_delay_us = 0;
-  // False for an older release, which sends neither rankings nor the fields below.
+  // True if the node sends rankings of its busiest clients and keys. An older release sends neither
+  // rankings nor the fields below.
   bool ranks = false;
-  RefusalCounts refusals{};  // in the last kRefusalSeconds
+  RefusalCounts refusals{};  // counts the refusals of clients in the last kRefusalSeconds
   Pause pause;
   std::optional<RedisUsage> usage;
   // Redis refuses writes, for the reason in `trouble`. Older releases do not send this flag.

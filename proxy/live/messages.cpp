@@ -19,7 +19,8 @@ enum class Tag : uint8_t {
   kMore,
   kRankings,
   kRank,
-  kWritesFail  // an empty record, which older releases skip
+  // This record has no content and acts as a flag. Older releases skip it.
+  kWritesFail
 };
 
 using Sample = std::pair<int64_t, Load>;  // one slot of a History

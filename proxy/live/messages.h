@@ -1,5 +1,7 @@
-// The datagrams by which a node reads another one's journal and rankings. Records are blocks
-// (health/base/wire.h), so a later release may append fields to them. Pure.
+// The datagrams with which a node fetches another node's data for the status page. That data is the
+// journal (current state, load history and events) and the rankings (busiest clients, keys and
+// commands). Records are length-prefixed blocks (health/base/wire.h), so a later release may append
+// fields to them. Pure.
 #pragma once
 
 #include <cstdint>
@@ -45,11 +47,12 @@ struct Excerpt {
 };
 
 std::string encode_query(const Query& query);
-// Encodes the vitals, and as many records after the query's cursor as fit into kMessageBytesMax (at
-// least one). Long texts are clipped, and the replicas with the least lag may be left out.
+// Encodes the node's current state (Vitals), and as many records after the query's cursor as fit
+// into kMessageBytesMax (at least one). Long texts are clipped, and the replicas with the least lag
+// may be left out.
 std::string encode_excerpt(const Query& query, Instant now, const Journal& journal);
-// Encodes as many rows as fit into kMessageBytesMax. All lists get their first row, then their
-// second, and so on.
+// Encodes as many rows of `rankings` as fit into kMessageBytesMax. All lists get their first row,
+// then their second, and so on.
 std::string encode_rankings(const Query& query, const Rankings& rankings);
 
 // Each decoder returns nothing if the message is malformed or of another type.

@@ -1,3 +1,5 @@
+// Builds the status page's view of the current state. A "card" is the box that shows one node, and
+// "vitals" are the state and load that a node reports about itself.
 #include "proxy/live/picture.h"
 
 #include <algorithm>
@@ -15,7 +17,7 @@ namespace azimuth::live {
 namespace {
 
 constexpr size_t kTroublesNamedMax = 3;
-// Indexed by RefusalCause.
+// The display name of each RefusalCause, in the order of that enum.
 constexpr std::array<const char*, kRefusalCauseNames.size()> kRefusalWords = {
     "failed login", "denied command", "server error", "rejected connection"};
 
@@ -203,7 +205,7 @@ class Painter {
     return card;
   }
 
-  // Adds what a running member or witness says about itself.
+  // Adds to `card` the state that a running node reports about itself.
   void add_own_account(Card& card) {
     const auto is_suspect = [&card](const NodeRecord* each) {
       return each->status == NodeStatus::kSuspect && each->id == card.id;
@@ -237,13 +239,13 @@ class Painter {
         card.note = evidence_of(member.impairment, member.id);
       }
       const NodeRecord* const seen = collector_.last_seen(member.id);
-      // A member that has left has no zone in the report. Show it in the zone where it was last
-      // seen.
+      // A member that has left the cluster has no zone in this node's status report. Show that
+      // member in the zone where it was last seen.
       if (seen != nullptr && card.zone.empty()) {
         std::tie(card.zone, card.region) = std::tie(seen->zone, seen->region);
       }
-      // If this node is a sidecar, it has no list of voters. It then assumes that a member votes if
-      // the member's gossip record asks for a vote.
+      // A sidecar (a node that runs beside an application) has no list of voters. Without that
+      // list, assume that a member is a voter if its gossip record has `wants_vote` set.
       const bool votes = cluster.voters.empty() ? seen != nullptr && seen->wants_vote
                                                 : std::ranges::count(cluster.voters, card.id) > 0;
       card.may_lead = votes && card.role == NodeRole::kReplica && card.tone == Tone::kGood;
@@ -348,8 +350,9 @@ class Painter {
     picture_.headline = std::move(diagnosis.headline);
   }
 
-  // Adds the rankings, the failover pause and the refusals of all nodes' clients. This includes
-  // each sidecar, although a zone's sidecars are shown as one card.
+  // Adds three figures about the clients of all nodes: the load rankings, how long writes paused in
+  // the last failover, and how often clients were refused. Every sidecar contributes, although a
+  // zone's sidecars share one card.
   void add_clients_view() {
     picture_.rankings = collector_.rankings(now_);
     std::vector<std::pair<std::string, const Vitals*>> nodes = {{node_.id, vitals_of(node_.id)}};

@@ -1,5 +1,5 @@
-// What the status page and `azimuth top` show of the present: the diagnosis, and a card for each
-// node. Pure.
+// The current state that the status page and `azimuth top` display: the diagnosis, and a card for
+// each node. Pure.
 #pragma once
 
 #include <optional>
@@ -12,8 +12,8 @@
 
 namespace azimuth::live {
 
-// One box on the page. It shows a member, a witness, a proxy, a Redis without an azimuth, or all
-// sidecars of one zone.
+// One box on the page. It shows a member, a witness (a voting node without a Redis), a proxy, a
+// Redis without an azimuth, or all sidecars of one zone.
 struct Card {
   std::string id, zone, region;
   NodeRole role = NodeRole::kNone;
@@ -45,7 +45,7 @@ struct Region {
 struct Picture {
   std::string name;  // the cluster's name, or else this node's id
   Tone tone = Tone::kGood;
-  std::string service, headline;  // as in a Diagnosis
+  std::string service, headline;  // copies of the fields of the same names in Diagnosis
   std::vector<std::string> notes;
   // The cards are sorted by region and zone. Within a zone, the primary and the nodes that
   // replicate from another zone come first. A Redis Cluster's cards are sorted by shard instead.

@@ -77,7 +77,7 @@ std::string cell_of(std::string text, size_t width, bool numeric = false) {
 struct Column {
   const char* title;
   bool numeric;
-  int need;  // the priority; a narrow screen drops the lowest columns first
+  int need;  // the column's priority; a narrow screen drops low-priority columns first
 };
 constexpr std::array<Column, 16> kColumns = {{{"NODE", false, 15},
                                               {"SHARD", true, 14},
@@ -202,7 +202,8 @@ struct Ranking {
   bool with_node;
 };
 
-// Formats one row of a ranking in `width` columns. Other text is shortened before the name is.
+// Formats one row of a ranking, such as a hot key, in `width` columns. If the row is too long, the
+// name of the ranked item is shortened last.
 Line rank_row(const json& rank, bool with_node, size_t width) {
   std::string figure = cell_of(as_count(rank.value("rate", 0.0)), 5, true);
   if (rank.contains("bytes")) figure = cell_of(as_bytes(rank.value("bytes", 0.0)), 9, true);

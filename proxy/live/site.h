@@ -1,8 +1,8 @@
 // The live status page of a running node: connects the pure parts of this folder to the clock, the
-// log and the group's datagrams.
+// log and the datagrams between nodes.
 //
-// Invariant: documents are cached, so an additional viewer costs only the sending. Owned by the
-// control thread.
+// Invariant: documents are cached, so they are not rebuilt for each viewer. Owned by the control
+// thread.
 #pragma once
 
 #include <array>
@@ -35,10 +35,10 @@ class Site {
 
   // Call once a second.
   void on_tick(const NodeReport& node, std::span<const WorkerMetrics* const> workers);
-  // Adds a finding to `node` if another node is the primary and has reported that its Redis refuses
-  // writes.
+  // Adds a diagnostic finding to the report `node` if another node is the primary and has reported
+  // that its Redis refuses writes.
   void add_primary_finding(NodeReport& node) const;
-  // Call before the node leaves its group.
+  // Call before this node leaves the cluster, so that the other nodes get its last events.
   void leave();
   // Serves / and /live/...; returns nothing for other paths.
   std::optional<Resource> serve(std::string_view path, Viewer viewer);
@@ -61,8 +61,8 @@ class Site {
   Messenger* const messenger_;
   // The offset from the monotonic clock to Unix time. It is fixed at startup, so now() never jumps.
   const Duration day_;
-  // The time at which this process started. It is part of the events' revision, so that a browser
-  // fetches the events again after the node restarts.
+  // The time at which this process started. It is part of the version string of /live/events, so
+  // that a browser fetches the events again after the node restarts.
   const std::string started_;
   Collector collector_;
   Instant watched_until_;

@@ -23,7 +23,7 @@ struct Event {
   uint64_t number = 0;  // assigned by Timeline::add(), counting from 1
   Instant at;
   Tone tone = Tone::kPlain;
-  std::string name;  // as in the log
+  std::string name;  // the event's name in the log
   std::string title, detail;
 };
 

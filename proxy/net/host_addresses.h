@@ -2,8 +2,8 @@
 //
 // Invariants: a numeric address or a UNIX path is always chosen as it is, without a system call.
 // Among equally suitable addresses the resolver's order decides. The functions that take an
-// Endpoint block for the name server, and their error is the resolver's reason. Owned by the
-// calling thread.
+// Endpoint block during the DNS lookup, and return the resolver's message if the lookup fails.
+// Owned by the calling thread.
 #pragma once
 
 #include <vector>
@@ -39,9 +39,9 @@ SocketAddress address_to_announce(const std::vector<SocketAddress>& addresses,
                                   const SocketAddress& bound);
 Result<SocketAddress> address_to_announce(const Endpoint& advertise, const Endpoint& listener);
 
-// Filters the resolved `addresses` of a seed node. Keeps those with the same IP version as this
-// node's `announced` address, because a node that listens only on the other version could not reach
-// this one. If no address has that version, returns all of them.
+// Filters the resolved `addresses` of a seed node, keeping those with the same IP version as this
+// node's `announced` address. For example, an IPv6-only seed could not reach a node that announces
+// an IPv4 address. If no address has the right version, returns all addresses.
 std::vector<SocketAddress> addresses_to_gossip_with(std::vector<SocketAddress> addresses,
                                                     const SocketAddress& announced);
 

@@ -55,7 +55,8 @@ ssize_t Inbox::take(char* to, size_t most) {
   const size_t n = bytes_.copy(to, most, taken_);
   taken_ += static_cast<uint32_t>(n);
   if (size() == 0) {
-    std::string().swap(bytes_);  // an idle client keeps no memory
+    // Free the buffer, so that an idle client holds no memory.
+    std::string().swap(bytes_);
     taken_ = 0;
   }
   return static_cast<ssize_t>(n);

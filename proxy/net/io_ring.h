@@ -1,13 +1,15 @@
 // A worker's io_uring. It receives from sockets that get many small messages without a system call
 // per message, and sends to many sockets with one system call. libuv handles all other events, and
-// the ring watches libuv's epoll descriptor.
+// the ring watches libuv's epoll descriptor. A "wire" is a connected socket (wire.h), and its
+// "inbox" buffers the bytes that the ring has received for it.
 //
 // Invariants:
 //   - The kernel works on the ring only inside enter() (DEFER_TASKRUN), and enter() moves all that
-//     was received into the inboxes. So a socket's input is always its inbox followed by what the
-//     socket holds, and the owner may call recv on it at any time.
-//   - No request names a descriptor or the caller's memory after the call that made it has
-//     returned. So a descriptor's number may be used again at once, and no send stays queued.
+//     was received into the inboxes. So a socket's input is always its inbox followed by the
+//     kernel's receive buffer, and the socket's owner may call recv at any time.
+//   - Once a method has returned, no io_uring request refers to the caller's memory or to a
+//     descriptor by number. So a descriptor's number may be used again at once, and no send stays
+//     queued.
 //
 // A ring may be created on any thread, and then belongs to the thread that calls run().
 #pragma once

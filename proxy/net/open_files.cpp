@@ -9,8 +9,9 @@
 namespace azimuth {
 namespace {
 
-// The number of descriptors in a reserve is a fixed part for the node, plus a part for each worker.
-// It grows with the workers, because each has its own connections to other nodes and to Redis.
+// A reserve is a range of descriptors that clients may not use. Its size is a fixed part for the
+// node plus a part for each worker, because each worker has its own connections to other nodes and
+// to Redis.
 constexpr int kFileReserveOfNode = 20, kFileReserveOfWorker = 12;
 // The number of descriptors that are reserved for dedicated connections to Redis. When new clients
 // are already refused, this many connected clients can still begin to block or subscribe.
@@ -24,7 +25,9 @@ std::atomic<unsigned> open_files_workers{1};
 }  // namespace
 
 int descriptor_ceiling(FileUse use, int limit, unsigned workers) {
-  // Under a low limit, the three reserves take at most half of what an idle node leaves free.
+  // Three reserves are kept from new clients: two of size `reserve`, and one for dedicated
+  // connections. `most` caps each, so that together they take at most half of the `unused`
+  // descriptors.
   const int unused = limit - kFilesOfIdleThread * (static_cast<int>(workers) + 1);
   const int most = std::clamp(unused / 6, 0, limit / 8);
   const int reserve =

@@ -1,9 +1,9 @@
 // Divides the process's limit on open files, so that clients cannot take the descriptors that the
 // node needs to vote, to link to other nodes and to answer on its admin port.
 //
-// Linux always hands out the lowest free descriptor. So nothing is counted: each use may keep only
-// descriptors below its ceiling, and the numbers above stay free for more important uses.
-// Thread-safe.
+// Linux always hands out the lowest free descriptor. A high number therefore shows that few
+// descriptors are left. Each kind of use (FileUse) may keep only descriptors numbered below a
+// ceiling, and the numbers above stay free for more important uses. Thread-safe.
 #pragma once
 
 #include <cstdint>

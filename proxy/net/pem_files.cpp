@@ -79,8 +79,8 @@ std::int64_t unix_seconds_of(const ASN1_TIME* time) {
 
 // Lowers the times in `verdict` to those of `certificate`, where these are earlier. Renewal counts
 // as overdue in the last fifth of a certificate's lifetime, or in its last two weeks if that is
-// shorter. Tools such as cert-manager renew when a third is left, so the warning appears only if
-// they have failed.
+// shorter. Tools such as cert-manager renew when a third is left, so a certificate becomes overdue
+// only if such a tool has failed.
 void add_dates_of(const X509* certificate, PemFiles::Verdict& verdict) {
   constexpr std::int64_t kNoticeSecondsMax = std::int64_t{14} * 86'400;
   const std::int64_t end = unix_seconds_of(X509_get0_notAfter(certificate));

@@ -12,12 +12,13 @@
 
 namespace azimuth {
 
-// Reads a file of at most kCertificateFileBytesMax bytes. An error's text is meant to follow the
-// file's name. A `secret` file is refused if all users have access, unless it is a mounted secret.
-// Group access is allowed, because services are commonly given keys that way.
+// Reads a file of at most kCertificateFileBytesMax bytes. An error's text is worded to be printed
+// after the file's name. A `secret` file is refused if all users have access, unless it is a secret
+// that a container runtime has mounted. Group access is allowed, because services are commonly
+// given keys that way.
 Result<std::string> read_small_file(const std::string& path, bool secret);
 // Makes `context` trust every certificate in the file, whether it is a root or not. An error's text
-// is meant to follow the file's name.
+// is worded to be printed after the file's name.
 Outcome trust_file(SSL_CTX* context, const std::string& ca_file);
 
 class PemFiles {

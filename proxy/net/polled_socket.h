@@ -1,4 +1,5 @@
-// A Wire on the heap, for owners that reconnect or that are freed right after they close.
+// Holds a Wire (a socket that the event loop watches) on the heap. The owner can therefore
+// reconnect, or be destroyed, right after close().
 //
 // Invariants: no callback comes after close(). libuv is only called when the watched events change.
 // Used on the loop's thread.
@@ -63,7 +64,7 @@ class PolledSocket {
 
   bool is_open() const { return wire_ != nullptr; }
   int fd() const { return wire_ ? wire_->fd() : -1; }
-  // Null while closed.
+  // Returns the Wire, or null while the socket is closed.
   Wire* wire() const { return wire_.get(); }
   Wire* operator->() const { return wire_.get(); }
 

@@ -48,8 +48,8 @@ bool ReturnPath::answer(int fd, std::string_view datagram) {
     }
     if (::sendmsg(fd, &message, 0) >= 0) return true;
   }
-  // Fall back to letting the kernel choose the source address. It refuses to send from some
-  // addresses at which it does receive, such as an address that is local only through a route.
+  // Fall back to letting the kernel choose the source address. Some addresses can receive datagrams
+  // but are refused as a source, such as an address that is local only through a route.
   return ::sendto(fd, datagram.data(), datagram.size(), 0, sender_.get(), sender_.size) >= 0;
 }
 

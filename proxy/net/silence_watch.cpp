@@ -1,3 +1,5 @@
+// The "silence limit" is how long a peer may leave packets unanswered before its connection counts
+// as dead.
 #include "proxy/net/silence_watch.h"
 
 #include <netinet/in.h>
@@ -16,9 +18,9 @@ namespace {
 // The smallest silence limit. It must span several keep-alive probes, which are at least a second
 // apart.
 constexpr uint32_t kSilenceMsLeast = 3000;
-// The largest silence limit in Redis Cluster mode. The limit normally equals hold.timeout_ms. In
-// that mode the hold timeout is long so that it outlasts failovers, but a dead connection should
-// not be kept for that long.
+// The largest silence limit in Redis Cluster mode. The limit normally equals hold.timeout_ms, which
+// is how long requests wait for an unreachable Redis. For a Redis Cluster that timeout must outlast
+// a failover, which is too long to keep a dead connection.
 constexpr uint32_t kShardSilenceMsMax = 5000;
 // An idle connection is probed after at most this many seconds, because some NATs forget a
 // connection that has been idle for 30 s.

@@ -1,8 +1,9 @@
 // Detects and resets a connection that has died silently, for example because a NAT dropped it.
 //
-// Only the remote kernel's responses count. It acknowledges data and keep-alive probes however busy
-// its process is, so a slow Redis is never disconnected. TCP_USER_TIMEOUT is no substitute, because
-// it also ends a connection whose receive window stays full. Owned by the loop's thread.
+// Only the remote kernel's responses count. That kernel acknowledges data and keep-alive probes
+// however busy the remote process is, so a slow Redis is never disconnected. TCP_USER_TIMEOUT is no
+// substitute, because it also ends a connection whose receive window stays full. Owned by the
+// loop's thread.
 #pragma once
 
 #include <uv.h>

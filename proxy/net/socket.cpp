@@ -59,10 +59,10 @@ bool is_loopback(const SocketAddress& address) {
   return address.family() == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&v6->sin6_addr);
 }
 
-// Selects reno congestion control on loopback, where there is no bandwidth to discover. The system
-// default may be one that paces, such as bbr, which sets a kernel timer for each segment even
-// there. reno does not pace, and every kernel has it. Accepted sockets inherit it from the
-// listener.
+// Selects reno congestion control on loopback, where there is no bandwidth to discover. The
+// system's default may be bbr or another algorithm that paces packets, which costs a kernel timer
+// for each segment. reno does not pace, and every kernel has it. Accepted sockets inherit the
+// algorithm from the listener.
 void disable_pacing_on_loopback(int fd, const SocketAddress& address) {
   constexpr std::string_view kReno = "reno";
   if (!is_loopback(address)) return;
@@ -159,17 +159,19 @@ bool is_local_address(const SocketAddress& address) {
   SocketAddress host = unmapped(address);
   if (!is_remote(host)) return true;
   auto* v4 = reinterpret_cast<sockaddr_in*>(&host.storage);
-  v4->sin_port = 0;  // sin6_port is at the same place
+  // This also clears an IPv6 port, because sin6_port is at the same offset.
+  v4->sin_port = 0;
   const OwnedFd bound(::socket(host.family(), SOCK_DGRAM | SOCK_CLOEXEC, 0));
   if (::bind(bound.fd, host.get(), host.size) != 0) return errno != EADDRNOTAVAIL;
-  // A successful bind() is no proof, because with the sysctl ip_nonlocal_bind it accepts any
-  // address. So also try IP_MULTICAST_IF, which accepts only a local address.
+  // A successful bind() does not prove that the address is local, because the sysctl
+  // ip_nonlocal_bind lets bind() accept any address. So also try IP_MULTICAST_IF, which accepts
+  // only a local address.
   if (host.family() == AF_INET) {
     const in_addr ip = v4->sin_addr;
     return ::setsockopt(bound.fd, IPPROTO_IP, IP_MULTICAST_IF, &ip, sizeof(ip)) == 0 ||
            errno != EADDRNOTAVAIL;
   }
-  // IPv6 has no socket option that tests an address in this way. Instead, connect a UDP socket to
+  // IPv6 has no socket option that accepts only local addresses. Instead, connect a UDP socket to
   // the address. If the address is local, the kernel also picks it as the source (RFC 6724).
   const OwnedFd sender(::socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0));
   if (::connect(sender.fd, host.get(), host.size) != 0)

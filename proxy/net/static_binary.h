@@ -1,5 +1,6 @@
-// Lets the static binary, which carries Debian's glibc and OpenSSL, run on any Linux. A dynamic
-// binary leaves these matters to the system's own libraries. No state: any thread may call.
+// Lets the statically linked binary run on any Linux, although it contains Debian's glibc and
+// OpenSSL. A dynamically linked binary uses the system's own libraries, and needs no such help. Any
+// thread may call these functions.
 #pragma once
 
 #include <openssl/ssl.h>

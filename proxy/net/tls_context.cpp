@@ -83,8 +83,9 @@ void free_fingerprints(void*, void* trusted, CRYPTO_EX_DATA*, int, long, void*) 
 }
 
 // Makes `context` accept the certificates with these fingerprints, whatever their names, dates and
-// issuers. Others must come from a trusted CA, or fail with X509_V_ERR_APPLICATION_VERIFICATION.
-// The context owns the list, because a handshake may still need it after a reload.
+// issuers. Other certificates must come from a trusted CA, or fail with
+// X509_V_ERR_APPLICATION_VERIFICATION. The context owns the list, because a handshake may still
+// need it after a reload.
 void trust_fingerprints(SSL_CTX* context, const std::vector<std::string>& written) {
   static const int slot = SSL_CTX_get_ex_new_index(0, nullptr, nullptr, nullptr, free_fingerprints);
   auto* const trusted = new Fingerprints;

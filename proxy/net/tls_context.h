@@ -82,13 +82,17 @@ struct TlsTarget {
 struct TlsContexts {
   std::vector<std::shared_ptr<TlsContext>> listeners;  // in the order of Settings::listen
   std::shared_ptr<TlsContext> redis;
-  std::shared_ptr<TlsContext> sentinels;  // the same context as `redis`, if both use TLS
+  // The context for connections to Sentinels. It equals `redis` if both kinds of connection use
+  // TLS.
+  std::shared_ptr<TlsContext> sentinels;
   // The server context for azimuth's loopback port from which the local Redis replicates. It is
   // null unless redis.tls_cert_file is also valid as a server certificate, checked against
   // redis.tls_ca_file.
   std::shared_ptr<TlsContext> tunnel;
   std::shared_ptr<TlsContext> source;
-  std::optional<Endpoint> source_address;  // target() uses `source` for this address
+  // The address of the external Redis that a new cluster takes over from. target() uses the context
+  // `source` for this address.
+  std::optional<Endpoint> source_address;
 
   std::shared_ptr<TlsContext> listener(size_t index) const {
     return index < listeners.size() ? listeners[index] : nullptr;

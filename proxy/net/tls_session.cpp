@@ -1,3 +1,5 @@
+// The "backlog" is the encrypted output that the socket has not taken yet. "Payload" is application
+// data, as opposed to TLS's own messages.
 #include "proxy/net/tls_session.h"
 
 #include <netinet/in.h>
@@ -178,9 +180,10 @@ void TlsSession::finish_step() {
   // The backlog is empty here, because no handshake step runs while there is one.
   if (!flight_out_.empty()) backlog_.swap(flight_out_);
   if (engine_.secured() && side_ == Side::kServer && SSL_version(engine_.ssl()) == TLS1_3_VERSION) {
-    // Hold the session ticket back until the first reply. Sent alone, it would make the client's
-    // idle socket readable, and cause a reset if the client sends a command and closes. The TCP
-    // acknowledgement must still go out now, or Nagle's algorithm delays that command.
+    // Hold the session ticket back until the first reply. A ticket sent alone would make the
+    // client's idle socket readable. A client that sends a command and closes without reading would
+    // then cause a TCP reset. The TCP acknowledgement must still go out now, or Nagle's algorithm
+    // delays that command.
     const int on = 1;
     ::setsockopt(wire_.fd(), IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
     established_ = true;
@@ -251,8 +254,9 @@ ssize_t TlsSession::write(std::span<const iovec> pieces) {
   wrote_ = true;
   RecordCutter cutter(pieces);
   size_t taken = 0;
-  // On a connection to Redis, each write() makes at most one send(). The caller checks its lease
-  // before write(), so this ensures that every send follows a fresh check (I2).
+  // On a connection to Redis, each write() makes at most one send(). The caller checks before each
+  // write() that this node still holds the primary's lease. A second send() would not be covered by
+  // that check (invariant I2).
   if (side_ == Side::kClient && !backlog_.empty()) return flush();
   const size_t most = side_ == Side::kClient ? kBatchBytes : kWriteBytesMax;
   int error = flush();
@@ -268,8 +272,9 @@ ssize_t TlsSession::write(std::span<const iovec> pieces) {
     if (error == 0) taken += batch;
     new_records.clear();
   }
-  // Earlier batches may have reached the peer, so report them as written (I6). The next call
-  // returns the error.
+  // Bytes from earlier iterations may have reached the peer. Report them as written, so that the
+  // caller does not repeat a command that may have run (invariant I6). The next call returns the
+  // error.
   return taken != 0 ? static_cast<ssize_t>(taken) : error;
 }
 

@@ -1,14 +1,17 @@
-// TLS under a Wire, transparent to the wire's owner. During the handshake, the owner gets no events
-// except a failure. Input buffered in the session is reported as readable, even if the socket is
-// empty.
+// Adds TLS to a Wire (a connected socket, see wire.h), transparently for the wire's owner. During
+// the handshake, the owner gets no events except a failure. Input buffered in the session is
+// reported as readable, even if the socket is empty.
 //
 // Invariants:
-//   - Payload reaches the socket only inside write() and flush(). Reading and closing send none,
-//     so a caller that checks its lease before those two calls keeps I2.
-//   - The backlog, encrypted bytes that the socket did not take, is at most one batch (I8).
+//   - Payload reaches the socket only inside write() and flush(). So a caller that checks the
+//     primary's lease before each of these calls never writes to Redis without a lease (invariant
+//     I2).
+//   - The "backlog" is the encrypted output that the socket did not take. It holds at most about 64
+//     KiB (invariant I8).
 //   - A call does a bounded amount of work, whatever the peer sends.
 //
-// Owned by the loop's thread, which lends the engine to a HandshakeThread for each step.
+// Owned by the loop's thread, which lends the TlsEngine to a HandshakeThread for each step of the
+// handshake.
 #pragma once
 
 #include <sys/types.h>
@@ -53,7 +56,7 @@ class TlsSession final : private TlsEngine::Source {
   // HandshakeThread uses it.
   void* close();
 
-  // The first step of the handshake has been taken.
+  // Returns true once the first step of the handshake has run.
   bool begun() const { return begun_; }
   bool established() const { return established_; }
   bool resumed() const;
@@ -65,7 +68,8 @@ class TlsSession final : private TlsEngine::Source {
   // Returns true if the handshake failed because this side rejected the peer's certificate.
   bool rejected_certificate() const;
 
-  // These behave like Wire's. peek() is a read() of one byte that does not consume it.
+  // These behave like Wire's methods of the same names. peek() is a read() of one byte that does
+  // not consume it.
   void watch(int events, Callback on_event);
   ssize_t read(char* to, size_t most) { return decrypt(to, most, true); }
   ssize_t peek();

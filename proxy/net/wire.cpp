@@ -1,3 +1,5 @@
+// A "wire" is a connected socket that an event loop watches. "The ring" is the thread's io_uring,
+// and the "inbox" buffers what the ring has received for one wire.
 #include "proxy/net/wire.h"
 
 #include <linux/sock_diag.h>
@@ -140,7 +142,9 @@ std::string Wire::describe(ssize_t error) const {
   if (given_up_)
     return "its machine has not answered on this connection; a NAT may have dropped it";
   if (secure_) {
-    session().peek();  // read any TLS alert, which explains more than the reset after it
+    // Read any pending TLS alert, which explains the failure better than the TCP reset that
+    // follows.
+    session().peek();
     if (!tls()->fault().empty()) return "TLS: " + tls()->fault();
   }
   return std::strerror(static_cast<int>(-error));

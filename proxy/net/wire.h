@@ -43,7 +43,7 @@ class Wire {
   const TlsSession* tls() const { return secure_ ? &session() : nullptr; }
   // Closes the socket at once. The wire's memory must stay until `closed` is called.
   void close(Callback closed);
-  // Closes a wire on the heap, and frees it when the loop has let go of it.
+  // Closes a wire on the heap, and frees it once libuv has finished closing its handle.
   static void discard(std::unique_ptr<Wire> wire);
   bool is_open() const { return fd_ >= 0; }
   // Resets a connection that has gone silent. The kernel drops what it has not delivered, so no

@@ -1,4 +1,5 @@
-// What one HTTP request asks for: its token, its commands, and the form of the response. Pure.
+// Extracts from one REST request its bearer token, its Redis commands, and the form of the
+// response. Pure.
 #pragma once
 
 #include <cstdint>

@@ -88,9 +88,9 @@ class ParserLibrary {
   }
 
   // Works around two things in a request line that llhttp has no option to accept: a bare LF, and
-  // non-ASCII bytes, which curl leaves unescaped in a query. Feeds the input up to the first such
-  // byte. If the input begins with one, feeds a substitute instead. Returns the number of bytes
-  // consumed.
+  // non-ASCII bytes, which curl leaves unescaped in a query. Passes the input to llhttp up to the
+  // first such byte. If the input begins with such a byte, passes a substitute that llhttp accepts.
+  // Returns the number of bytes consumed.
   size_t feed_request_line(std::string_view input, std::string& target) {
     const auto is_plain = [](unsigned char c) { return c != '\n' && c < 0x80; };
     const auto plain =
@@ -308,7 +308,8 @@ void HttpReader::on_head() {
   head_.keep_alive = parser_->keep_alive();
   head_.length = state.content_length != UINT64_MAX ? state.content_length : 0;
   head_.offers_upgrade = state.upgrade != 0;
-  state.upgrade = 0;  // ignore the offer; clients that offer HTTP/2 then continue with HTTP/1.1
+  // Ignore the Upgrade header. Clients that offer HTTP/2 then continue with HTTP/1.1.
+  state.upgrade = 0;
   for (std::string& value : head_.headers) {
     while (value.ends_with(' ') || value.ends_with('\t')) value.pop_back();
   }

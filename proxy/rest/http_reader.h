@@ -76,7 +76,7 @@ class HttpReader {
   std::string_view body() const { return body_; }
   // After kFailed, returns the status and the text to respond with.
   Failure failure() const;
-  // A request has begun and not ended.
+  // Returns true if a request has begun and has not ended yet.
   bool in_request() const { return part_ != Part::kNone; }
   // Returns true if the client may still be sending this request. That is so if its body has not
   // ended, or if it is malformed so that its end is unknown.
@@ -100,9 +100,10 @@ class HttpReader {
   HttpHead head_;
   Part part_ = Part::kNone;
   Event event_ = Event::kNeedMore;
-  std::array<char, 32> name_{};  // longer than any name of interest
+  // Holds the current header's name. Every name in the enum Header fits.
+  std::array<char, 32> name_{};
   size_t name_size_ = 0;
-  std::string* value_ = nullptr;  // null while a header is skipped
+  std::string* value_ = nullptr;  // where the header's value is stored; null for an ignored header
   size_t silent_bytes_ = 0;       // the number of bytes parsed since the last event
   std::string_view body_;
 };

@@ -61,7 +61,7 @@ class JsonCommands {
   uint8_t bom_bytes_ = 0;  // how many bytes of a byte-order mark have been read
   uint8_t hex_digits_ = 0;
   uint32_t unit_ = 0;       // the value so far of the current \u escape
-  uint32_t surrogate_ = 0;  // the first half of a pair, or 0
+  uint32_t surrogate_ = 0;  // the first half of a UTF-16 surrogate pair, or 0
   std::string word_;        // an unquoted value
   uint64_t offset_ = 0;
   std::string_view expected_;

@@ -9,7 +9,8 @@ namespace {
 
 constexpr uint64_t kValidMs = 1'000;
 // Once a token's cached acceptance is this old, one request checks the token with Redis again.
-// Other requests keep using the cache meanwhile, so they need not wait when it expires at kValidMs.
+// Other requests keep using the cache meanwhile, so they need not wait when the cache entry expires
+// at kValidMs.
 constexpr uint64_t kRenewMs = 800;
 constexpr uint64_t kRememberedMs = 600'000;
 

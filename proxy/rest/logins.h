@@ -29,16 +29,16 @@ class Logins {
     kAccepted,
     kRefused,
     kAsk,        // the caller must ask Redis, and call answered() whatever happens
-    kAsked,      // another caller is asking; check again after its answer
-    kOverBudget  // check again later, or give up
+    kAsked,      // another caller's AUTH for this token is pending; check again after its reply
+    kOverBudget  // the budget of checks is used up; check again later, or give up
   };
   enum class Answer : uint8_t { kYes, kNo, kNone };
 
   // Decides whether `token` must be checked by sending AUTH to Redis. `changes` is the number of
   // ACL changes so far (LoginRule::changes), and a cached answer expires when it grows. If `yields`
   // is true, the call leaves half of the budget of checks to other callers. To demand a fresh
-  // check, pass a result of next_question() as `since`. An acceptance then counts only if its AUTH
-  // was sent after that call.
+  // check, pass a result of next_question() as `since`. A cached answer then counts only if its
+  // AUTH was sent after that call of next_question().
   Verdict check(const std::string& token, uint64_t now_ms, uint64_t changes, bool yields,
                 uint64_t since = 0);
   uint64_t next_question() const { return questions_ + 1; }

@@ -1,5 +1,5 @@
-// Translates the RESP2 replies to one call into the body of its response, as they arrive: results,
-// or a stream of events. Pure.
+// Translates RESP2 replies, as they arrive, into the body of an HTTP response. The body holds
+// either the commands' results or a stream of server-sent events. Pure.
 #pragma once
 
 #include <cstdint>

@@ -45,7 +45,8 @@ bool is_offered(const CommandRow* row, std::span<const std::string_view> args) {
     case Handling::kScan:
     case Handling::kAclChange:
     case Handling::kUrgent:
-    case Handling::kRefused:  // is refused later, with a more specific error
+    // Such a command is refused later, with a more specific error.
+    case Handling::kRefused:
       return true;
     case Handling::kBlockingIfAsked:
       return !asks_to_block(*row, args);

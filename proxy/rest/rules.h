@@ -11,7 +11,8 @@
 namespace azimuth::rest {
 
 // Returns true if the command may be used over REST. Returns false for commands that block, or
-// whose effect belongs to a connection. `row` is null for an unknown command.
+// whose effect belongs to a connection. `row` is the entry in the command table, or null for an
+// unknown command.
 bool is_offered(const CommandRow* row, std::span<const std::string_view> args);
 
 // The outcome of a command. The values are ordered from best to worst.
@@ -19,7 +20,7 @@ enum class Trouble : uint8_t {
   kNone,
   kCommand,      // an error about the command itself
   kLogin,        // Redis no longer accepts the token
-  kUnavailable,  // no Redis or no primary for hold_timeout_ms
+  kUnavailable,  // no Redis or no primary was reachable within hold_timeout_ms
   kInterrupted,  // a failover kept the command from running
   kUnconfirmed,  // the command ran, but no quorum has confirmed it
   kLost,         // the command may or may not have run

@@ -1,4 +1,4 @@
-// What all parts of the page share: elements, requests, and figures as text.
+// Helpers for all parts of the status page. They build DOM elements, send HTTP requests and format numbers.
 
 /** @type {(id: string) => HTMLElement} */
 export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));

@@ -1,5 +1,5 @@
-// Keeps the page up to date, and shows the verdict and the events.
-// Each document is complete in itself, so after a sleep or a restart there is nothing to catch up on.
+// Keeps the status page up to date, and shows the health summary and the events. The node always sends whole JSON
+// documents, so polls that were missed during a sleep or a restart need not be repeated.
 import { showCharts } from './charts.js';
 import {byId, clock, dot, dotted, duration, getJson, h, isolated, plural, sleep, update} from './common.js';
 import { showMap } from './map.js';
@@ -95,7 +95,8 @@ async function keepRefreshing() {
       await refresh();
     } catch (error) {
       const { status } = /** @type {{ status?: number }} */ (error);
-      state.lockedOut = status === 401; // asking again would reopen the browser's login prompt
+      // Stop polling after a 401, because each further request would reopen the browser's login prompt.
+      state.lockedOut = status === 401;
       console.warn(error);
     }
     await sleep(POLL_MS);

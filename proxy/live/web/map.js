@@ -1,4 +1,5 @@
-// The picture: regions, zones (or a Redis Cluster's shards) as areas, a card for each node, and the streams between them.
+// Draws the map of the cluster. Each node is a box (a "card"), grouped by region and zone, or by shard for a Redis
+// Cluster. A "stream" is an arrow that shows replication between two cards.
 import {byId, bytes, count, dot, dotted, duration, h, isolated, plural, READ_PLACES, sum, update} from './common.js';
 
 // These distances are in pixels, and must fit the gaps in style.css.

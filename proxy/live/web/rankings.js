@@ -1,4 +1,4 @@
-// Who causes the load: a table for each ranking.
+// Shows the tables of the clients, keys and commands that cause the most load.
 import {byId, bytes, count, h, isolated, update} from './common.js';
 
 const ROWS = 5;

@@ -37,7 +37,7 @@ async function switchOver(to) {
   throw new Error('It has not finished yet. The events show how it goes on.');
 }
 
-// The choices stay as they are while the dialog is open, so that none changes under the pointer.
+// Fill the list of candidates only when the dialog opens, so that no entry changes while the user is choosing.
 byId('switch').addEventListener('click', () => {
   successor.replaceChildren(
     h('option', { value: '' }, 'The most up-to-date replica'),
