@@ -100,7 +100,7 @@ Change change_of_settings(std::span<const std::string_view> args) {
 }
 
 // Returns `words` without key patterns, channel patterns and selectors. A selector only adds
-// rights, so it cannot lock anybody out. It may span several arguments.
+// rights, so it cannot lock anybody out. One selector may span several arguments.
 std::vector<std::string> rules_that_matter(std::span<const std::string_view> words) {
   std::vector<std::string> rules;
   bool in_selector = false;

@@ -1,4 +1,5 @@
-// What a client's command changes for the whole cluster, and which commands are refused. Pure.
+// Determines which users and settings a client's command changes for the whole cluster, and which
+// commands azimuth refuses. Pure.
 // Sources: acl.c and config.c of Redis 6.0 to 8 and Valkey 9.
 #pragma once
 
@@ -14,7 +15,8 @@
 
 namespace azimuth::config {
 
-// The names of the record's items of Kind::kCommand.
+// The commands that every member must run once. The cluster's record (record.h) stores them under
+// these names, as items of Kind::kCommand.
 inline constexpr std::string_view kAclSave = "ACL SAVE";
 inline constexpr std::string_view kConfigRewrite = "CONFIG REWRITE";
 inline constexpr std::string_view kScriptFlush = "SCRIPT FLUSH";
@@ -39,7 +41,7 @@ struct Change {
 };
 
 // Returns what a command changes, or nothing if it affects only the primary's Redis. `command` is
-// its real name in lower case, such as "acl|setuser", and `args` is the whole command.
+// the command's real name in lower case, such as "acl|setuser", and `args` is the whole command.
 std::optional<Change> change_of(std::string_view command, std::span<const std::string_view> args);
 // Returns why a cluster refuses the CONFIG SET command `args`, or "" if the command is allowed.
 // Clients may not change the settings that azimuth itself controls.
@@ -52,9 +54,9 @@ struct Protection {
 
   bool open() const { return on && nopass; }
 };
-// Whether the command would let anybody connect without a password despite `protected-mode yes`. A
-// server that is already open (see `now`) may stay so, unless the command itself turns that mode
-// on. `command` and `args` are as for change_of().
+// Whether the command would let anybody connect without a password despite `protected-mode yes`. If
+// the server already needs no password (see `now`), the result is true only for a command that
+// itself turns protected mode on. `command` and `args` are as for change_of().
 bool defeats_protection(std::string_view command, std::span<const std::string_view> args,
                         Protection now);
 // Whether this CONFIG GET pattern may match a replication credential, such as `masterauth`.
@@ -69,7 +71,8 @@ void fields(auto& codec, MaybeConst<Change> auto& m) {
   codec.text(m.script, kChangeBytesMax), codec(m.requirepass, m.all_users, m.align);
 }
 
-// Whether a setting describes one machine, such as a path or an address. `word` is in any case.
+// Whether a setting describes one machine, such as a path or an address. `word` is the setting's
+// name, in upper or lower case.
 bool is_machine_setting(std::string_view word);
 // Whether a setting should be the same on all members. `name` is in lower case.
 bool is_shared_setting(std::string_view name);
@@ -80,9 +83,9 @@ bool is_compared_setting(std::string_view name);
 // omitted, returns whether `name` is a persistence setting at all.
 bool may_weaken_persistence(const Name& name, const Value& value = {});
 
-// --- azimuth's own user. `user` is a value of Kind::kUser.
+// --- the Redis user that azimuth logs in as. Below, `user` holds its ACL rules, one per line.
 
-// SHA-256 in lower-case hexadecimal, as Redis keeps passwords.
+// A callback that hashes a password as Redis does: SHA-256, in lower-case hexadecimal.
 using PasswordHash = std::function<std::string(std::string_view password)>;
 
 // Returns the plain-text passwords (`>password`) in the ACL `rules`, in reverse order.

@@ -92,7 +92,7 @@ void ClusterConfig::on_group(Instant now, Sight sight) {
   const Sight::Peer* const leader = find_peer(view.leader);
   if (leader != nullptr && !leader->shares) rightly_empty_ = true;
   if (same) return;
-  // The leader or epoch has changed, so drop all open questions.
+  // The leader or epoch has changed, so drop all unanswered requests to other nodes.
   asked_.clear();
   for (auto& each : pending_) each.second.question = 0;
   fetching_ = gathered_ = ever_applied_ = false;
@@ -116,8 +116,8 @@ Outbox ClusterConfig::turn(Instant now, const Disk& disk) {
   }
   follow_files(now);
   renew_login();
-  // Send Redis nothing during a save. If Redis got a new password before it is on disk, this node
-  // could not log in after a crash.
+  // Send Redis nothing while the record is being saved. If Redis got a new password that is not on
+  // this node's disk yet, the node could not log in after a crash.
   const auto may_command = [this] { return settings_.has_redis && !store_.saving(); };
   if (may_command()) out_.commands = local_.take_commands(now);
   save(now, disk);
@@ -262,8 +262,8 @@ std::string ClusterConfig::answer(Instant now, std::string_view bytes) {
   if (question->kind == Question::Kind::kSurvey) {
     return local_.digest() == 0 ? std::string() : encode(survey());
   }
-  // A leader hands out only a saved record. Otherwise, after a restart, it could reuse a version
-  // that other nodes have already seen for a different change.
+  // A leader hands out the record only after saving it. Otherwise the leader could restart, forget
+  // a version that other nodes have seen, and reuse that version for a different change.
   if (!follows() && (!gathered_ || store_.saved() != record().version())) return {};
   const bool whole = question->kind == Question::Kind::kWhole;
   return encode(whole ? record().whole() : record().since(question->since));
@@ -293,7 +293,8 @@ void ClusterConfig::on_answer(Instant now, std::uint64_t number, std::string_vie
   const std::optional<Delta> delta = decode_delta(bytes);
   if (!delta) fetch_at_ = now + kRetryAfter;
   if (leads()) {
-    // The node may have died, so fetch from it again only after its next report.
+    // If the fetch failed, the other node may have died. Do not retry until that node sends a new
+    // Report.
     if (!delta) follower(asked.node).report.reset();
     if (gathered_ || !delta || delta->version <= record().version()) return;
   }
@@ -324,8 +325,8 @@ void ClusterConfig::take_delta(const Delta& delta) {
   if (!settings_.has_redis) return;
   for (const Name& name : names) local_.on_item(name);
   // `revised` holds the items that an operator changed directly at the primary's Redis. Members
-  // normally do not apply such changes. But if the local Redis has restarted or was away, azimuth
-  // may have given it the outdated value, so it needs the new one.
+  // normally do not apply such changes. The exception is a local Redis that has restarted or was
+  // unreachable, because azimuth may have just given it the outdated value.
   const bool was_away = caught_up_run_id_ != sight_.run_id || sight_.run_id.empty();
   for (const Name& name : revised) {
     if (was_away || local_.restored(name)) local_.on_missed_revision(name);
@@ -351,8 +352,8 @@ void ClusterConfig::renew_login() {
   if (item != nullptr && item->value && (learned.empty() || learned.front() != item->value)) {
     std::erase(learned, *item->value);
     learned.insert(learned.begin(), *item->value);
-    // Also remember the configured password. Redis's file may keep it even after azimuth's settings
-    // change.
+    // Also remember the password from azimuth's settings. Redis's configuration file may still
+    // require that password after the settings have changed.
     if (!is_in(*configured_, learned)) learned.insert(learned.begin() + 1, *configured_);
     while (learned.size() > kPasswordsMax) learned.erase(learned.end() - 2);
     configured_is_newer_ = false;
@@ -437,9 +438,9 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
   return notes;
 }
 
-// Describes the result of an align request, which gives all members the primary's users and
-// settings, for the operator. `values` are the primary's. A value is shown only if
-// is_compared_setting() is true, since others may be secrets.
+// Returns the operator's report on an align request. Such a request gives all members the primary's
+// users and settings, which are in `values`. A value is shown only if is_compared_setting() is
+// true, since other values may be secrets.
 std::string ClusterConfig::describe_align(const LocalConfig::Values& values) const {
   std::string text, last(kAligned);
   if (!local_.refused().empty() && local_.refused().begin()->first.kind == Kind::kUser)

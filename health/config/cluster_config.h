@@ -1,6 +1,9 @@
 // A node's part in keeping users and settings alike on all members (I12). The record (record.h)
 // holds everything that was set through azimuth. This class replicates the record, applies it to
-// the local Redis, and forwards clients' changes to the leader.
+// the local Redis, and forwards clients' changes to the leader (the primary's node). A question is
+// a request to another node over TCP (messages.h). A witness is a voter without a Redis, and a
+// sidecar is a node that only proxies. The owner is the code that drives this class and does its
+// I/O.
 // Invariants: a change is answered only when a majority of the voters has it on disk, and every
 // member has either applied it or lost its permission to serve reads. A new leader first fetches
 // the newest record of a majority. Until then it changes nothing, and its Redis is not promoted.
@@ -41,7 +44,7 @@ struct Sight {
     bool member = true;  // false for a witness
     bool alive = true;
     bool shares = true;  // the peer's release supports this protocol
-    bool far = false;    // in another region
+    bool far = false;    // the peer is in another region
   };
   GroupView view;
   std::vector<Peer> peers;         // the other members and witnesses
@@ -59,7 +62,7 @@ struct Outbox {
     std::string to, bytes;
     std::uint64_t number = 0;  // identifies a question in the call of on_answer()
   };
-  std::vector<Command> commands;  // for the local Redis
+  std::vector<Command> commands;  // the commands to send to the local Redis
   // True if the local Redis has applied a change. The owner must then discard its cached answers
   // about logins before it sends `datagrams`, which report the change as applied.
   bool applied = false;
@@ -79,23 +82,23 @@ class ClusterConfig {
   void on_datagram(Instant now, const std::string& from, std::string_view bytes);
   // Answers another node's question at once. An empty answer is a refusal.
   std::string answer(Instant now, std::string_view question);
-  // Call once for each question of the outbox; `bytes` is empty if it has failed.
+  // Call once for each question of the outbox; `bytes` is empty if no answer came.
   void on_answer(Instant now, std::uint64_t number, std::string_view bytes);
   // The owner passes the Redis connection's events and replies to this object.
   LocalConfig& redis() { return local_; }
   // Sets the Redis login from azimuth's settings. A password that was set through the cluster is
   // tried first, unless `password` has changed more recently.
   void set_login(const std::string& user, const std::string& password);
-  // Call with the content of cluster.users_dir each time it is read. Only for a member.
+  // Call with the content of cluster.users_dir each time it is read. Only a member may call this.
   void set_user_files(const Folder& folder);
-  // Sets the users that are still to be copied to the local Redis from a server that the cluster is
-  // taking over. That copy would overwrite a client's change of such a user. So the client's change
-  // waits until the record has the user.
+  // Sets the users that azimuth has yet to copy from an external server, which the cluster is
+  // taking over. Copying a user would overwrite a client's change of that user. So such a change
+  // waits until the user is in the record.
   void set_owed_users(std::vector<Name> users) { owed_users_ = std::move(users); }
   // Call with the local Redis's startup configuration each time it is read.
   void set_startup(Startup startup);
   const Startup& startup() const { return startup_; }
-  // Call with the result when a save that `Disk` continued in the background has ended.
+  // Call with the result when a background save ends (see `Disk` in store.h).
   void on_saved(Instant now, const Outcome& saved);
   // Call when the cipher's key has changed, so that the saved passwords are encrypted again.
   void reseal() { store_.rewrite(); }
@@ -113,8 +116,8 @@ class ClusterConfig {
   // Whether the local Redis may be promoted in the present epoch.
   bool may_lead() const;
   // Whether every user of this node's record is applied to the local Redis, or disabled there. The
-  // record may lack the cluster's latest changes. An operator's edit of Redis's files is accepted
-  // in place of the recorded user.
+  // record may lack the cluster's latest changes. A user that an operator has edited in Redis's
+  // files counts as applied.
   bool has_recorded_users() const {
     return !sight_.run_id.empty() && local_.has_users(sight_.run_id);
   }
@@ -163,8 +166,8 @@ class ClusterConfig {
     std::set<Name> differences;
     // Describes how the member's startup settings differ from the primary's; empty if they match.
     std::string unlike;
-    // The deleted users that are gone from both the follower's Redis and its files, according to
-    // its last Survey.
+    // The deleted users that the follower has neither in its Redis nor in that Redis's files,
+    // according to the follower's last Survey.
     std::optional<std::set<Name>> rid_of;
   };
   // A request that this node works on as the leader.
@@ -179,7 +182,8 @@ class ClusterConfig {
         {};                   // the record's version with this change; zero until it is recorded
     Instant captured = {};    // when the change was recorded
     Instant not_before = {};  // the request must not be answered before this time
-    // The request changes the user `default`. Sidecars cache whether that user needs a password.
+    // True if the request changes the user `default`. The answer must then wait, because sidecars
+    // cache whether that user needs a password.
     bool opens_or_shuts = false;
   };
   // A request of this node's clients.
@@ -187,14 +191,14 @@ class ClusterConfig {
     Request request;
     Instant began, deadline, ask_at;
     std::uint64_t question = 0;  // the number of the unanswered question to the leader, or 0
-    std::string why = {};        // the leader's last reason to wait
+    std::string why = {};        // the reason that the leader last gave for making the request wait
   };
   // Tracks a user or setting that clients may be changing right now.
   struct Flux {
     Instant until;
     std::size_t changes = 0;  // how many changes are prepared but not yet committed
   };
-  // This member's request for a user whose files have changed.
+  // This member's request to the leader to update a user whose files in users_dir have changed.
   struct Sending {
     std::string user;
     Request request;  // the kCommit request, to be sent once kPrepare has succeeded
@@ -207,7 +211,7 @@ class ClusterConfig {
     std::uint64_t id = 0;
   };
 
-  // cluster_config.cpp: every node
+  // These functions run on every node, and are defined in cluster_config.cpp.
   bool shared() const;
   bool leads() const { return shared() && sight_.view.leader == settings_.node; }
   bool follows() const;
@@ -227,7 +231,7 @@ class ClusterConfig {
   std::string describe_align(const LocalConfig::Values& values) const;
   Duration read_lease() const { return settings_.lease + settings_.lease; }
 
-  // cluster_config_leader.cpp
+  // These functions are defined in cluster_config_leader.cpp.
   Follower& follower(const std::string& id);
   void on_report(Instant now, const std::string& from, Report report);
   void send_notice(Instant now, const std::string& to, std::uint64_t asked_ms, bool may_read);
@@ -243,7 +247,7 @@ class ClusterConfig {
   void ask_to_forget(Instant now);
   void forget(Instant now);
 
-  // cluster_config_requests.cpp
+  // These functions are defined in cluster_config_requests.cpp.
   void advance_requests(Instant now);
   std::optional<Verdict> verdict_here(const Request& request) const;
   void on_verdict(Instant now, std::uint64_t id, const std::optional<Verdict>& verdict);
@@ -259,7 +263,7 @@ class ClusterConfig {
   void order(const Name& name, Value value, bool in_redis);
   std::vector<std::string> known_passwords(const Change& change) const;
 
-  // cluster_config_files.cpp
+  // These functions are defined in cluster_config_files.cpp.
   void refuse_files(const std::string& user, const std::string& fault);
   void follow_files(Instant now);
   void send_files(Instant now, const std::string& user, FilesChange change);
@@ -282,7 +286,7 @@ class ClusterConfig {
   Instant save_at_{};
   RecordVersion applied_;         // the last version of the record that was fully applied to Redis
   std::string applied_run_id_;    // the Redis process to which `applied_` refers
-  std::string caught_up_run_id_;  // the last process that has had a leader's whole record
+  std::string caught_up_run_id_;  // the last Redis process that was given a leader's whole record
   // True once this node, as the leader of this epoch, has fetched the voters' newest record and
   // applied all of it.
   bool ever_applied_ = false;
@@ -290,7 +294,7 @@ class ClusterConfig {
   // correct, and not the result of a lost disk.
   bool rightly_empty_ = false;
 
-  // When each script was last used, as far as this node has heard while it led.
+  // When each script was last used. This node learns of uses only while it is the leader.
   std::map<Name, Instant> script_used_;
 
   std::string user_, password_;
@@ -305,7 +309,7 @@ class ClusterConfig {
   bool fetching_ = false, fetch_whole_ = false;
   Instant fetch_at_{};
 
-  // As a follower.
+  // The state that this node keeps as a follower.
   std::optional<Notice> notice_;  // the leader's latest Notice in this epoch
   Instant reads_until_{};
   Instant report_at_{};
@@ -313,7 +317,7 @@ class ClusterConfig {
   Instant restarted_{};        // when applied_run_id_ last changed
   Report reported_;
 
-  // As the leader.
+  // The state that this node keeps as the leader.
   Instant leading_since_{};
   bool gathered_ = false;
   Instant forget_at_{};  // when to try again to drop deleted users from the record
@@ -324,8 +328,8 @@ class ClusterConfig {
   RecordVersion needed_;
   // The previous ACL rules of azimuth's own Redis user, to put back if ACL LOAD locks azimuth out.
   Value own_user_;
-  // The user `default` before the last ACL LOAD. Set only under protected mode, to put that user
-  // back if the file removes its password.
+  // The rules of the user `default` before the last ACL LOAD. They are put back if the ACL file
+  // leaves that user without a password. Set only under protected mode.
   Value protected_user_;
   std::map<std::string, Follower> followers_;
   std::map<std::uint64_t, Job> jobs_;

@@ -1,6 +1,7 @@
-// Users that are defined by files in cluster.users_dir. A member sends each change of its files to
-// the leader, in the same two steps as a client's change (prepare and commit). The rules are in
-// user_files.md.
+// The part of ClusterConfig that handles ACL users defined by files in cluster.users_dir. A member
+// sends each change of its files to the leader, in the same two steps as a client's change (prepare
+// and commit). The record is the cluster's replicated list of users and settings (record.h). The
+// details are in user_files.md.
 #include <utility>
 
 #include "conf/quoted.h"
@@ -64,7 +65,7 @@ void ClusterConfig::set_user_files(const Folder& folder) {
   for (const auto& [name, entry] : store_.memory.entries()) {
     if (name.kind == Kind::kUserFiles && entry.filed != 0) files_->try_emplace(name.text);
   }
-  // An empty folder may mean a lost volume, so it deletes no users.
+  // An empty folder may mean that a volume was lost, so do not delete any users in that case.
   if (folder.empty() && !files_->empty()) {
     out_.events.push_back({"user_files_refused", kFolderIsEmpty, LogLevel::kWarn});
     files_->clear();
@@ -102,8 +103,9 @@ void ClusterConfig::follow_files(Instant now) {
     if (sending_ && sending_->request.files->to != change.to) return;
     const Item* const history = record().find(files_of(user));
     const bool applied = is_current(history, change.to);
-    // Send files that were already applied again if they give a password, but the recorded user has
-    // none. That happens after a rollback to a deployment without these files.
+    // The files may define a password while the recorded user has none. That happens after a
+    // rollback to a deployment without these files. In that case send the files, even though the
+    // cluster has applied them before.
     const Item* const recorded = record().find({Kind::kUser, user});
     const bool reopened =
         applied && !files.passwords.empty() && recorded != nullptr && is_nopass(recorded->value);
@@ -182,9 +184,9 @@ void ClusterConfig::on_files_verdict(Instant now, Verdict verdict) {
   follow_files(now);
 }
 
-// Extends `known` with the passwords from users_dir. Redis starts with the password that the
-// Kubernetes Secret has at that moment, which may be older or newer than the files or the record.
-// So all known passwords are tried, each also with a trailing newline as `echo` leaves it.
+// Extends `known` with the passwords from users_dir. On Kubernetes, Redis reads its password from a
+// Secret when it starts. That password may be older or newer than the files or the record. So all
+// known passwords are tried, each also with a trailing newline as `echo` leaves it.
 std::vector<std::string> ClusterConfig::with_filed_passwords(std::vector<std::string> known) const {
   if (!files_) return known;
   if (const FiledUser* const own = find_in(*files_, local_.own_user().text)) {

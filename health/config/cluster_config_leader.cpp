@@ -72,8 +72,9 @@ void ClusterConfig::gather(Instant now) {
   if (!defective(Defect::kConfigNotGathered)) {
     const std::size_t majority = electorate.majority();
     if (electorate.voters.size() - silent < majority) return;
-    // A voter's empty record proves nothing, since the voter may have lost its disk. So first give
-    // the silent voters one lease to report, counted from the election or the last failed fetch.
+    // A voter's empty record proves nothing, since the voter may have lost its disk. If too few
+    // other voters have reported, wait one lease period for the silent ones. The period counts from
+    // the election or the last failed fetch.
     const Instant all_heard = fetch_at_ + std::max(longest_lease(), kGatherMin);
     if (heard.size() < majority && silent != 0 && now < all_heard) return;
     // Any majority holds every acknowledged change, so pick the majority with the oldest records
@@ -115,8 +116,8 @@ void ClusterConfig::follow_drift() {
   });
 }
 
-// Returns the deleted users that cannot reappear at the surveyed member. Users from users_dir are
-// excluded, since an outdated copy of the files could bring them back.
+// Returns the deleted users that cannot reappear at the member that sent `survey`. Users from
+// users_dir are excluded, since an outdated copy of their files could bring them back.
 std::set<Name> ClusterConfig::gone_in(const Survey& survey) const {
   std::set<Name> names;
   if (!survey.has_users || !survey.filed) return names;
@@ -131,7 +132,7 @@ std::set<Name> ClusterConfig::gone_in(const Survey& survey) const {
 }
 
 // Asks the members which deleted users can be dropped from the record. Dropping makes every member
-// fetch the whole record, so this waits until many have accumulated.
+// fetch the whole record, so this function waits until many deleted users have accumulated.
 void ClusterConfig::ask_to_forget(Instant now) {
   const std::size_t bytes = record().bytes();
   const std::size_t least = bytes > kRecordBytesMax ? 1 : std::max(kForgetBytesMin, bytes / 8);
@@ -216,9 +217,10 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
     const Sight::Peer* const peer = find_peer(id);
     if (peer != nullptr && !peer->member) return false;
     const RecordVersion applied = each.report ? each.report->applied : RecordVersion{};
-    // A member that lacks a change of users or settings (`needed_`) is always waited for. But a
-    // member may serve reads without a script or a command such as ACL SAVE. For those changes the
-    // leader waits only a limited time, and not at all for a member in another region.
+    // The leader always waits for a member that lacks a change of users or settings (`needed_`).
+    // But a member may serve reads while it lacks a script, or has yet to run a command such as ACL
+    // SAVE. For those changes the leader waits only a limited time, and not at all for a member in
+    // another region.
     const bool near = peer == nullptr || !peer->far;
     const bool awaited = applied < needed_ || (near && now < job.captured + read_lease());
     return may_still_read(now, each) && applied < record_version && awaited;

@@ -1,5 +1,7 @@
 // Handles a client's change of users or settings. The client's node polls the leader until it gets
-// a verdict, while the leader works on the change as a Job.
+// a verdict, while the leader works on the change as a Job. A change has two steps: kPrepare before
+// the client's command runs at the primary's Redis, and kCommit afterwards. The commit puts the
+// result into the record, the cluster's replicated list of users, settings and scripts.
 #include <utility>
 
 #include "conf/letters.h"
@@ -22,9 +24,9 @@ constexpr std::size_t kOfferedMax = 4;
 // After this time, every such cached answer has expired.
 constexpr Duration kLoginRuleExpires = milliseconds(1100);
 
-// Returns an error if `change` modifies a user whose recorded rules the primary's Redis has
-// refused; otherwise "". That Redis holds only a disabled placeholder, which must not be
-// replicated.
+// Returns an error if `change` modifies a user that the primary's Redis has refused to take from
+// the record; otherwise "". That Redis holds only a disabled placeholder for the user, and the
+// placeholder must not be replicated.
 std::string why_closed(const LocalConfig& local, const Change& change, const Name& name) {
   const auto refusal = local.refused().find(name);
   if (!is_user(name) || refusal == local.refused().end() || change.all_users) return {};
@@ -86,7 +88,8 @@ void ClusterConfig::advance_requests(Instant now) {
 
 // Handles the leader's verdict on request `id`; `verdict` is unset if no answer came. While the
 // leader is still working, it answers kWait at once, because a delayed answer would block other
-// questions. This node then repeats the request at growing intervals, until the deadline.
+// requests between the nodes. This node then repeats the request at growing intervals, until the
+// deadline.
 void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
                                const std::optional<Verdict>& verdict) {
   const auto found = pending_.find(id);
@@ -140,8 +143,9 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   // leader needs these names to find out which users ACL LOAD has deleted, even after a crash.
   if (request.step == Step::kPrepare && request.change.all_users && store_.saving())
     return {Verdict::Kind::kWait, "the disk of " + settings_.node + " is slow"};
-  // A sidecar may have cached a replica's old answer to whether AUTH is needed. So wait for that
-  // cache to expire, starting when all replicas have the change.
+  // A sidecar (a node without a Redis) caches whether clients need AUTH, and may have asked a
+  // replica that lacked this change. So once all replicas have the change, wait until that cache
+  // has expired.
   if (job.opens_or_shuts && has_spread(now, job)) {
     job.opens_or_shuts = false;
     job.not_before = now + kLoginRuleExpires;
@@ -201,8 +205,9 @@ Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& va
     const std::string why = why_closed(local_, change, each.first);
     if (!why.empty() && local_.why_no_users().empty()) return {Verdict::Kind::kRefused, why};
   }
-  // A full record refuses only new users. Up to 1.5 times the limit, it still accepts the deletion
-  // of an unknown user, since another member may have that user.
+  // If the record is full, refuse only changes that would add a user to it. Deleting an unknown
+  // user also adds an item, but is useful because another member may have that user. So such
+  // deletions are accepted up to 1.5 times the size limit.
   const bool adds = !values.empty() && std::ranges::all_of(values, [&](const auto& each) {
     return is_user(each.first) && !each.second && !record().find(each.first);
   });
@@ -291,8 +296,8 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
 
 void ClusterConfig::capture_script(const Name& name, const std::string& text) {
   if (name.kind == Kind::kScript && !record().find(name)) {
-    // Dropping a script makes every member fetch the whole record, so free a quarter of the space
-    // at once.
+    // Dropping a script makes every member fetch the whole record. To keep that rare, free a
+    // quarter of the space at once.
     if (record().script_bytes() + text.size() > kScriptsBytesMax) {
       drop_scripts(kScriptsBytesMax / 4 * 3);
       out_.events.push_back({"scripts_dropped",
@@ -345,8 +350,8 @@ void ClusterConfig::capture_own_user(Job& job, const Value& value) {
   }
   order(name, value, true);
   const auto password = password_for(value.value_or(""), known_passwords(change), settings_.hash);
-  // Never record an empty password for a named user. AUTH needs some password, and a `nopass` user
-  // accepts any.
+  // Never record an empty password if azimuth logs in with a user name. AUTH then needs some
+  // password, and the previous one still works, since a `nopass` user accepts any.
   if (!password || (password->empty() && !user_.empty())) return;
   const Item* const recorded = record().find({Kind::kPassword, {}});
   if (recorded != nullptr ? recorded->value != password

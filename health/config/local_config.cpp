@@ -21,7 +21,8 @@ constexpr std::int64_t kSurveyPauseFactor = 9;
 // The most items in one batch. Batches are small so that they do not stall clients: Redis 7.0 takes
 // up to a millisecond for each ACL GETUSER.
 constexpr std::size_t kApplyBatchMax = 20;
-// A batch holds this many times more users if they need not be read back.
+// The factor by which a batch may exceed kApplyBatchMax if its users need no ACL GETUSER after they
+// are applied.
 constexpr std::size_t kUndescribedFactor = 10;
 constexpr std::size_t kErrorBytesMax = 160;
 
@@ -65,9 +66,9 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
   return {};
 }
 
-// Keeps an entry for each of `users` in `memory`, so that the users that an ACL LOAD deletes can be
-// found afterwards. A background survey may run in between and reset a deleted user's `filed`.
-// Memory drops an entry whose fields are all zero, so `seen` is set to keep the entry alive.
+// Keeps an entry in `memory` for each of `users`, so that azimuth can tell afterwards which users
+// an ACL LOAD has deleted. Memory drops an entry whose fields are all zero, and a background survey
+// may zero the field `filed` of a deleted user. Setting `seen` keeps the entry alive.
 void remember(const std::set<Name>& users, Memory& memory) {
   for (const Name& name : users) {
     if (memory.get(name).applied != RecordVersion{}) continue;
@@ -133,8 +134,8 @@ Instant LocalConfig::next_wakeup() const {
   return busy_ ? retry_at_ : survey_at_;
 }
 
-// Sends the next batch, if there is work. check_files() runs before each batch, so that a save is
-// noticed while Redis still has the saved values.
+// Sends Redis the next batch of commands, if there is work. check_files() runs before each batch,
+// so that an ACL SAVE or CONFIG REWRITE is noticed while Redis still has the values that it saved.
 void LocalConfig::advance(Instant now) {
   if (surveying_ && unread_users_.empty()) finish_survey(now);
   if (std::exchange(login_due_, false)) log_in(0);
@@ -171,8 +172,8 @@ void LocalConfig::identify() {
     version_ =
         valkey.empty() ? std::string(info_value(reply.text, "redis_version")) : "Valkey " + valkey;
     version_ = version_.substr(0, version_.rfind('.'));
-    // If Redis refuses INFO, go on with a placeholder. RedisPilot reports that error to the
-    // operator.
+    // If Redis refuses INFO, go on with a placeholder run id. RedisPilot, which controls Redis's
+    // role, reports that error to the operator.
     if (run_id_.empty()) run_id_ = "unknown";
   });
 }
@@ -209,7 +210,7 @@ std::optional<std::string> LocalConfig::password() const {
   const Item* const own = record_.find(own_user());
   // Withhold the password while a change of azimuth's own user is pending, but only if that change
   // may be applied now. Otherwise there would be a deadlock: no user is applied before the group
-  // has adopted this Redis, and the adoption needs this password.
+  // has accepted this Redis as a member, and accepting it needs this password.
   const bool due =
       own != nullptr && may_apply(own_user()) && due_.contains({own->ordered, own_user()});
   return surveyed_ && !due && !login_due_ ? password_ : std::nullopt;
@@ -308,7 +309,7 @@ void LocalConfig::apply_again(const Name& name) {
 }
 
 // Applies a batch of pending items in version order. An item of Kind::kCommand is sent alone, since
-// it may write a file.
+// such a command (ACL SAVE, for example) may write a file.
 void LocalConfig::apply_some() {
   constexpr std::size_t kCostMax = kApplyBatchMax * kUndescribedFactor;
   std::size_t cost = 0;
@@ -393,9 +394,9 @@ Reply LocalConfig::check_applied(const std::string& rules, const Value& descript
 void LocalConfig::on_applied(const Name& name, RecordVersion ordered, const Reply& reply) {
   if (reply.error && name.kind != Kind::kCommand) {  // a kCommand's error is handled further down
     refuse(name, reply);
-    // Disable a refused user, so that its old rights cannot be used. The item stays in `due_` until
-    // Redis has answered that command. Other items have nothing to disable, so a PING takes its
-    // place.
+    // If Redis refused a user's new rules, disable the user, so that its old rights cannot be used.
+    // The item stays in `due_` until Redis has answered the ACL SETUSER. For any other item, send a
+    // PING instead, which leads to the same callback.
     const bool shut = name.kind == Kind::kUser && name != own_user();
     return send(shut ? Command{"ACL", "SETUSER", name.text, "reset"} : Command{"PING"},
                 [this, name, ordered, shut](const Reply& closed) {
@@ -416,8 +417,8 @@ void LocalConfig::on_applied(const Name& name, RecordVersion ordered, const Repl
   surveying_ = surveying_ && to_refile_.empty();
 }
 
-// Records that Redis has refused an item. The error is cut at `#`, since it may quote a password's
-// hash.
+// Records that Redis has refused an item. The error is cut at `#`, since a password's hash may
+// follow.
 void LocalConfig::refuse(const Name& name, const Reply& reply) {
   std::string error = reply.text.substr(0, std::min(reply.text.find('#'), kErrorBytesMax));
   error = error.substr(0, error.find(", with args"));
@@ -435,8 +436,9 @@ void LocalConfig::read(const Change& change, bool has_run,
   if (has_run && names.size() == 1 && names[0].kind <= Kind::kSetting) ++known_changes_;
   if (change.all_users) names.push_back(own_user());
   const bool all_users = change.all_users && has_run;
-  // Set the password by ACL SETUSER too. Redis skips a CONFIG SET that repeats the present value,
-  // and `requirepass` is stale if ACL SETUSER has changed the password since.
+  // After CONFIG SET requirepass, also set the password by ACL SETUSER. Redis skips a CONFIG SET
+  // that repeats the setting's present value, even if ACL SETUSER has changed the real password in
+  // the meantime.
   Command first;
   if (change.requirepass && has_run) {
     first = change.rules;
@@ -450,7 +452,8 @@ void LocalConfig::read(const Change& change, bool has_run,
     surveying_ = false;
   }
   if (!why_no_users_.empty() && std::ranges::count(names, Kind::kUser, &Name::kind) != 0) {
-    // Survey again, since azimuth may have been granted the right to read users by now.
+    // An earlier attempt to read the users was refused. Start a new survey, since azimuth may have
+    // been granted that right by now.
     surveyed_ = surveying_ = false;
   }
   const bool before_load = change.all_users && !has_run;

@@ -1,6 +1,7 @@
 // Applies the cluster's record of users and settings (record.h) to a member's Redis. It notices an
-// operator's direct changes by a survey, which reads all users and settings. The owner sends the
-// result of take_commands() over one connection, and passes each reply back.
+// operator's direct changes by a survey, which reads all users and settings. A direct change is one
+// that is made at Redis itself, bypassing azimuth. The owner of this object sends the result of
+// take_commands() over one connection, and passes each reply back.
 // Invariants: each version of an item (`Item::ordered`) is applied to a Redis process only once, so
 // a direct change is never undone. After a restart, an item is applied again only if Redis came
 // back with the value that its files were known to hold. Pure; the rules are in README.md.
@@ -28,8 +29,8 @@ namespace azimuth::config {
 
 using Command = std::vector<std::string>;
 
-// A temporary ACL user. The leader gives it a list of rules, to check that they produce the same
-// rights as a real user has. It exists only for a moment, and cannot log in.
+// The name of a temporary ACL user. The leader gives this user a list of rules, to check that they
+// produce the same rights as a real user has. The user exists only for a moment, and cannot log in.
 inline constexpr const char* kTrialUser = "azimuth-trial";
 
 class LocalConfig {
@@ -44,7 +45,8 @@ class LocalConfig {
   void on_disconnected();
   void on_reply(Instant now, const Reply& reply);
   // Returns the next commands for Redis. CONFIG REWRITE is always returned alone. The owner must
-  // run it through RedisPilot, so that the rewritten file blocks writes after a restart.
+  // run that command through RedisPilot (the class that controls Redis's role), so that the
+  // rewritten file blocks writes after a restart.
   [[nodiscard]] std::vector<Command> take_commands(Instant now);
   Instant next_wakeup() const;
 
@@ -52,10 +54,12 @@ class LocalConfig {
   // `passwords` are tried in this order, at each connection and whenever the user changes.
   void set_login(std::string user, std::vector<std::string> passwords);
   Name own_user() const { return {Kind::kUser, user_.empty() ? "default" : user_}; }
-  // Returns the password that Redis has accepted, or nothing while it may be about to change.
+  // Returns the password that Redis has accepted. Returns nothing while that password may be about
+  // to change.
   std::optional<std::string> password() const;
-  // While `holds` returns true, azimuth's own user is applied with its present password instead of
-  // the recorded ones. Afterwards the user is applied again in full.
+  // While `holds` returns true, azimuth's own Redis user keeps its present password, and gets only
+  // the other rules from the record. Once `holds` returns false, the recorded passwords are applied
+  // too.
   void hold_passwords_while(std::function<bool()> holds) { holds_passwords_ = std::move(holds); }
 
   // --- the record
@@ -69,9 +73,9 @@ class LocalConfig {
   // Whether the item was applied again after a restart of Redis, and no client has changed it
   // since.
   bool restored(const Name& name) const { return restored_.contains(name); }
-  // Which items may be applied. A Redis that is not part of the group gets nothing. Until there is
-  // a leader, only users are applied, since setting `appendonly` changes what a restarted Redis
-  // reports about its data.
+  // Says which items of the record may be applied to Redis. A Redis that is not part of the group
+  // gets nothing. Until there is a leader, only users are applied, since setting `appendonly`
+  // changes what a restarted Redis reports about its data.
   enum class Allowed : std::uint8_t { kNothing, kUsers, kAll };
   void allow(Allowed allowed) { allowed_ = allowed; }
   // Whether all items of the record have been applied to the Redis process with this run id.
@@ -137,22 +141,23 @@ class LocalConfig {
   struct Reading {
     std::set<Name> names;  // the items that are not read yet
     bool all_users = false;
-    Command first;  // to run before anything is read
+    Command first;  // a command to run before anything is read
     std::function<void(const std::string& error, const Values&)> done;
-    std::map<std::string, Rules> given = {};  // Change::given
+    std::map<std::string, Rules> given = {};  // the client's ACL rules, from Change::given
     Form form = Form::kGiven;
     Values values = {};
     std::string error = {};  // Redis's error for the command `first`, if any
   };
 
-  // ACL SETUSER arguments that did not reproduce the user's state, because a later change had
-  // already run. They are tried again together with the next change.
+  // A client's ACL SETUSER arguments that gave kTrialUser other rights than the real user has. That
+  // happens if a later command has already changed the real user. The arguments are kept, and tried
+  // together with those of the next change.
   struct Unexplained {
     Given before;
     Rules arguments;
   };
 
-  // local_config.cpp
+  // These functions are defined in local_config.cpp.
   void send(Command command, Handler handler);
   void advance(Instant now);
   void log_in(std::size_t index);
@@ -169,7 +174,7 @@ class LocalConfig {
   void read_some();
   void end_reading();
 
-  // local_config_survey.cpp
+  // These functions are defined in local_config_survey.cpp.
   void ask_value(const Name& name, std::function<void(const Value&)> take = {});
   void note(const Name& name, const Value& value);
   void check_files();
@@ -208,7 +213,9 @@ class LocalConfig {
   std::vector<std::string> passwords_;
   std::optional<std::string> password_;
   std::function<bool()> holds_passwords_ = [] { return false; };
-  bool held_ = false;  // Redis has azimuth's own user with other passwords than the record's
+  // True if azimuth's own Redis user has not been given the recorded passwords yet (see
+  // hold_passwords_while()).
+  bool held_ = false;
 
   // State of the Redis process on this connection.
   std::string run_id_, version_;
@@ -237,11 +244,14 @@ class LocalConfig {
   Allowed allowed_ = Allowed::kNothing;
   std::set<Name> missed_;
   std::set<Name> restored_;
-  // The items to apply, by version. Some of these versions may be outdated.
+  // The items that are waiting to be applied, in version order. The record may meanwhile have a
+  // newer version of an item.
   std::set<std::pair<RecordVersion, Name>> due_;
   std::uint64_t applied_count_ = 0;
   std::map<Name, std::string> refused_;
-  std::set<Name> left_open_;  // refused users that Redis may still have in an older form
+  // The users whose new rules Redis has refused, and that could not be disabled. They may still
+  // have their old rights.
+  std::set<Name> left_open_;
   // Caches how Redis describes command rules, keyed by shape_of(). When many similar users are
   // applied, only the first must then be read back.
   std::map<std::string, Given> described_;

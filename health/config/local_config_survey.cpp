@@ -1,5 +1,7 @@
 // The part of LocalConfig that reads from Redis. It runs the survey (a read of all users and
-// settings), handles restarts and saves, and finds the rules to record for a user.
+// settings), handles restarts and saves, and finds the rules to record for a user. Redis's files
+// are its redis.conf and its ACL file, and a save is a CONFIG REWRITE or ACL SAVE. A direct change
+// is one that bypasses azimuth. A user's description is the list of rules that ACL GETUSER reports.
 #include <algorithm>
 #include <utility>
 
@@ -16,8 +18,8 @@ constexpr std::size_t kSurveyBatchMax = 10;
 constexpr Duration kSurveyInterval = seconds(2);
 // A refused ACL USERS is retried rarely, because each refusal adds an entry to Redis's ACL LOG.
 constexpr Duration kRefusedInterval = seconds(15);
-// A user is recorded with the rules that clients gave, unless those are longer than Redis's own
-// description of the user by more than this.
+// The cluster normally records a user with the rules that clients gave. If those rules exceed
+// Redis's description by more than this many bytes, the description is recorded instead.
 constexpr std::size_t kGivenExcessBytesMax = 16 * kKiB;
 constexpr std::size_t kUnexplainedUsersMax = 256, kUnexplainedArgumentsMax = 4096;
 
@@ -96,8 +98,8 @@ void LocalConfig::note(const Name& name, const Value& value) {
   doubted_.erase(name);
 }
 
-// Called when azimuth's own user has changed in Redis. Its password may be new, so log in again. It
-// may also have gained a right, so retry the items that Redis refused with NOPERM.
+// Called when azimuth's own user has changed in Redis. Its password may be new, so log in again.
+// The user may also have gained a right, so retry the items that Redis refused with NOPERM.
 void LocalConfig::on_own_user() {
   login_due_ = login_due_ || passwords_.size() > 1;
   retry_refused("NOPERM");
@@ -115,8 +117,10 @@ void LocalConfig::check_files() {
   send({"INFO", "commandstats"}, [this](const Reply& reply) {
     files_checked_ = true;
     changes_ = changes_of(reply.text);
-    // `known_changes_` is too high if a client's command was counted twice or never ran. The excess
-    // could hide a later direct change. So reset the count, which forces a survey.
+    // `changes_` is Redis's count of ACL and CONFIG changes, and `known_changes_` is how many of
+    // them azimuth can account for. The latter is too high if a client's command was counted twice
+    // or never ran. The excess could hide a later direct change, so reset the count to force a
+    // survey.
     if (known_changes_ > changes_) known_changes_ = 0;
     const Memory::Saves before = memory_.saves(), saves = saves_of(reply.text, has_acl_file_);
     // Only a rising count means a save. CONFIG RESETSTAT makes the counts fall.
@@ -200,9 +204,9 @@ void LocalConfig::begin_process() {
   memory_.set_process(run_id_, version_);
 }
 
-// Whether Redis's running value of `name` may differ from its file right after a start. That is the
-// case for `appendonly` if Redis was started parked (as a replica of a placeholder address, see
-// health/redis/parked.h), because it then always starts with `appendonly no`.
+// Whether the running value of `name` may differ from Redis's file right after a start. This
+// applies only to `appendonly` on a parked Redis, which always starts with `appendonly no`. Parked
+// means started as a replica of a placeholder address (health/redis/parked.h).
 bool LocalConfig::hides_file(const Name& name) const {
   return parked_ && name == Name{Kind::kSetting, "appendonly"};
 }
@@ -224,8 +228,8 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   const std::uint64_t hash = present_hash(name);
   const bool read = name.kind == Kind::kSetting || name.kind == Kind::kUser;
   const bool unknown = name.kind == Kind::kUser && !why_no_users_.empty();
-  // After an upgrade, hashes cannot be compared: another Redis version describes the same file
-  // differently, and has other defaults.
+  // After an upgrade of Redis, the remembered hashes of users and settings cannot be compared with
+  // the present ones. The new version describes the same file differently, and has other defaults.
   const bool upgraded = read && !entry.kept && version_ != memory_.version();
   const bool unsaved = entry.filed != entry.seen || item.revised != item.ordered;
   // A user that is defined in users_dir is always applied again after a restart. Redis's startup
@@ -278,9 +282,10 @@ void LocalConfig::refile(Kind kind, bool restarted) {
   }
 }
 
-// Finds the rules to record for a user. The order of concurrent commands is unknown, and so are
-// direct changes. So candidate rules are accepted only if they give a trial user the same
-// description as the real one.
+// Finds the ACL rules that the cluster should record for a user. The client's arguments alone are
+// not reliable, because concurrent commands or direct changes may also have changed the user. So
+// each candidate list of rules is applied to a temporary user (kTrialUser), and is accepted only if
+// Redis then describes both users alike.
 void LocalConfig::find_rules(const Name& name, const std::string& description, Reading& reading,
                              const std::function<void(const Value&)>& take) {
   const Rules arguments = reading.error.empty() ? reading.given[name.text] : Rules();

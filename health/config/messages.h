@@ -23,7 +23,7 @@ namespace azimuth::config {
 // A warning for operators, which `azimuth status` shows.
 struct Note {
   enum class Kind : std::uint8_t {
-    kUsers,     // members differ in users, and the text names these
+    kUsers,     // members differ in users, and `text` names those users
     kSettings,  // members differ in something else
     kLimit,     // some change cannot be replicated, or a node may have missed one
   };
@@ -33,21 +33,24 @@ struct Note {
   bool is_limit() const { return kind == Kind::kLimit; }
 };
 
-// A member or witness tells the leader which version of the record it has.
+// In a Report, a member or witness (a voter without a Redis) tells the leader which version of the
+// record it has.
 struct Report {
   std::uint64_t epoch = 0;
   // The send time on the sender's clock. The leader echoes it in its Notice.
   std::uint64_t asked_ms = 0;
   RecordVersion version;
   std::uint64_t digest = 0;
-  RecordVersion saved, applied;  // the versions on its disk and in its Redis
-  std::uint64_t present = 0;     // LocalConfig::digest()
+  RecordVersion saved, applied;  // the record's versions on the sender's disk and in its Redis
+  // A hash of the users and settings in the sender's Redis (LocalConfig::digest()).
+  std::uint64_t present = 0;
   std::vector<Note> notes;
-  bool informed = false;       // if false, the sender's record may be empty because of a lost disk
-  std::uint32_t lease_ms = 0;  // the sender's lease; 0 without a Redis, or from an older release
+  bool informed = false;  // if false, the sender's record may be empty because of a lost disk
+  // The sender's lease. It is 0 if the sender has no Redis, or runs an older release.
+  std::uint32_t lease_ms = 0;
 };
 
-// The leader answers a Report, or asks for one.
+// The leader sends a Notice to answer a Report, or to ask for one.
 struct Notice {
   std::uint64_t epoch = 0;
   std::uint64_t asked_ms = 0;  // copied from the Report; 0 asks for a Report
@@ -84,7 +87,7 @@ inline constexpr std::string_view kAligned = "all members have the primary's use
 
 struct Verdict {
   enum class Kind : std::uint8_t {
-    kWait,       // between nodes only: ask again
+    kWait,       // the node must repeat its request; clients never see this verdict
     kDone,       // kPrepare: the command may run. kCommit: the cluster has the change (I12)
     kAlone,      // the change cannot be shared, and affects only the primary
     kRefused,    // kPrepare: the command must not run. kCommit: part of the change was undone
@@ -97,7 +100,9 @@ struct Verdict {
   std::string why = {};
   std::string leader = {};
   std::uint64_t epoch = 0;
-  std::uint64_t generation = 0;  // LocalConfig::generation() at the leader
+  // The leader's LocalConfig::generation(). The commit uses it to detect that the client's change
+  // may have been overwritten.
+  std::uint64_t generation = 0;
   // The name of the Redis user that azimuth logs in as. Pipelined changes of users share one
   // kPrepare step, but a change of this user or of `default` needs its own.
   std::string own_user = {};
@@ -106,10 +111,10 @@ struct Verdict {
 
 struct Question {
   enum class Kind : std::uint8_t {
-    kDelta,    // answered by a Delta since `since`
-    kWhole,    // answered by a whole Delta
-    kSurvey,   // answered by a Survey
-    kRequest,  // answered by a Verdict
+    kDelta,    // asks for a Delta with the changes after the version `since`
+    kWhole,    // asks for a Delta with the whole record
+    kSurvey,   // asks for a Survey
+    kRequest,  // asks for the Verdict on `request`
   };
   Kind kind = Kind::kDelta;
   std::uint64_t epoch = 0;  // must match the receiver's epoch, except for kRequest
@@ -124,9 +129,10 @@ struct Survey {
   bool has_users = false;
   RecordVersion applied;
   std::map<Name, std::uint64_t> present;
-  std::map<std::string, std::string> startup = {};  // Startup::facts; an older release has none
-  // The users that Redis lacks now, but may load from its files at a restart. Unset from an older
-  // release.
+  // The member's Startup::facts, such as its modules. Empty if the sender runs an older release.
+  std::map<std::string, std::string> startup = {};
+  // The users that Redis lacks now, but may load from its files at a restart. Unset if the sender
+  // runs an older release.
   std::optional<std::set<Name>> filed = {};
 };
 

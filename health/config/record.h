@@ -29,9 +29,9 @@ inline constexpr std::size_t kScriptsBytesMax = 4 * kMiB;
 // The kind of an item in the record. Kinds are stored and sent as numbers, so add new ones only at
 // the end.
 enum class Kind : std::uint8_t {
-  kUser,      // value: its ACL rules, one a line (user_rules.h)
-  kSetting,   // value: as CONFIG GET gives it
-  kScript,    // named by its SHA1; value: its text
+  kUser,      // the value is the user's ACL rules, one per line (user_rules.h)
+  kSetting,   // the value is the setting as CONFIG GET returns it
+  kScript,    // the name is the script's SHA1, and the value is its source
   kCommand,   // a command that each member runs once, such as "ACL SAVE"
   kPassword,  // the password of azimuth's own user; the name is empty
   // The name is that of a user in users_dir. The value lists the digests of the latest versions of
@@ -124,7 +124,8 @@ class Record {
 };
 
 // The value of Kind::kForgotten is a list of hashes, oldest first. Each time deleted users are
-// dropped from the record, it gets a hash of each name, and then a hash of the record's version.
+// dropped from the record, the list gets a hash of each name, and then a hash of the record's
+// version.
 inline constexpr std::size_t kForgottenHashBytes = 8, kForgottenBytesMax = 2 * kMiB;
 // Returns `list` extended by `names`, which were dropped at the given version. A full list loses
 // its oldest hashes.

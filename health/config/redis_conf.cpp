@@ -1,3 +1,4 @@
+// Builds the configuration file of a redis-server that azimuth runs as a child process.
 #include "health/config/redis_conf.h"
 
 #include <algorithm>
@@ -29,8 +30,9 @@ constexpr std::string_view kMembersDirectives[] = {
 // The default `maxmemory`, as a share of the memory limit. The remainder is for azimuth, Redis's
 // buffers, and copy-on-write during a save.
 constexpr std::uint64_t kMaxmemoryPercent = 60;
-// The lower share for a Redis with an eviction policy. Such a Redis keeps taking writes when it is
-// full, so copy-on-write during a save can double its memory.
+// The default `maxmemory`, as a share of the memory limit, for a Redis with an eviction policy.
+// Such a Redis keeps taking writes when it is full, so copy-on-write during a save can double its
+// memory.
 constexpr std::uint64_t kEvictingMaxmemoryPercent = 40;
 constexpr int kIncludeDepthMax = 8;
 // The first line of a file that an earlier azimuth release wrote. Those releases wrote `user` lines
@@ -78,8 +80,10 @@ bool is_default_user(const Directive& line) { return subject_of(line) == "user d
 // The configuration of the user `default`, split into its password and its other rules. A `user
 // default` line overrides `requirepass`, so azimuth must put the password into that line too.
 struct DefaultUser {
-  Directive rules;     // the line without `password`; empty if there is no line
-  Directive password;  // the rules that replace all its passwords; empty if `rules` decide
+  Directive rules;  // the `user default` line without `password`; empty if there is no such line
+  // The ACL rules that replace all of the user's passwords. Empty if the passwords are part of
+  // `rules`.
+  Directive password;
 
   static Directive password_rules(const std::string& password) {
     return password.empty() ? Directive{"nopass"} : Directive{"resetpass", ">" + password};
@@ -101,8 +105,8 @@ void set_default_password(RedisConf& conf, const Directive& password) {
   line->insert(line->end(), password.begin(), password.end());
 }
 
-// Whether azimuth gives the password from its setting redis.password to the user `default`. It
-// does, unless azimuth logs in as another user and `default` already has a password.
+// Whether the user `default` gets the password from azimuth's setting redis.password. The only
+// exception is when azimuth logs in as another user and `default` already has a password.
 bool takes_password(const RedisConf& users, const RedisSettings& redis) {
   return !redis.password.empty() &&
          (redis.username.empty() || redis.username == "default" || !has_default_password(users));
@@ -148,9 +152,9 @@ bool names_server(std::string_view word) {
 }
 
 // Whether the option `line` still awaits its value. If so, the next word is that value, even if it
-// begins with `--` (as in Redis 7.0.1 and later).
-// An option that azimuth always drops never awaits a value. Otherwise it could swallow the next
-// option, such as `--requirepass`, and both would be dropped.
+// begins with `--` (as in Redis 7.0.1 and later). The result is always false for an option that
+// azimuth drops, such as `--port`. Otherwise `--port --requirepass` would count as one option, and
+// be dropped as a whole.
 bool awaits_value(const Directive& line) {
   return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" && !is_replicaof(line) &&
          !is_azimuths(line, false);
@@ -183,7 +187,7 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
     offer({"save", "300", "100"});
     offer({"save", "60", "10000"});
     // Announce the port on which azimuth listens for this server. Redis itself runs with `port 0`,
-    // and as a replica it would otherwise announce that to its primary and the Sentinels.
+    // and as a replica it would otherwise announce port 0 to its primary and the Sentinels.
     const std::string port = value_in(users, "port", "6379");
     offer({"replica-announce-port", port == "0" ? value_in(users, "tls-port", "0") : port});
     // Priority 0 stops Sentinels from promoting this server: azimuth would refuse their REPLICAOF.
@@ -216,8 +220,8 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
   bool has_input = false;
   for (; next != words.end(); ++next) {
     const bool in_option = std::ssize(given) > first_option;
-    // A `-` as first or last argument makes Redis read standard input. It is accepted between
-    // options too, since a container's entry point may have appended more.
+    // A `-` as first or last argument makes Redis read standard input. Azimuth also accepts `-`
+    // between options, since a container's entry point may have appended further options.
     if (*next == "-" && (!in_option || given.back().size() > 1 || next + 1 == words.end())) {
       has_input = true;
     } else if (next->starts_with("--") && !(in_option && awaits_value(given.back()))) {
@@ -268,8 +272,8 @@ RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan) {
   } else {
     conf.push_back({"bind", address.host == "localhost" ? "127.0.0.1" : address.host});
   }
-  // CONFIG GET reveals `requirepass`, so do not set it to a password that belongs only to another
-  // user.
+  // CONFIG GET reveals `requirepass`. So leave that directive out if azimuth's password belongs to
+  // a named user, and `default` is disabled or has a password of its own.
   const auto closes = [](const std::string& rule) {
     return rule == "off" || rule.find_first_of(">#") == 0;
   };

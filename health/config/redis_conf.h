@@ -2,11 +2,11 @@
 //
 //   azimuth's defaults  <  the user's redis.conf  <  the user's arguments  <  what azimuth must set
 //
-// Invariants: all of it goes into one flat file, so no password is on a command line and the user's
-// files are never written. What CONFIG REWRITE has put into that file is kept at the next start,
-// except for `replicaof`, for directives that the user has edited since, and for Redis's
-// description of a user that no client has changed. Pure. Source: config.c and acl.c of Redis 6.0
-// to 8.
+// Invariants: later sources in this list override earlier ones. All four go into one flat file, so
+// no password is on a command line and the user's files are never written. The lines that CONFIG
+// REWRITE has put into that file are kept at the next start. The exceptions are `replicaof`,
+// directives that the user has edited since, and the rewritten lines of ACL users that no client
+// has changed. Pure. Source: config.c and acl.c of Redis 6.0 to 8.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@
 
 namespace azimuth {
 
-// A line: its name in lower case, then its values.
+// One line of redis.conf: the directive's name in lower case, followed by its values.
 using Directive = std::vector<std::string>;
 using RedisConf = std::vector<Directive>;
 
@@ -32,7 +32,9 @@ inline constexpr const char *kFenceDirective = "min-replicas-to-write", *kFenceR
 
 struct RedisCommand {
   std::vector<std::string> program;  // the server, after any wrapper such as numactl
-  RedisConf conf;  // the directives of its file (with includes and aclfile), then its arguments
+  // The directives from the server's file (with its includes and aclfile), followed by those from
+  // the command line.
+  RedisConf conf;
 };
 // Returns the text of a file, or of all files that match a pattern. A `-` is read as /dev/stdin.
 using ReadFiles = std::function<Result<std::string>(const std::string& pattern)>;
@@ -43,10 +45,11 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
                                         const ReadFiles& read);
 
 struct RedisPlan {
-  RedisSettings redis;              // a UNIX socket's path must be absolute here
-  std::string directory;            // an absolute path
+  RedisSettings redis;  // a UNIX socket's path must be absolute here
+  // The absolute path of Redis's default `dir`, unless `working_directory` is set.
+  std::string directory;
   bool member = false;              // this Redis is a member of a cluster
-  std::string supervisor_password;  // of kSupervisorUser; not used by a member
+  std::string supervisor_password;  // the password of kSupervisorUser; unused if `member` is set
   std::uint64_t memory_bytes = 0;   // the limit that azimuth and Redis share; 0: none
   // Set by `azimuth wrap` (health/config/stand_in.h): the absolute folder in which the server
   // would have started without azimuth. Redis keeps its data in that folder.
@@ -55,14 +58,15 @@ struct RedisPlan {
   // True under `azimuth wrap` outside a cluster. Redis must then save and exit as stock Redis does.
   bool as_stock() const { return !working_directory.empty() && !member; }
 };
-// Returns azimuth's defaults, then the user's directives (`users`), then the directives that
+// Returns azimuth's defaults, then the operator's directives (`users`), then the directives that
 // azimuth must set.
 RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan);
-// Returns the names of the user's directives that planned_conf() leaves out, without duplicates.
+// Returns the names of the operator's directives (`users`) that planned_conf() leaves out, without
+// duplicates.
 std::vector<std::string> ignored_directives(const RedisConf& users, const RedisPlan& plan);
 
-// `described` holds Redis's descriptions of its users after a start with `conf`. Returns the
-// descriptions of those users whose lines are the same in `conf` and `planned`.
+// Filters `described`, which holds the ACL users as Redis reports them after a start with `conf`.
+// Keeps only the users whose `user` lines are the same in `conf` and `planned`.
 RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, RedisConf described);
 // Returns the configuration to start with: `planned`, plus the changes that CONFIG REWRITE has
 // saved. `before` and `unchanged` are the results of planned_conf() and users_as_planned() at the
@@ -89,7 +93,8 @@ std::vector<DroppedRule> drop_refused_rule(RedisConf& conf, const RedisConf& pla
                                            std::string_view log);
 
 // Returns why azimuth refuses the ACL SETUSER command `args`, or "". Up to 7.0, Redis accepts
-// `+select|0 +@all` as one rule and saves it unquoted, so it would be loaded as two.
+// `+select|0 +@all` as one rule and saves it unquoted, so the next start would load it as two
+// rules.
 std::string why_no_text(std::span<const std::string_view> args);
 // Returns why azimuth refuses the CONFIG SET command `args` for a Redis that it runs outside a
 // cluster, or "" if the command is allowed. `args` includes the words CONFIG and SET.

@@ -52,8 +52,9 @@ void add_commands(Rules& rules, const Reply& field) {
   sort_commands(rules);
 }
 
-// Redis describes `%R~* %W~*` as `~*`, but refuses further patterns after `~*`. So `%RW~*` is used
-// if there are several patterns.
+// Appends the rules for key patterns. Redis reports `%R~* %W~*` as `~*`, but refuses further
+// patterns after `~*`. So if there are several patterns, `~*` is replaced by the equivalent
+// `%RW~*`.
 void add_keys(Rules& rules, const Reply& field) {
   const auto first = std::ssize(rules);
   add_patterns(rules, field, '~');

@@ -1,4 +1,5 @@
-// Reads what Redis says of its users and files, in RESP2. Pure. Source: acl.c of Redis 6.0 to 8.
+// Parses Redis's RESP2 replies about its users, its settings, and the saves of its configuration
+// files. Pure. Source: acl.c of Redis 6.0 to 8.
 #pragma once
 
 #include <string>

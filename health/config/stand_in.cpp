@@ -10,7 +10,8 @@
 namespace azimuth {
 namespace {
 
-using ListenerKeys = std::vector<StandIn::Setting>;  // each key without its "listen.N."
+// The settings of one listener. Their keys lack the prefix "listen.N.".
+using ListenerKeys = std::vector<StandIn::Setting>;
 
 bool is_yes(const RedisConf& conf, std::string_view name, bool otherwise = false) {
   return lower_case(value_in(conf, name, otherwise ? "yes" : "no")) == "yes";

@@ -1,7 +1,8 @@
-// `azimuth wrap`: the listeners that take the place of a redis-server's own ports.
+// Derives the listeners for `azimuth wrap`, which runs a redis-server and listens on that server's
+// ports in its place.
 //
-// Invariant: nobody can connect who could not connect to the server by itself. Pure. Source:
-// config.c of Redis 6.0 to 8.
+// Invariant: a client can connect only if it could also connect to the server without azimuth.
+// Pure. Source: config.c of Redis 6.0 to 8.
 #pragma once
 
 #include <string>
@@ -24,9 +25,9 @@ struct StandIn {
 };
 
 // Translates the user's Redis directives `conf` into listener settings. `given` holds azimuth's
-// settings so far. Its first listener takes over the server's first port, and supplies the defaults
-// for `port` and `bind`. Further ports are appended as new listeners. Returns an error for a
-// directive that cannot work behind azimuth.
+// settings so far. The first listener in `given` takes over the server's first port, and supplies
+// the defaults for `port` and `bind`. Further ports are appended as new listeners. Returns an error
+// for a directive that cannot work behind azimuth.
 Result<StandIn> stand_in_for(const RedisConf& conf, const Settings& given);
 
 }  // namespace azimuth

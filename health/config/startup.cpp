@@ -22,7 +22,8 @@ constexpr const char *kDatabases = "databases", *kModules = "modules",
 constexpr const char *kDisabled = " \"\"", *kRenamed = " ITS-NEW-NAME";
 // A summary that has reached this length lists no further differences.
 constexpr std::size_t kSummaryBytes = 120;
-// These commands are not compared. A managed Redis service hides them, but a member needs them.
+// These commands are left out when two servers are compared. A managed Redis service disables or
+// renames them, but a cluster member must not do the same, because azimuth needs them.
 constexpr std::string_view kNeverHidden[] = {"acl",   "config",   "hello",     "info",
                                              "psync", "replconf", "replicaof", "role"};
 // The commands that a primary sends to its replicas, although the command table flags them neither

@@ -17,9 +17,10 @@
 namespace azimuth::config {
 
 struct Startup {
-  // Members exchange these keys and values, so their spelling must not change.
+  // The facts that are compared, such as "databases" = "16". Members exchange these keys and
+  // values, so their spelling must not change.
   std::map<std::string, std::string> facts;
-  // Each module's path and arguments, which may be secret. Redis 6 does not tell them.
+  // Each module's path and arguments, which may be secret. Redis 6 does not report them.
   std::map<std::string, std::vector<std::string>> modules = {};
   std::uint64_t databases_used = 0;  // 1 + the number of the highest database that has keys
 };
@@ -37,7 +38,8 @@ struct Difference {
   // something that the other server has. kFatal means that this Redis cannot load the other's data.
   enum class Weight : std::uint8_t { kRemark, kExtra, kLack, kFatal };
   Weight weight = Weight::kRemark;
-  // A message without secrets. It refers to this Redis as "it", and names the line to add.
+  // A message for the operator, without secrets. The message calls this Redis "it", and names the
+  // line to add to redis.conf.
   std::string text;
   std::string line = {};  // the redis.conf line that removes the difference; empty if unknown
   std::string file = {};  // a file that `line` needs, such as a module

@@ -40,7 +40,7 @@ void Memory::set(const Name& name, const Entry& entry) {
   }
 }
 
-// Encodes or decodes this Memory's part of one frame.
+// Encodes or decodes this Memory's part of one frame of the file (store.h describes the format).
 void Memory::transfer(auto& codec, std::map<Name, Entry>& changes) {
   codec.text(run_id_, kKiB), codec.text(version_, kKiB), codec(saves_.users, saves_.settings);
   codec.list(changes, kAnyCount, [&](auto& each) {
@@ -116,8 +116,9 @@ Save Store::begin_save(const Cipher& cipher) {
   if (whole) frame.raw(kHeader);
   frame.text(payload.bytes());
   frame.number(hash_of(payload.bytes()));
-  // Two kinds of change need no fsync. `memory` describes a Redis process, which a power failure
-  // ends anyway. Scripts come from applications, which must not wait for the disk.
+  // Two kinds of change need no fsync. Changes to `memory` describe the running Redis process,
+  // which would not survive a power failure either. Scripts are loaded by applications, which must
+  // not wait for the disk.
   const bool durable = whole || std::ranges::any_of(delta.items, [](const auto& each) {
                          return each.first.kind != Kind::kScript && each.first.text != kScriptFlush;
                        });

@@ -30,10 +30,11 @@ class Memory {
 
   struct Entry {
     RecordVersion applied;    // the version (`Item::ordered`) that was last applied to Redis
-    std::uint64_t seen = 0;   // Redis's value right after the item was applied
-    std::uint64_t filed = 0;  // the value that Redis started with, or has saved since
-    bool kept = false;        // the file's value is an operator's, and overrides the cluster's
-    bool doubted = false;     // Redis has restarted with unknown rules for this user
+    std::uint64_t seen = 0;   // the hash of Redis's value right after the item was applied
+    std::uint64_t filed = 0;  // the hash of the value in Redis's file, as of the last start or save
+    // True if an operator has put the value into Redis's file. That value overrides the cluster's.
+    bool kept = false;
+    bool doubted = false;  // Redis has restarted with unknown rules for this user
 
     friend bool operator==(const Entry&, const Entry&) = default;
   };
@@ -65,7 +66,7 @@ class Memory {
   bool changed() const { return changed_; }
   // Writes all entries, or those that have changed since the last call.
   void write(WireWriter& out, bool whole);
-  // Takes what write() has written.
+  // Reads the output of write(), and applies it to this object.
   void read(WireReader& in);
 
  private:
@@ -94,9 +95,9 @@ using Disk = std::function<std::optional<Outcome>(const Save&)>;
 
 class Store {
  public:
-  // `bytes` is the file's content, or empty if there is no file. A password that cannot be
-  // decrypted is left out. The record's digest then differs from the leader's, so the node fetches
-  // the record again.
+  // Loads a Store. `bytes` is the file's content, or empty if there is no file. A password that
+  // cannot be decrypted is left out. The record's digest then differs from the leader's, so the
+  // node fetches the record again.
   static Result<Store> load(std::string_view bytes, const Cipher& cipher);
 
   Record record;
@@ -111,8 +112,8 @@ class Store {
   bool changed() const { return rewrite_ || memory.changed() || record.version() != saved_; }
   // The record's version on the disk.
   RecordVersion saved() const { return saved_; }
-  // Returns the changes to write, or everything after a failure. Requires !saving(). The store may
-  // change before end_save(); the next save then has those changes.
+  // Returns the changes to write, or the whole store if the last save failed. Requires !saving().
+  // The store may change before end_save(); the next save then has those changes.
   Save begin_save(const Cipher& cipher);
   void end_save(bool written);
   bool saving() const { return saving_.has_value(); }

@@ -17,8 +17,9 @@ bool is_unprintable(char c) { return static_cast<unsigned char>(c) <= ' ' || c =
 
 // The next two functions return an error message for a faulty file, or an empty string.
 
-// A Kubernetes Secret made with `echo` ends in a newline, and a client that reads it from its
-// environment sends that newline. So both forms of the password are accepted.
+// A Kubernetes Secret made with `echo` ends in a newline. A client that gets the Secret as an
+// environment variable sends that newline too. So the password is accepted with and without the
+// newline.
 std::string add_password(FiledUser& user, const std::string& bytes, const PasswordHash& hash) {
   const Result<std::string> password = password_in_file(bytes);
   if (!password.ok()) return password.error().message;

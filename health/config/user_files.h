@@ -22,10 +22,11 @@ using Folder = std::map<std::string, Result<std::string>>;
 struct FiledUser {
   // An error that names the faulty file. If it is set, the other fields are invalid.
   std::string fault;
-  std::vector<std::string> passwords;  // the current one first; only `default` may have none
-  std::vector<std::string> rules;      // for ACL SETUSER, with hashes for passwords
-  bool opens = false;                  // default.rules says `nopass`
-  std::uint64_t digest = 0;            // a hash of the name and rules; 0 for a user without files
+  // The user's passwords, with the current one first. Only the user `default` may have none.
+  std::vector<std::string> passwords;
+  std::vector<std::string> rules;  // the arguments for ACL SETUSER, with hashed passwords
+  bool opens = false;              // default.rules says `nopass`
+  std::uint64_t digest = 0;        // a hash of the name and rules; 0 for a user without files
 };
 
 // Returns the users that the files define, by user name.
@@ -43,8 +44,8 @@ struct FilesChange {
 // Whether `digest` identifies the files that the cluster applied last. `history` is the user's item
 // of Kind::kUserFiles, which lists the latest digests, or null.
 bool is_current(const Item* history, std::uint64_t digest);
-// Whether the cluster should apply `change`. False if it already has these files, or has replaced
-// them with newer ones while the member lagged.
+// Whether the cluster should apply `change`. False if the cluster already has these files, or has
+// replaced them with newer ones while the member lagged.
 bool is_news(const Item* history, FilesChange change);
 std::string history_with(const Item* history, std::uint64_t digest);
 

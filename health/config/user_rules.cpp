@@ -117,8 +117,8 @@ Rules rules_for(std::string_view user, std::string_view version) {
     if (rule.starts_with('(') && rule.ends_with(" alldbs)")) rule.erase(rule.rfind(' ')) += ')';
   }
   // Redis 6.0 has no rules for channels, and allows all channels. So drop the rules that allow all
-  // channels when the target is 6.0. Conversely, add them if the user was recorded from 6.0, which
-  // shows in the missing `resetchannels`.
+  // channels when the target is 6.0. Conversely, add those rules if the user was read from Redis
+  // 6.0. Such a user has no `resetchannels` rule.
   if (version == "6.0") {
     if (std::erase(rules, "&*") != 0) std::erase(rules, "resetchannels");
   } else if (!is_in("resetchannels", rules)) {

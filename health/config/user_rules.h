@@ -1,8 +1,8 @@
 // A user's ACL rules as the cluster records them. Passwords, keys and channels come from Redis's
 // description (ACL GETUSER). Command rules are kept as the operator gave them, because Redis up to
 // 7.0 rewrites them into a list that means something else to another version.
-// Invariant: every user's text here holds the arguments of ACL SETUSER after `reset`, one per line.
-// Pure. Source: acl.c of Redis 6.0 to 8 and Valkey 9.
+// Invariant: each parameter called `user` holds the arguments of ACL SETUSER after `reset`, one per
+// line. Pure. Source: acl.c of Redis 6.0 to 8 and Valkey 9.
 #pragma once
 
 #include <string>
@@ -14,7 +14,7 @@ namespace azimuth::config {
 using Rules = std::vector<std::string>;
 
 // The prefix of a placeholder rule for anything that azimuth does not understand. Every Redis
-// refuses the rule, so a member of any release disables that user.
+// refuses the rule, so a member of any release disables a user that has this rule.
 inline constexpr std::string_view kNotUnderstood = "azimuth-cannot-copy:";
 
 // The information in the arguments of ACL SETUSER that Redis's description may lose.
@@ -52,8 +52,8 @@ bool reads_back(std::string_view user, std::string_view description, std::string
 // Whether two descriptions by one server differ only in how the user logs in.
 bool same_rights(std::string_view one, std::string_view other);
 // Returns the rules of `user` as earlier azimuth releases spell them. Hashes of users must be
-// computed from this spelling. Otherwise a node of such a release would take the user for changed,
-// and record its own description of the user, which may grant more rights.
+// computed from this spelling. Otherwise an older node would conclude that the user has changed.
+// That node would then record its own version of the rules, which may grant more rights.
 std::string in_older_words(std::string_view user);
 // Returns the rules of `user` with each password and pattern reduced to its prefix, such as `#` or
 // `~`. Users that differ only in those texts thus have the same shape.

@@ -1,3 +1,6 @@
+// Compares the end of a former primary's append-only file with `fork`, the replication offset at
+// which the new primary's history diverged. A checkpoint is a replication id and offset that
+// azimuth stores inside Redis's data.
 #include "health/merge/aof_end.h"
 
 #include <algorithm>
@@ -18,7 +21,8 @@ struct LastWrite {
 std::optional<Checkpoint> stored_by(const Words& words) {
   if (!is_about_checkpoint(words)) return std::nullopt;
   std::string_view text = words.back();
-  // In a function library's source, the checkpoint is a quoted string.
+  // A checkpoint may be stored as a Redis function library. The library's source begins with `#`
+  // and holds the checkpoint as a quoted string.
   if (text.starts_with('#')) take_until(text, '\'');
   return checkpoint_from(take_until(text, '\''));
 }
@@ -63,9 +67,10 @@ std::optional<LastWrite> last_write_in(const AofEnd& file) {
 bool ends_by(const AofEnd& file, std::uint64_t fork) {
   const std::optional<LastWrite> last = last_write_in(file);
   const bool fits = last && last->end <= fork;
-  // Here this node saw the stream end exactly at `fork`, which suggests that no write follows. But
-  // Redis appends a write to the file before replicating it, so the file has the last word. The
-  // file is ignored only if it is unusable, or has grown by expiries since the restart.
+  // This node saw the replication stream end exactly at `fork`, which suggests that no write
+  // follows. But Redis appends a write to the file before replicating it, so the file must still be
+  // checked. That check is skipped only if the file is unusable, or if Redis has appended deletions
+  // of expired keys since the restart.
   if (file.last_seen == fork && fork > file.checkpoint.offset)
     return fits || !last || file.has_expired;
   // `last->end` is only a lower bound, because the file lacks the stream's pub/sub messages. So the

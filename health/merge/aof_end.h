@@ -21,7 +21,8 @@ struct AofEnd {
   bool verbatim = true;
   // True if keys have expired since the restart, so that Redis has appended their deletions.
   bool has_expired = false;
-  std::uint64_t last_seen = 0;  // the offset at which this node saw the stream end, or 0
+  // The offset at which this node saw the replication stream end; 0 if unknown.
+  std::uint64_t last_seen = 0;
 };
 
 // Returns true if the file holds no write beyond `fork`, the replication offset at which the new

@@ -65,8 +65,9 @@ std::string_view BatchPlanner::reason_to_file(Items unit) const {
   for (const Item& item : unit) {
     const bool lacks_base = std::ranges::any_of(
         item.change.share.builds_on, [&](UnitId each) { return !filed_as(each).empty(); });
-    // If an earlier unit that wrote this hash was filed, merging this unit would create the hash
-    // with only some of its fields. An incomplete object is worse than a missing one.
+    // An earlier unit (transaction) that wrote this hash may have gone to the conflict log. If the
+    // primary lacks the hash, merging this unit would then create the hash with only some of its
+    // fields. An incomplete object is worse than a missing one.
     const auto filed = filed_hashes_.find(&touch_of(item.change));
     const bool is_fragment = item.present.type == Kind::kNone && filed != filed_hashes_.end() &&
                              filed->second < item.change.share.unit;

@@ -28,12 +28,12 @@ Items first_unit(Items items);
 
 class BatchPlanner {
  public:
-  // `winner` must track the keys to be merged, and outlive this object. `marker` is passed on to
-  // plan_merge().
+  // `winner` must track the keys to be merged, and outlive this object. `marker` is the name of the
+  // merge's scratch key (see plan_merge()).
   BatchPlanner(Touches& winner, std::string marker) : winner_(winner), marker_(std::move(marker)) {}
 
-  // Plans the items that are not done. `items` must hold all items of each unit, sorted by unit,
-  // unless that unit is already filed. Returns false if a plan needs more data from the winner. The
+  // Plans the items that are not done. `items` must be sorted by unit, and must hold all items of
+  // each unit that is not filed yet. Returns false if a plan needs more data from the winner. The
   // caller must then run the commands in `Plan::reads` and call this function again.
   bool plan(Items items);
   // Plans one item as if it belonged to no unit.
@@ -59,9 +59,10 @@ class BatchPlanner {
   Touches& winner_;
   const std::string marker_;
   std::map<UnitId, std::string> filed_;
-  // Maps each hash to the first unit that wrote it and went to the conflict log.
+  // For each Redis hash, the first filed unit that wrote to the hash.
   std::map<const Touch*, UnitId> filed_hashes_;
-  // The additions to each key so far, in the transaction that is being planned.
+  // The list elements and stream entries that the transaction being planned has added to each key
+  // so far.
   std::map<const Touch*, Additions> ahead_;
 };
 

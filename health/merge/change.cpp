@@ -1,3 +1,5 @@
+// Builds and encodes a Change. The loser is a former primary, whose writes are merged into the
+// winner, the present primary. A unit is a transaction or script with several writes.
 #include "health/merge/change.h"
 
 #include <algorithm>
@@ -73,9 +75,10 @@ void add_elements(Change& change, const std::vector<Reply>& replies) {
   }
 }
 
-// Drops the list elements that did not come from the loser's clients, but from another member's
-// earlier merge into the loser. That member will merge them into the winner itself. The elements
-// are matched by value, since pops may have shifted them and equal elements are interchangeable.
+// Drops the list elements that came from another member's merge. For example, member A merged its
+// writes into B, and B is now the loser. A will merge those writes into the winner itself, so B
+// must leave them out. The elements are matched by value, since pops may have shifted them and
+// equal elements are interchangeable.
 void drop_foreign_elements(Change& change, const Touch& touch) {
   if (touch.foreign.empty()) return;
   std::multiset<std::string> foreign(touch.foreign.begin(), touch.foreign.end());
@@ -99,8 +102,8 @@ void add_history(Write& write, const Touch& touch) {
   }
 }
 
-// Adds a write for each removed field or member. The key's final value does not show when they were
-// removed, nor whether a unit wrote them.
+// Adds a write for each removed field or member. The key's final value alone does not show when a
+// field was removed, nor whether a unit wrote that field.
 void add_removals(Change& change, const Touch& touch) {
   const Kind kind = collection_of(touch.style);
   if (kind == Kind::kNone) return;

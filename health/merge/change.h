@@ -40,7 +40,7 @@ inline constexpr std::array kAll = {kSuperseded,      kConflict,       kExcluded
                                     kInherited,       kRefused,        kTooLarge};
 }  // namespace reason
 
-// The numbers are stored in files.
+// The type of a key or of a Write. The numeric values are stored in files, so they must not change.
 enum class Kind : std::uint8_t {
   kNone,  // The key does not exist. A Write of this kind deletes the key.
   kString,
@@ -72,8 +72,8 @@ struct Write {
   // The sum of the increments, if only increments led to `value`; otherwise empty.
   std::string increment = {};
   std::int64_t field_expires_ms = 0;  // Unix time; 0: never
-  Timestamp timestamp = 0;            // when it was written; 0 if unchanged since the fork
-  Timestamp ttl = 0;                  // when a field's TTL was set or cleared
+  Timestamp timestamp = 0;  // When the value was written; 0 if it is unchanged since the fork.
+  Timestamp ttl = 0;        // when a field's TTL was set or cleared
 };
 
 // Formats `sum` for `Write::increment`. Returns "" if Redis would refuse so large an increment.
@@ -85,9 +85,11 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
 // Says which unit a Change belongs to. If several units wrote a key, each has its own Change.
 struct Share {
   UnitId unit = 0;
-  bool atomic = false;  // `unit` is a transaction or script, not a run of single writes
-  // True if the value that `unit` wrote was later replaced by a single write. This change then
-  // stands alone: it is merged even if the rest of `unit` goes to the conflict log.
+  // True if `unit` is a real transaction or script. A run of writes outside any transaction can
+  // also have a unit number.
+  bool atomic = false;
+  // True if the value that `unit` wrote was later replaced by a write outside any unit. This change
+  // then stands alone: it is merged even if the rest of `unit` goes to the conflict log.
   bool stands_alone = false;
   // True if only other units changed the key's TTL, so that this change must leave the TTL alone.
   bool leaves_ttl = false;
@@ -109,7 +111,7 @@ struct Change {
   // True if the key is a collection so large that it is read by DUMP, not element by element.
   bool bulky = false;
   // True if the loser's backlog is lost. It is then unknown which keys the loser wrote, so every
-  // key gets a Change, even though its value may be the same on both sides.
+  // key gets a Change, even though its value may be the same on the winner.
   bool maybe_same = false;
   // If not empty, the change always goes to the conflict log, with this reason.
   std::string withheld;
@@ -144,8 +146,8 @@ std::vector<Command> value_reads(const Change& change, const Touch& touch);
 void add_values(Change& change, const Touch& touch, const std::vector<Reply>& replies);
 
 // to_record() encodes a change as one record of a file. change_from() decodes a record, and returns
-// nothing if it is malformed. Version 2 lacks units, and cannot store a change of only a field's
-// TTL.
+// nothing if it is malformed. Format version 2 lacks units, and cannot store a change of only a
+// field's TTL.
 inline constexpr int kRecordVersion = 3;
 Command to_record(const Change& change);
 std::optional<Change> change_from(const Words& record, int version = kRecordVersion);

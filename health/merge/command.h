@@ -18,7 +18,7 @@ using Command = std::vector<std::string>;
 // A command whose words point into a buffer.
 using Words = std::vector<std::string_view>;
 
-// A RESP2 reply. Integers are text; nil and arrays have no text.
+// A RESP2 reply. An integer is stored in `text`. For nil and for arrays, `text` is unset.
 struct Reply {
   std::optional<std::string> text = {};
   std::vector<Reply> elements = {};
@@ -42,8 +42,8 @@ Command decode(std::string_view bytes);
 // `stream` may begin in the middle of a command, but must end at a command boundary.
 std::optional<int> last_selected(std::string_view stream);
 
-// A record stores the fields of a struct as the words of a command. One list of fields serves both
-// directions: it is called with a RecordWriter or a RecordReader.
+// A record stores the fields of a struct as the words of a command. RecordWriter and RecordReader
+// are called in the same way, so one function that lists the fields can both encode and decode.
 class RecordWriter {
  public:
   void operator()(const auto&... fields) { (put(fields), ...); }

@@ -19,8 +19,9 @@ namespace {
 // Where a command's arguments name its keys and its parts (fields or members).
 enum class Form : std::uint8_t {
   kNothing,
-  kRewritten,  // Redis replicates it as another command
-  kUnseen,     // its replicated form is unknown, so Redis is asked for its keys
+  kRewritten,  // Redis replicates the command as another one
+  // The command's replicated form is unknown, so azimuth asks Redis which keys the command has.
+  kUnseen,
   kNoKey,
   kKey,           // one key, at index `Row::at`
   kKeys,          // keys from index `Row::at` on

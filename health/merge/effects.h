@@ -11,7 +11,8 @@
 
 namespace azimuth::merge {
 
-// The family of commands that has written a key. The numbers are stored in files.
+// The family of commands that has written a key. The numeric values are stored in files, so they
+// must not change.
 enum class Style : std::uint8_t {
   kNone,
   kCounter,  // INCR, INCRBY, DECR, DECRBY
@@ -74,8 +75,8 @@ struct Effect {
 // azimuth's checkpoint has no effects.
 std::optional<std::vector<Effect>> effects_of(const Words& words, int db);
 
-// Whether the table has a row for the command, or knows that servers replicate it as another one.
-// `name` is in lower case.
+// Whether the table of commands knows the lower-case `name`. This includes commands that Redis
+// replicates in another form, such as BLPOP.
 bool has_rule(std::string_view name);
 
 }  // namespace azimuth::merge

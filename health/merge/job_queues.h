@@ -17,9 +17,9 @@ inline bool is_wakeup(const Effect& effect) {
 }
 
 // Returns the id of the Sidekiq or Celery job in a list element; empty if the element is no job.
-// Both sides of a split can push the same job, as when a client retries or a scheduled job falls
-// due. The two elements then differ in their timestamps, so only the id shows the duplicate. The
-// last matching field counts, because the job's arguments come first and may use the same name.
+// Both sides of a network split can push the same job, as when a client retries or a scheduled job
+// falls due. The two elements then differ in their timestamps, so only the id shows the duplicate.
+// The last matching field counts, because the job's arguments come first and may use the same name.
 inline std::string_view job_id_of(std::string_view element) {
   const auto has = [&](std::string_view field) { return element.find(field) != element.npos; };
   if (!element.starts_with('{')) return {};

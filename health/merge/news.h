@@ -1,7 +1,8 @@
-// Tracks finished merges for this node's sessions (session/floor.h). A node that has merged its
-// tail (its unreplicated writes) tells all other nodes, since any of them may have been on its side
-// of the split. A node that misses the message tells its sessions that their writes were lost,
-// which is safe. Pure.
+// Tracks finished merges, so that this node can tell its client sessions whether their writes
+// survived a network split (session/floor.h). After a former primary has merged its tail (its
+// unreplicated writes), it sends a message to all other nodes, since their clients may have made
+// those writes. A node that misses the message tells its sessions that their writes were lost,
+// which errs on the safe side. Pure.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +17,8 @@ namespace azimuth::merge {
 
 class News {
  public:
-  // A message lists at most this many of the former primary's epochs, so that it fits a datagram.
+  // A message lists at most this many of the former primary's epochs, in order to fit into a
+  // datagram.
   static constexpr std::size_t kEpochsMax = 4;
   // For this long after a merge, sessions check whether a command uses a key whose write the merge
   // has rejected. The time is limited because that check slows pipelines.

@@ -1,3 +1,7 @@
+// Plans how one key is merged from the loser (a former primary) into the winner (the present one).
+// These two are the sides of a network split, and the fork is the point at which their histories
+// diverged. A unit is a transaction or script with several writes. A loss is a value that the merge
+// gives up and writes to the conflict log.
 #include "health/merge/rules.h"
 
 #include <algorithm>
@@ -72,8 +76,8 @@ class Planner {
     if (!merge_value()) {
       plan_.conflict = loser_.written != 0;
       plan_.losses = losses_of(change_, reason::kSuperseded);
-      // The loser's value is rejected, but its TTL is still merged if that was the latest change on
-      // either side. A TTL that was set together with the value (SET with EX) is rejected with it.
+      // The loser's value is rejected. The loser's TTL is still merged if setting it was the latest
+      // change on either side. But if one command set both (SET with EX), both are rejected.
       const Timestamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
       if (present_.type == change_.type && loser_.ttl > others) merge_ttl();
       return plan_.commands.empty() ? Verdict::kSuperseded : Verdict::kMerged;
@@ -139,11 +143,11 @@ class Planner {
   }
 
   // Whether the winner's key must survive although the loser removed it. An expiry, eviction or
-  // flush on the loser must not remove data from a key that the winner still uses. But in the
-  // replication stream, an expiry or eviction looks like a client's DEL, so the cause is inferred.
-  // A TTL from before the split normally needs no care, since the key expires on both sides. The
-  // exception is a key that the winner has emptied and refilled (`has_shrunk`), which clears its
-  // TTL.
+  // flush on the loser must not remove data that the winner still uses. The replication stream
+  // shows an expiry or eviction as a plain DEL, so this function has to infer the cause.
+  //
+  // A TTL from before the split normally needs no care, since the key expires on both sides. But
+  // the winner's key has lost that TTL if the winner emptied and refilled the key (`has_shrunk`).
   bool outlived_the_loser() const {
     if (loser_.flushed && (winner_.written != 0 || winner_.ttl != 0)) return true;
     if (!loser_.deleted) return false;
@@ -197,9 +201,8 @@ class Planner {
     const bool had_no_type = winner_.written == 0 || winner_.replaced != 0;
     if (present_.type == Kind::kNone && had_no_type) theirs = ours;
     const bool has_parts = ours == Kind::kHash || ours == Kind::kSet || ours == Kind::kZset;
-    // Without the loser's backlog, a member that the winner popped looks like one that the loser
-    // added. So do not merge member by member in that case, which would bring the popped member
-    // back.
+    // If the loser's backlog is lost (`maybe_same`), a member that the winner popped looks like one
+    // that the loser added. Merging member by member would then bring the popped member back.
     if (change_.maybe_same && winner_.trimmed != 0) return Kind::kNone;
     return has_parts && ours == theirs ? ours : Kind::kNone;
   }
@@ -222,7 +225,7 @@ class Planner {
     for (const Write& theirs : whole_writes(type, read(whole_read(key_, type)))) {
       // Remove the members that the loser's whole value lacks. But if the winner wrote the member,
       // only a later replacement of the whole key may remove it. A pop on the loser cannot have
-      // meant that member, because the loser never saw the winner's write.
+      // removed that member, because the loser never saw the winner's write.
       const Timestamp written = winners_part(theirs).written;
       if (kept.contains(theirs.field) || (written != 0 && written >= loser_.replaced)) continue;
       merge_part({.kind = type, .field = theirs.field, .timestamp = removed});
@@ -464,8 +467,8 @@ std::vector<Command> restore_commands(const std::string& key, const Loss& loss) 
   const bool only_names_a_type =
       !write.value && write.field.empty() && write.kind != Kind::kNone && write.kind != Kind::kTtl;
   if (loss.reason == reason::kTooLarge && only_names_a_type) return {};
-  // SET may clear the TTL here: if the value had one, the next line of the conflict log restores
-  // it.
+  // It is harmless that this SET clears the key's TTL. If the logged value had a TTL, the next line
+  // of the conflict log restores that TTL.
   if (write.kind == Kind::kString && write.value && write.increment.empty()) {
     return {{"SET", key, *write.value}};
   }

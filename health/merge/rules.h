@@ -43,15 +43,16 @@ struct Present {
   bool busy = false;
   bool has_field_ttls = false;  // the server supports TTLs on hash fields
   bool evicts = false;          // the server has evicted keys, so any key may vanish
-  // What earlier units of the same transaction will add to this list or stream. Their commands have
-  // not run yet, so the other fields do not reflect them. Unset if no such unit writes the key.
+  // What earlier units in the merge's current transaction will add to this list or stream. The
+  // other fields do not include these additions, because the commands have not run yet. Unset if no
+  // earlier unit writes the key.
   std::optional<Additions> ahead = {};
 };
 
 enum class Verdict : std::uint8_t {
-  kUnchanged,   // both sides agree
+  kUnchanged,   // the loser and the winner agree
   kTaken,       // the key gets the loser's state
-  kMerged,      // the key combines writes of both sides
+  kMerged,      // the key combines the loser's and the winner's writes
   kSuperseded,  // the winner's state stands
   kSetAside,    // the change went to the conflict log instead of being merged
 };

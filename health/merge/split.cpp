@@ -1,3 +1,7 @@
+// Finds the tail: the writes of a former primary (the loser) that the present primary lacks. The
+// fork is the replication offset at which their histories diverged. A fork table lists each epoch's
+// replication id and first offset. A checkpoint is a replication id and offset that azimuth stores
+// inside Redis's data, so that the position survives a restart.
 #include "health/merge/split.h"
 
 #include "conf/limits.h"
@@ -8,9 +12,10 @@
 namespace azimuth::merge {
 namespace {
 
-// If the last command before the offset `end` of `replid` only stored a checkpoint, returns that
-// checkpoint's offset. Otherwise returns `end`. This is inferred from the command's length, because
-// a Redis that has loaded a snapshot has no backlog to read.
+// Returns the offset at which the data would end without a final checkpoint. `end` is the real end,
+// under the replication id `replid`. If the last command did not store a checkpoint, the result is
+// `end`. The command is recognized by its length, because a Redis that has loaded a snapshot has no
+// backlog to read.
 std::uint64_t before_checkpoint(const LocalRedis& redis, const std::string& replid,
                                 std::uint64_t end) {
   for (const Checkpoint& each : redis.checkpoints) {
@@ -113,8 +118,9 @@ bool exceeds(const OldData& data, const Origin& origin, const GroupState& state)
   const Checkpoint last = checkpoint_in(history, redis);
   const Position from = state.members.checkpoints_from;
   const Position checkpoint = place_in(history, last.replid, last.offset);
-  // A checkpoint is fresh if checkpoints have been written regularly ever since. It then also gives
-  // an upper bound: the data ends before the next checkpoint, or it would include that one.
+  // A checkpoint is fresh if the cluster has written checkpoints regularly ever since. A fresh
+  // checkpoint also bounds the data from above: the data must end before the next checkpoint was
+  // written.
   const bool is_fresh = !last.replid.empty() && last.position >= from;
   if (!has_position) {
     if (led)
@@ -127,8 +133,8 @@ bool exceeds(const OldData& data, const Origin& origin, const GroupState& state)
   if (held.replid != origin.replid)
     return place_in(history, held.replid, held.begin - std::min(held.begin, kPingBytes)) >
            origin.known;
-  // Compare a restarted replica by its checkpoint, because its snapshot's offset includes all later
-  // pings.
+  // Compare a restarted replica by its checkpoint, not by its snapshot's offset. Pings advance that
+  // offset too, so the replica could seem to be ahead without holding any further write.
   if (!led && is_fresh && redis.run_id != state.intact_run_id) return checkpoint > origin.known;
   return writes_beyond(origin.known.offset, redis, held.replid, held.begin);
 }
@@ -185,8 +191,8 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
           : writes_beyond(split->begin, redis, split->replid, split->end)) {
     return split;
   }
-  // This primary accepted no writes itself, but those that it inherited from an earlier primary
-  // must still go to the conflict log.
+  // This primary accepted no writes itself. But it may have replicated writes from an earlier
+  // primary that the cluster lacks, and these must still go to the conflict log.
   const bool is_unsaved = split->end == split->begin && split->end > reign.saved_before;
   if (is_unsaved && split->inherits() && split->evidence == Evidence::kProcess) return split;
   if (split->evidence < Evidence::kLog || split->begin == UINT64_MAX) return std::nullopt;
@@ -223,8 +229,9 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     if (!is_own || is_foreign || redis.second_offset > 0 || redis.empty)
       return redis.master ? unplaced : std::nullopt;
     const Checkpoint last = checkpoint_in(history, redis);
-    // If the file's checkpoint is stale, any number of writes may follow it. The file may then
-    // reach beyond the offset at which a later epoch diverged, so its data must be saved.
+    // The checkpoint in the loaded file is stale if it dates from before checkpoints were written
+    // regularly. Any number of writes may follow a stale checkpoint, even beyond the fork. So the
+    // data must be saved.
     const bool is_stale = redis.needs_checkpoints && last.position < state.members.checkpoints_from;
     const auto reach = reach_of(forks, history.back().replid);
     if (is_stale && redis.master && reach && *reach != UINT64_MAX) return unplaced;
@@ -254,8 +261,8 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
                  const GroupState& state) {
   if (state.restoring) return {epoch, {}, Origin::kRestored};
-  // Without checkpoints, the file's extent is known only after a clean shutdown. The file then
-  // holds its whole epoch.
+  // If the cluster writes no checkpoints, it is unknown how far the AOF reaches. The exception is a
+  // primary that shut down cleanly (`rested`): its AOF holds all writes of its epoch.
   const bool has_file = redis.needs_checkpoints && (!redis.empty || redis.has_appended);
   const bool rested = has_file && !history.empty() && history.back().epoch == state.rested;
   if (rested && state.members.checkpoints_from == kNoLimit)
@@ -292,10 +299,10 @@ std::optional<Reign> reign_from(std::string_view text) {
   return ok ? std::optional(reign) : std::nullopt;
 }
 
-// The text begins with the word "past", which distinguishes it from the messages of news.h. Release
-// 0.4.0 stored two AOF sizes and still expects them, so two zeros take their place. A text with
-// real sizes comes from that release, where `ended` did not mean the end of the replication stream.
-// So past_from() discards `ended` in such a text.
+// Encodes `past`. The text begins with the word "past", which distinguishes it from the messages of
+// news.h. The two zeros replace two AOF sizes, which azimuth 0.4.0 stored and still expects. In
+// that release `ended` had another meaning, so past_from() discards `ended` if it finds a real
+// size.
 std::string to_text(const Past& past) {
   const auto& [history, origin, ended] = past;
   return text_of(history, std::string("past"), origin.epoch, origin.replid, origin.known,
@@ -347,7 +354,7 @@ void Custody::on_lead(const std::vector<Fork>& forks) {
     reign_ = {forks, forks.back().epoch, saved, saved};
   } else if (reign_.forks.back() != forks.back()) {
     // The same Redis leads again in a new epoch. Append that epoch and keep the older ones, since
-    // the winner's history may diverge in one of them.
+    // another primary's history may diverge in one of them.
     reign_.saved_before = reign_.saved;
     if (reign_.forks.size() >= 2 * kForksMax) reign_.forks.pop_back();
     reign_.forks.push_back(forks.back());

@@ -1,12 +1,12 @@
 // Decides whether a Redis holds writes that the cluster's history lacks (its tail), where the two
-// histories diverged (the fork), and which node must merge the tail. A lineage is the stream under
-// one replication id. A fork table lists each epoch's lineage and first offset. To file writes is
-// to put them into the conflict log.
+// histories diverged (the fork), and which node must merge the tail. A lineage is the replication
+// stream under one replication id. A fork table lists each epoch's lineage and first offset. To
+// file writes is to put them into the conflict log.
 // Invariants: only the writes of a former primary of this group are merged (I5, I6). Exactly one
 // node, the keeper, is responsible for each write, so no write is merged twice (I6). At first the
-// keeper is the primary that accepted the write. Once that member replicates from a successor, it
-// can no longer read its tail. That successor then becomes the keeper, and never a primary on
-// another branch of the history. Pure.
+// keeper is the primary that accepted the write. If that primary A later replicates from its
+// successor B, A can no longer read its tail, so B becomes the keeper. A primary on another branch
+// of the history never becomes the keeper. Pure.
 #pragma once
 
 #include <algorithm>
@@ -31,28 +31,30 @@ struct Reign {
   // overwritten with the new primary's table.
   std::vector<Fork> forks;
   std::uint64_t since = 0;  // the first epoch whose writes this node must merge
-  // `saved` is the offset up to which the tail has been saved. `saved_before` is the value that
-  // `saved` had when this node became primary again.
+  // `saved` is the replication offset up to which the tail has been saved to disk. If this node is
+  // re-elected after such a save, `saved_before` keeps the value that `saved` had at the election.
   std::uint64_t saved = 0, saved_before = 0;
 
   friend bool operator==(const Reign&, const Reign&) = default;
 };
 
-// A primary whose Redis has no replication position, as after a restart from an AOF, begins a new
-// fork table. An Origin says how much of the previous history that primary held, so that other
+// A primary begins a new fork table if its Redis has no replication position, as after a restart
+// from an AOF. An Origin says how much of the previous history that primary held, so that other
 // members can tell whether they hold more.
 struct Origin {
   // The value of `known` after a restore from a backup, which replaces all data.
   static constexpr Position kRestored{UINT64_MAX, 0};
   std::uint64_t epoch = 0;  // the first epoch of the new table
   std::string replid;       // the lineage of `known`
-  // The position up to which that primary is known to hold the previous history. This is its last
-  // checkpoint, or has the offset UINT64_MAX if the primary holds the whole epoch.
+  // The position up to which the new table's first primary is known to hold the previous history.
+  // Normally this is the primary's last checkpoint (an offset stored in its data). The offset is
+  // UINT64_MAX if the primary holds the whole epoch.
   Position known;
-  bool rested = false;  // that primary also led the epoch of `known`, and shut down cleanly
+  // True if the new table's first primary also led the epoch of `known`, and shut down cleanly.
+  bool rested = false;
 
-  // Returns `known`, extended to the end of its epoch if that primary had shut down cleanly. A
-  // member compares its data with this position if its own file has no recent checkpoint.
+  // Returns `known`, extended to the end of its epoch if `rested` is set. A member compares its
+  // data with this position if its own AOF has no recent checkpoint.
   Position at_best() const { return rested ? Position{known.epoch, UINT64_MAX} : known; }
   bool follows(const std::vector<Fork>& old) const {
     return !old.empty() && epoch > old.back().epoch;
@@ -69,11 +71,13 @@ struct Past {
   // The fork table that was valid when this node's Redis was last a replica or the primary.
   std::vector<Fork> history;
   Origin origin;  // the latest Origin that this node has heard of
-  // Where this node's stream as primary ended. Set if the node stopped while writes were blocked.
+  // Where the replication stream ended when this node was last the primary. Set only if the node
+  // stopped while writes were blocked.
   StreamEnd ended = {};
 };
 
-// Encoding for files and datagrams. The decoders return nothing if the text is damaged.
+// These functions encode and decode a Reign or a Past, for files and datagrams. The decoders return
+// nothing if the text is damaged.
 std::string to_text(const Reign& reign);
 std::optional<Reign> reign_from(std::string_view text);
 std::string to_text(const Past& past);
@@ -101,10 +105,12 @@ class Custody {
   // The leader of one epoch.
   struct Keeper {
     std::string node, replid;
-    // The offset at which a majority diverged from this leader's lineage. The leader may have saved
-    // its later writes, to merge them itself.
+    // The offset at which a primary elected by a majority diverged from this leader's lineage. This
+    // leader may have saved its writes beyond that offset, to merge them itself.
     std::uint64_t saves_from = UINT64_MAX;
-    std::string heir = {};  // the first lineage that this leader replicated from afterwards, if any
+    // The first lineage that `node` replicated from after its term as leader; empty if there is
+    // none.
+    std::string heir = {};
   };
 
   // Whether a later primary in `reign_.forks` has become the keeper of the writes of `epoch`.
@@ -114,7 +120,8 @@ class Custody {
   std::map<std::uint64_t, Keeper> keepers_;  // by epoch
 };
 
-// Says how azimuth knows that a Redis holds data beyond the fork. The numbers are stored in files.
+// Says how azimuth knows that a Redis holds data beyond the fork. The numeric values are stored in
+// files, so they must not change.
 enum class Evidence : std::uint8_t {
   // Redis is still the process that was the primary, so its backlog may hold the tail.
   kProcess,
@@ -136,8 +143,8 @@ struct Split {
   std::string replid;       // the replication id of that epoch
   std::uint64_t begin = 0;  // the tail lies between these offsets
   std::uint64_t end = 0;
-  // The last lineage and offset that both sides share. They differ from `replid` and `begin` if the
-  // group has dropped the loser's whole epoch.
+  // The last lineage and offset that the loser shares with the present primary. These differ from
+  // `replid` and `begin` if the cluster's history omits the loser's whole epoch.
   std::string shared_replid = {};  // empty if the fork tables no longer have a common lineage
   std::uint64_t fork = 0;
   Evidence evidence = Evidence::kProcess;
@@ -162,13 +169,13 @@ std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std:
 Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis);
 
 // Returns the tail that `redis` holds as a former primary, if any. `forks` is the history of the
-// primary that it is about to follow. Writes to `redis` must be blocked.
+// primary that `redis` is about to follow. Writes to `redis` must be blocked.
 std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign);
 // Returns the writes that must be merged or saved before `redis` follows a new primary. These are
 // the result of find_split(), or else any data that `redis` is known to hold beyond `forks`.
 // Returns nothing if `redis` is merely stale. For a replica, the result shows only that such writes
-// exist, so call again after promoting it.
+// exist, so promote the replica and then call this function again.
 std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
                                    const GroupState& state, const Reign& reign, const Past& past);
 // Returns the Origin to announce if `redis`, which has no replication position, becomes the primary

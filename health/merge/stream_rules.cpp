@@ -1,9 +1,10 @@
-// Merges a Redis stream that both sides of a split have written.
+// Merges a Redis stream that both sides of a network split have written. The loser is the former
+// primary, whose writes are merged into the winner, the present primary.
 //
 // Invariants: no entry of the winning side is removed or skipped. If a consumer group acknowledged
-// an entry on the losing side, the group does not get that entry again.
-// One exception: the merge cannot always advance the group's last delivered id. The group may then
-// get entries from before the split again. Pure.
+// an entry on the losing side, the group does not get that entry again. One exception: the merge
+// cannot always advance the group's last delivered id. The group may then get entries from before
+// the split again. Pure.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -111,9 +112,9 @@ class StreamPlanner {
       const EntryId id = EntryId::of(command[i]);
       const bool was_pending =
           name.starts_with("xack") && groups_[command[2]].pending.erase(id) != 0;
-      // Remember the entries that the loser deleted. XACKDEL deletes an entry only if it is
-      // pending, and the winner may never have delivered it. Repeating the command there would do
-      // nothing, so delete_finished() deletes such entries separately.
+      // Remember the entries that the loser deleted. XACKDEL deletes only pending entries, so it
+      // would do nothing on a winner that never delivered the entry. delete_finished() therefore
+      // deletes such entries separately.
       if (name != "xdel" && name != "xdelex" && !(name == "xackdel" && was_pending)) continue;
       (only_if_finished ? deleted_if_finished_ : deleted_).insert(id);
       if (was_pending && !only_if_finished) acknowledged_away_.insert(id);
@@ -153,7 +154,8 @@ class StreamPlanner {
   // --- how far each group can be moved -----------------------------------------------------------
 
   // Finds each group's present and target position on the winner. XREADGROUP does not trigger
-  // WATCH, so the positions are always checked again when the commands run.
+  // WATCH, so the read is a guard: the merge's transaction verifies that the positions are
+  // unchanged.
   void find_positions() {
     if (groups_.empty() || present_.busy || present_.type != Kind::kStream) return;
     const bool added = winner_.first_entry != EntryId{};
@@ -171,9 +173,9 @@ class StreamPlanner {
       const auto found = positions.find(name);
       if (found == positions.end()) continue;
       group.position = group.target = found->second;
-      // Advance the group past the entries that the loser has delivered, with one exception. If the
-      // winner has changed the group, and its position is still before the loser's first delivery,
-      // a client may have rewound the group on purpose.
+      // Advance the group past the entries that the loser has delivered, unless a client may have
+      // rewound the group on purpose. A rewind is assumed if the winner has changed the group, and
+      // the group's position is still before the loser's first delivery.
       if (!winner_.parts.contains(name) || group.target >= group.first) {
         group.target = std::max(group.target, std::min(group.last, last_shared));
       }
@@ -250,8 +252,9 @@ class StreamPlanner {
     }
   }
 
-  // Deletes the entries that the loser deleted on acknowledgement. The loser's own commands could
-  // not delete them on the winner, because the groups had not been advanced yet.
+  // Deletes the entries that the loser deleted on acknowledgement. This must follow move_group():
+  // until the winner's consumer groups are advanced, the entries do not count as acknowledged
+  // there.
   void delete_finished() {
     for (const EntryId id : acknowledged_away_) {
       if (is_shared(id)) plan_.commands.push_back({"XDEL", key_, id.text()});
@@ -276,8 +279,9 @@ class StreamPlanner {
 
   // The entries that the loser added and deleted.
   std::set<EntryId> added_, deleted_;
-  std::set<EntryId> acknowledged_away_;    // delivered after the split, then deleted by XACKDEL
-  std::set<EntryId> deleted_if_finished_;  // deleted with the option ACKED
+  // The entries that the loser delivered after the split, and then deleted by XACKDEL.
+  std::set<EntryId> acknowledged_away_;
+  std::set<EntryId> deleted_if_finished_;  // the entries that the loser deleted with ACKED
   std::map<EntryId, EntryId> renumbered_;  // maps each merged entry's id to its id on the winner
   std::map<std::string, Group> groups_;
   // The start id of each group that only the loser has created.

@@ -1,8 +1,8 @@
 // The writes that azimuth adds to a replication stream to show when commands were written, and
-// which of them came from a merge.
-// A replication stream has no timestamps. So during a split each primary adds clock records, which
-// say "the bytes up to these offsets were written at these times". Clock records replicate like any
-// write, and so survive a failover or a restart. Pure.
+// which of them came from a merge. A replication stream has no timestamps. So during a network
+// split each primary adds clock records, which say "the bytes up to these offsets were written at
+// these times". Clock records replicate like any write, and so survive a failover or a restart.
+// Pure.
 #pragma once
 
 #include <algorithm>
@@ -18,19 +18,23 @@
 
 namespace azimuth::merge {
 
-// A timestamp that orders the writes of different sides of a split; higher means later. The values,
-// in ascending order, are 0 (never written), the losing side's epoch (for its writes of unknown
-// time), kBeforeClockRecords, real times from timestamp_at(), and kLatest.
+// A timestamp that orders the writes of different sides of a network split; higher means later. The
+// values are, in ascending order:
+// - 0 for something that was never written;
+// - the former primary's epoch, for its writes of unknown time;
+// - kBeforeClockRecords;
+// - real times from timestamp_at();
+// - kLatest.
 using Timestamp = std::uint64_t;
-// The timestamp of the winner's writes from before it noticed the split. No other side was writable
-// then.
+// The timestamp of the writes that the surviving primary took before it noticed the network split.
+// No other primary was writable at that time.
 inline constexpr Timestamp kBeforeClockRecords = Timestamp{1} << 62;
 inline constexpr Timestamp kLatest = UINT64_MAX;
 constexpr Timestamp timestamp_at(std::uint64_t unix_ms) { return kBeforeClockRecords + unix_ms; }
 constexpr bool is_timed(Timestamp timestamp) { return timestamp > kBeforeClockRecords; }
 
-// A clock record is a transaction in database 0 that sets and deletes this key. The log calls these
-// records "time marks".
+// A clock record is a transaction in database 0 that sets and deletes this key. Azimuth's log
+// messages call these records "time marks".
 inline constexpr std::string_view kClockKey = "azimuth:merge:clock";
 bool is_clock_record(const Words& words);
 // Whether a command is SELECT, MULTI or EXEC, or part of a clock record or a checkpoint.
@@ -45,8 +49,8 @@ class ClockRecordWriter {
   // Call when the stream has reached `offset`; `bytes` are its latest bytes. If take() is not
   // called for long, old samples are dropped.
   void on_written(std::uint64_t offset, std::string_view bytes, std::uint64_t unix_ms);
-  // Whether a clock record is due: either none was written yet, or the stream has grown. Clock
-  // records and checkpoints do not count as growth, or they would trigger each other forever.
+  // Whether a clock record is due: either none was written yet, or the stream has grown. Azimuth's
+  // own writes (is_bookkeeping()) do not count as growth, or each would trigger another forever.
   bool has_news() const { return has_news_; }
   // Returns the next clock record, as RESP commands to send to the primary.
   std::string take(std::uint64_t unix_ms);
@@ -107,8 +111,9 @@ struct MarkerState {
   Timestamp timestamp = 1;  // the marker's last numeric value
   UnitId unit = 0;
 
-  // Takes the marker's next value. If the value came from unit_heading(), returns its `filed_as`.
-  // Unrecognized values are ignored, since the key is also scratch space for HyperLogLogs.
+  // Takes the marker key's next value. If the value came from unit_heading(), returns the
+  // `filed_as` that it contains. Unrecognized values are ignored, since a merge also uses the key
+  // as a temporary source for PFMERGE.
   std::optional<std::string_view> read(std::string_view value) {
     if (read_number(value, timestamp)) timestamp = std::max<Timestamp>(timestamp, 1);
     if (!value.starts_with("unit ")) return std::nullopt;

@@ -1,3 +1,6 @@
+// Summarizes a replication stream key by key, for a merge from the loser (a former primary) into
+// the winner (the present one). The fork is the point at which their histories diverged. A step is
+// one command or one transaction. A unit is a step whose writes must be merged together.
 #include "health/merge/touches.h"
 
 #include <algorithm>
@@ -97,8 +100,9 @@ void Touches::add(const Words& words, std::uint64_t offset, Timestamp timestamp)
     }
     if (effect.op == Op::kPush && is_winner() && author_ != Author::kThisMerge) note_jobs(words);
     if (!is_winner() && merged) {
-      // Skip writes that another member merged into the loser, because that member will merge them
-      // again. List writes must still be counted, since elements are found by position.
+      // Skip the writes that another member merged into the loser, because that member will itself
+      // merge them into the winner. List writes must still be counted, since elements are found by
+      // position.
       if (effect.op == Op::kPush) note_foreign(words);
       if (effect.op != Op::kPush && !is_named(words, "ltrim") && !is_named(words, "lrem")) continue;
     }
@@ -141,8 +145,8 @@ bool Touches::take_framing(const Words& words) {
 std::vector<Effect> Touches::read_effects(const Words& words) const {
   if (auto known = effects_of(words, db_)) return std::move(*known);
   std::optional<Command> keys = keys_of_ ? keys_of_(words) : std::nullopt;
-  // If Redis cannot name the keys either, treat every argument as a key. A false conflict is better
-  // than overwriting a write of the winner.
+  // The command is unknown to effects_of(). If Redis cannot name its keys either, treat every
+  // argument as a key. A false conflict is better than overwriting a write of the winner.
   if (!keys && is_winner()) keys.emplace(words.begin() + 1, words.end());
   if (!keys || keys->empty()) return {{.op = Op::kServer, .db = db_}};
   std::vector<Effect> effects;

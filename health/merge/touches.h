@@ -1,7 +1,8 @@
-// Summarizes one side's replication stream since the fork, where the loser (a former primary)
-// diverged from the winner (the present one). Each key gets a Touch, which says what was written,
-// how, when, and by which units (transactions or scripts with several writes). Values are read from
-// Redis afterwards, so only those of Redis streams are kept here.
+// Summarizes the replication stream of the loser (a former primary) or the winner (the present
+// one), from the fork on. The fork is the point at which their histories diverged. Each key gets a
+// Touch, which says what was written, how, when, and by which units (transactions or scripts with
+// several writes). A single write is a write outside any unit. Values are not kept here but read
+// from Redis afterwards, except for keys of the type stream.
 // Invariant: a command that is not understood never makes a winner's key look untouched. Pure.
 #pragma once
 
@@ -33,7 +34,7 @@ struct ListEnd {
 struct Summary {
   Style style = Style::kNone;  // the kind of commands used since the key was last replaced
   bool deleted = false;        // there was a DEL, which may have been an expiry or an eviction
-  bool had_ttl = false;        // this side may have given the key a TTL before that DEL
+  bool had_ttl = false;        // the key may have been given a TTL before it was deleted
   bool flushed = false;        // the key was last replaced by a flush on the loser
   Timestamp written = 0;       // when the value last changed in any way
   Timestamp replaced = 0;      // when the whole key was last set or deleted
@@ -71,7 +72,7 @@ struct Act {
 struct Touch : Summary {
   bool shrunk = false;      // the last write removed something, so the key may have become empty
   bool has_shrunk = false;  // some write since the fork removed something
-  bool in_unit = false;     // a unit wrote it, and no single write has replaced the key since
+  bool in_unit = false;     // a unit wrote the key, and no single write has replaced it since
   bool unknown = false;     // a command that effects.h does not know wrote the key
   // Winner only: this merge has already applied the key's writes that belong to no unit.
   bool merged = false;
@@ -111,8 +112,8 @@ class Touches {
   // Returns the key's Touch, creating it if necessary. In a loser's summary, the reference is valid
   // until the next add(). In a winner's summary, it is valid as long as this object.
   Touch& track(int db, std::string_view key);
-  // Winner only. If `element` is a queued job (job_queues.h), watches the list `key` for a push of
-  // the same job. Such a push is recorded in `Touch::parts`.
+  // Call this only on the winner's summary. If `element` is a queued job (job_queues.h), watches
+  // the list `key` for a push of the same job. Such a push is recorded in `Touch::parts`.
   void track_job(int db, std::string_view key, std::string_view element);
   // Sets the database in which the stream begins. Call this before the first add().
   void begin_in(int db) { db_ = db; }
@@ -166,7 +167,9 @@ class Touches {
   void log(Touch& touch, const Effect& effect, bool in_unit);
   void flush(int db, Timestamp timestamp);
 
-  std::string marker_;  // this merge's marker key; empty for a loser
+  // The temporary key that identifies this merge's transactions (timeline.h). Empty in the loser's
+  // summary.
+  std::string marker_;
   KeysOf keys_of_;
   std::map<int, Keys> databases_;
   std::vector<Skipped> skipped_;
@@ -178,7 +181,7 @@ class Touches {
   std::size_t bytes_ = 0;
   bool has_merged_writes_ = false;
 
-  // The step being read: one command, or one transaction.
+  // The remaining fields describe the command or transaction that is being read.
   int db_;
   std::vector<Pending> step_;
   UnitId unit_ = 0;

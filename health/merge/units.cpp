@@ -1,3 +1,6 @@
+// Divides a former primary's changes among its units. A unit is a transaction or script with
+// several writes, and a single write is a write outside any unit. Joined units are merged or
+// rejected together.
 #include "health/merge/units.h"
 
 #include <algorithm>
@@ -44,7 +47,7 @@ class Claims {
   // True if the key cannot be divided among units. Its only Claim is then in `by_field[""]`.
   bool whole = false;
   std::map<std::string, std::vector<Claim>, std::less<>> by_field;  // keyed by Write::field
-  // The unit that popped elements from before the fork; 0 if only writes outside units did.
+  // The unit that popped list elements from before the histories diverged; 0 if no unit popped any.
   UnitId pops = 0;
   std::vector<std::pair<UnitId, UnitId>> joined, ordered;
 
@@ -108,7 +111,8 @@ class Claims {
   // unknown, so their pushes cannot be merged without the pops. Therefore the units that popped,
   // and the units whose elements were popped, are all joined into one unit.
   void claim_elements(std::int64_t length) {
-    // For each end, the Act that pushed each element, with the outermost element last.
+    // For each end of the list (0 is right, 1 is left), the Act that pushed each element, in push
+    // order.
     std::array<Acts, 2> ends;
     Acts gone;
     for (const Act& act : touch_.acts) {
@@ -189,9 +193,9 @@ struct Shares {
     for (const auto& [unit, amount] : amounts) {
       Write& share = of(unit).writes.emplace_back(write);
       share.increment = increment_text(amount);
-      // Give this share the lowest timestamp, so that it can be added to the winner's counter but
-      // never replaces the winner's value. `share.value` would be wrong as a replacement, because
-      // it includes the increments of other units.
+      // Give this unit's increment the lowest timestamp, so that a merge can add it to the
+      // primary's counter but never overwrites that counter. Overwriting with `share.value` would
+      // be wrong, because that value includes the increments of other units.
       share.timestamp = 1;
     }
   }
@@ -239,9 +243,10 @@ void Units::join(UnitId a, UnitId b) {
   root_[std::max(first, second)] = std::min(first, second);
 }
 
-// Preserves the order of each (earlier, later) pair. Joined units are merged at the position of the
-// lowest one. For example, if 1 and 3 are joined and 2 must precede 3, then 2 is joined too.
-// `pairs` is sorted latest first, so that one round can follow a whole chain.
+// Ensures that in each (earlier, later) pair of units, the later one is not merged first. Joined
+// units are merged when the lowest-numbered of them is due. For example, if 1 and 3 are joined and
+// 2 must precede 3, then 2 is joined too. `pairs` is sorted latest first, so that one pass can
+// follow a whole chain of pairs.
 void Units::keep_order(const std::vector<std::pair<UnitId, UnitId>>& pairs) {
   for (bool again = true; std::exchange(again, false);) {
     for (const auto& [earlier, later] : pairs) {

@@ -1,9 +1,10 @@
 // Divides a former primary's changes among its units (transactions or scripts with several writes).
-// rules.md says which writes must be merged or rejected together.
-// Only the last value of a key, field or member is known. So units that wrote the same key, field
-// or member are joined into one unit. In contrast, each increment, list element and stream entry
-// belongs to just one unit. So sharing a counter, a list or a stream does not join units.
-// Invariant: a unit builds only on units with lower numbers, so one pass can decide them all. Pure.
+// rules.md says which writes must be merged or rejected together. Only the last value of a key,
+// field or member is known. So units that wrote the same key, field or member are joined into one
+// unit. In contrast, each increment, list element and stream entry belongs to just one unit. So
+// sharing a counter, a list or a stream does not join units.
+// Invariant: a unit depends only on units with lower numbers, so a merge can decide all units in
+// one pass. Pure.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +22,7 @@ class Units {
   // The length of each list that a unit wrote and that had only pushes and pops (Style::kQueue).
   using Lengths = std::map<const Touch*, std::int64_t>;
 
-  // `loser` must outlive this object.
+  // `loser` summarizes the former primary's writes, and must outlive this object.
   Units(const Touches& loser, Lengths lengths);
 
   // Returns the lowest-numbered unit that wrote the key, or 0 if no unit did.
@@ -39,7 +40,9 @@ class Units {
 
   Lengths lengths_;
   std::vector<UnitId> root_;  // for each unit, the lowest unit that it is joined with (union-find)
-  std::vector<bool> atomic_, broken_;  // indexed by a unit's entry in `root_`
+  // For each set of joined units: whether it includes a real transaction or script, and whether it
+  // includes one of Touches::broken_units(). The index is the set's entry in `root_`.
+  std::vector<bool> atomic_, broken_;
 };
 
 }  // namespace azimuth::merge

@@ -1,5 +1,5 @@
-// A file that has no name until it is whole, so that a failure or a kill leaves nothing behind.
-// Only its owner can read it. Errors are thrown as a merge::Failure.
+// A draft is a file that gets its name only once it is complete, so that a failure or a kill leaves
+// nothing behind. Only its owner can read it. Errors are thrown as a merge::Failure.
 //
 // On a file system without O_TMPFILE, such as NFS, the draft gets a hidden name instead. That file
 // stays behind if the process is killed.

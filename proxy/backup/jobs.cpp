@@ -80,8 +80,8 @@ merge::Redis Job::connect_as_azimuth(const Way& way, Duration patience) const {
                                       around.username, around.password));
 }
 
-// REPLICAOF with an invalid port tests the right and changes nothing, because Redis checks the ACL
-// before it parses the port.
+// REPLICAOF with an invalid port tests the operator's permission without changing anything, because
+// Redis checks the ACL before it parses the port.
 void Job::check_operator(const Way& way, const char* what) const {
   merge::Redis redis = connect_as_operator(way, seconds(15));
   const std::string error = redis.reply_to({"REPLICAOF", "127.0.0.1", "no-port"}).text.value_or("");

@@ -43,9 +43,11 @@ struct Surroundings {
   std::optional<Way> replica;  // the nearest replica that is in sync
   std::optional<Way> primary;
   std::optional<Way> local;
-  bool single = false;                   // there is one Redis and no group
-  std::string username, password;        // azimuth's own login; a sidecar has none
-  std::function<void()> on_backup_kept;  // called on the job's thread
+  bool single = false;  // the node serves a single Redis, and is not part of a cluster
+  // Azimuth's own login at Redis. A sidecar (a node without a Redis) may have none.
+  std::string username, password;
+  // Called on the job's thread when the client confirms that it has stored the backup.
+  std::function<void()> on_backup_kept;
 
   // The following members are needed for a restore.
   std::filesystem::path data_dir;
@@ -57,14 +59,15 @@ struct Surroundings {
   std::function<void(std::function<void(Group&)>)> post;
 };
 
-// One backup or restore. Whatever goes wrong is thrown, and its text is shown to the operator.
+// One backup or restore. Errors are thrown as exceptions, whose text is shown to the operator.
 struct Job {
   const Surroundings& around;
   Conversation& client;
   std::stop_token stop;
   std::string username, password;  // the operator's login at Redis
 
-  // Both connect to a Redis and log in. `patience` is how long that Redis may stay silent.
+  // These two functions connect to a Redis and log in. `patience` is how long that Redis may stay
+  // silent.
   merge::Redis connect_as_operator(const Way& way, Duration patience) const;
   merge::Redis connect_as_azimuth(const Way& way, Duration patience) const;
   // Throws unless the operator's login may run REPLICAOF at that Redis. `what` names the action in

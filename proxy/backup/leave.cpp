@@ -1,6 +1,6 @@
-// Serves `azimuth leave` at the node that received the command. It checks the operator's rights and
-// talks to the client in the same way as a restore. The work itself is done by the primary's node
-// (health/operations/leave.h), and continues there even if this job's thread ends.
+// Serves `azimuth leave` at the node that received the command. This job checks the operator's
+// rights and talks to the client in the same way as a restore. The work itself is done by the
+// primary's node (health/operations/leave.h), and continues there even if this job's thread ends.
 #include <random>
 
 #include "proxy/backup/jobs.h"

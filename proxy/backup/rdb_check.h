@@ -1,5 +1,5 @@
 // Checks an RDB file as it streams by: its header, its end and its CRC-64. Only Redis can tell
-// whether the keys in between load. Pure. Source: rdb.c of Redis.
+// whether the keys in the file can be loaded. Pure. Source: rdb.c of Redis.
 #pragma once
 
 #include <cstdint>

@@ -11,7 +11,7 @@
 namespace azimuth::backup {
 namespace {
 
-constexpr Duration kSourcePatience = seconds(60);  // Redis's own repl-timeout
+constexpr Duration kSourcePatience = seconds(60);  // matches Redis's default repl-timeout
 constexpr Duration kInfoPatience = seconds(5);
 constexpr Duration kCatchUpWithin = seconds(10);
 
@@ -21,8 +21,8 @@ class Observer {
   Observer(const Job& job, const Way& way) : job_(job), way_(way) {}
 
   // Returns the server's INFO, or an empty result if the login may not run INFO. That refusal is
-  // not an error: a sidecar without a login of its own uses the operator's, which may lack the
-  // right.
+  // not an error: a node without a Redis login of its own uses the operator's login, which may lack
+  // that permission.
   merge::Info info() {
     if (!redis_) {
       redis_.emplace(job_.around.local || !job_.around.password.empty()

@@ -1,13 +1,14 @@
-// A restore: the file is received and checked, loaded into the local Redis as a replica, and only
-// then is this node elected (health/leadership/leadership_types.h).
+// Restores a backup. This node receives and checks the RDB file, and loads it into the local Redis
+// while that Redis is a replica. Only afterwards is this node elected as the primary
+// (health/leadership/leadership_types.h).
 //
 // To load the file, the job acts as the local Redis's primary for one full resync. That needs no
 // access to Redis's folder, and no rights beyond those that azimuth already has.
 //
-// Invariants: the local Redis must be fenced during the load, so that the pilot (the code that
-// normally sets Redis's role) leaves it alone. Redis loses its replication id before it sees the
-// file, so a half-loaded Redis is never mistaken for a copy of the primary. The file is sent only
-// to a replica that has azimuth's password and announces this node's address.
+// Invariants: the local Redis must be fenced (not replicating) during the load, so that the pilot
+// (the code that normally sets Redis's role) leaves it alone. Redis loses its replication id before
+// it sees the file, so a half-loaded Redis is never mistaken for a copy of the primary. The file is
+// sent only to a replica that has azimuth's password and announces this node's address.
 #include <poll.h>
 
 #include <algorithm>
@@ -149,7 +150,8 @@ class DisklessLoadSetting {
         if (!redis.reply_to({"CONFIG", "SET", kDisklessLoad, before_}).error) return;
         job_.pause();
       }
-    } catch (const std::exception& failure) {  // harmless if Redis exited: it loses the setting
+    } catch (const std::exception& failure) {
+      // The failure is harmless if Redis has exited, because a restart resets the setting.
       log_debug("restore_connection_ended", {{"reason", failure.what()}});
     }
   }
@@ -264,7 +266,7 @@ RestoreProgress look_at_group(const Job& job) {
   return ask_group(job, [](Group& group) { return group.restore_progress(); });
 }
 
-// Whether the old data is on two members besides this one.
+// Whether at least two other members hold the data from before the restore.
 bool has_spare_copy(const Job& job) {
   return ask_group(job, [node = job.around.node](Group& group) {
     return std::ranges::count_if(group.topology()->members, [&](const Member& member) {
@@ -281,8 +283,8 @@ void await_spare_copy(const Job& job) {
   }
 }
 
-// Counts the keys in the local Redis, except azimuth's checkpoint keys. `info` is that Redis's
-// INFO.
+// Counts the keys in the local Redis, except azimuth's checkpoint keys (which store a replication
+// offset). `info` is that Redis's INFO.
 std::uint64_t application_keys(const Job& job, const merge::Info& info) {
   merge::Redis redis = job.connect_as_azimuth(*job.around.local, kReadyWithin);
   std::uint64_t sum = 0;
@@ -394,7 +396,7 @@ RestoreProgress await_copies(const Job& job) {
 
 // Receives and loads the file, makes this node the primary, and returns the number of keys. Sets
 // `reservation` before the load. The operator's confirmation, the upload and the load can each take
-// long, so earlier checks are repeated.
+// long, so the operator's rights and has_spare_copy() are checked again along the way.
 std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spare_copy,
                            std::optional<Reservation>& reservation) {
   DraftFile file(std::filesystem::absolute(job.around.data_dir) / "restore.rdb");

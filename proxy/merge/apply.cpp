@@ -1,3 +1,7 @@
+// Merges a tail file into the present primary (the winner). That file holds the unreplicated writes
+// of a former primary (the loser). The fork is the point at which their histories diverged. A unit
+// is a transaction or script with several writes. The spool is a copy of the winner's replication
+// stream on disk.
 #include "proxy/merge/apply.h"
 
 #include <algorithm>
@@ -17,8 +21,9 @@
 namespace azimuth::merge {
 namespace {
 
-// The limits of one batch. A batch runs as one transaction, which blocks the primary's clients. It
-// may exceed these limits, because one key or one of the loser's transactions is never divided.
+// The limits of one batch. A batch runs as one transaction, which blocks the primary's clients. A
+// batch may exceed these limits, because one key or one of the loser's transactions is never
+// divided.
 constexpr std::size_t kBatchKeysMax = 200;
 constexpr std::size_t kBatchBytesMax = 512 * kKiB;
 // Added to each write's size, to account for the time that Redis takes to run it.
@@ -88,8 +93,9 @@ class Applier {
   }
 
   // Waits for a quorum to hold the merged writes, and returns false on a timeout. The tail file
-  // must be kept until a quorum has them. If the primary loses a failover before that, it merges
-  // only its own clients' writes, so this node has to merge the file again.
+  // must be kept until a quorum has them. A failover before that could lose the merged writes. The
+  // deposed primary would rescue only its own clients' writes, so this node would have to merge the
+  // file again.
   bool confirm(bool last_attempt) {
     status_.stage = Stage::kConfirming;
     publish();
@@ -155,10 +161,10 @@ class Applier {
     const bool compares = next_ && next_->maybe_same && next_->share.unit != 0;
     const auto others = compares ? winner.track_other_keys() : std::vector<const Touch*>();
     read_history(winner);
-    // `others` holds the keys that only the winner has, if whole data sets are compared as one
-    // unit. If the loser lacks a key that the winner has not written since the fork, the loser
-    // deleted it. That deletion may belong with any other write, so the whole unit counts as a
-    // conflict.
+    // If the loser's backlog is lost, its whole data set is compared as one unit. `others` then
+    // holds the keys that only the winner has. If the winner has not written such a key since the
+    // fork, the loser must have deleted it. That deletion may have shared a transaction with any
+    // other write, so the whole unit counts as a conflict.
     const auto is_old = [](const Touch* touch) { return touch->written == 0; };
     if (winner.has_tail() && (!others || std::any_of(others->begin(), others->end(), is_old))) {
       planner_.file(next_->share.unit, reason::kConflict);

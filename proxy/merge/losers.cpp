@@ -34,8 +34,8 @@ std::string get_name(const Json& object, const std::string& field) {
   return exact != object.end() ? decoded(*exact) : object.at(field).get<std::string>();
 }
 
-// Hashes a line without its first field (the time) and its last (the reason), since these may
-// differ between attempts.
+// Hashes a line of the conflict log, to detect duplicates. The first field (the time) and the last
+// (the reason) are left out, since they may differ between attempts at the same merge.
 std::size_t line_hash(std::string_view line) {
   line = line.substr(0, line.rfind(','));
   return std::hash<std::string_view>()(line.substr(line.find(',') + 1));

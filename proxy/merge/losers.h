@@ -28,9 +28,9 @@ inline constexpr const char* kOlderLosersName = "losers.1.jsonl";
 inline constexpr std::uint64_t kLosersBytesMax = 256 * kMiB;
 
 struct Loser {
-  std::string time;  // when it was recorded: 2026-01-31T23:59:59Z
+  std::string time;  // when the line was written, as in 2026-01-31T23:59:59Z
   std::string merge;
-  int db = 0;  // or kUnknownDb
+  int db = 0;  // the key's database, or kUnknownDb
   std::string key;
   std::uint64_t offset = 0;
   Loss loss;
@@ -52,7 +52,8 @@ class LosersFile {
   void add(const Change& change, const std::vector<Loss>& losses, UnitId unit = 0);
   // Blocks until all added lines are on disk.
   void sync();
-  // Returns this merge's units that are already in the log, each with its reason.
+  // Returns this merge's transactions (`Loser::unit`) that are already in the log, each with the
+  // reason why it was not merged.
   std::map<UnitId, std::string> units() const;
   // Counts this merge's lines in both files. Call sync() first, or buffered lines are missed.
   std::uint64_t lines() const;

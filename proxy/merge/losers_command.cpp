@@ -38,7 +38,7 @@ bool matches_key(const std::string& pattern, const std::string& key) {
 }
 
 // Returns an error message if a filter is invalid, or else "". Times are compared as text, so
-// --since must have the file's format.
+// --since must have the same format as the times in the conflict log.
 std::string mistake_in(const LosersOptions& wanted) {
   constexpr std::string_view kTime = "0000-00-00T00:00:00Z";
   const auto fits = [](char given, char form) {
@@ -141,8 +141,8 @@ class LosersPrinter {
   // The lines of one unit (a transaction), or a single line outside any unit.
   struct Group {
     std::vector<Place> places;
-    // Counts the lines with the reason `inherited` that are not restored, and so are not in
-    // `places`.
+    // Counts the lines that --restore leaves out of `places` because their reason is `inherited`.
+    // Another node is responsible for merging such writes.
     std::size_t inherited = 0;
     bool is_unit = false;
     bool wanted = false;
@@ -234,7 +234,7 @@ class LosersPrinter {
   const LosersOptions& options_;
   std::deque<File> files_;
   std::deque<Group> groups_;                               // in the order of their first lines
-  std::map<std::string, std::map<UnitId, Group*>> units_;  // by merge and number
+  std::map<std::string, std::map<UnitId, Group*>> units_;  // by merge id and unit number
   int selected_ = -1;
   bool failed_ = false;
 };

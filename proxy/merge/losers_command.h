@@ -1,5 +1,6 @@
-// `azimuth conflicts`: lists the conflict log, or prints the commands that restore it. It needs no
-// running node. The lines of a unit are listed together, and restored in one transaction.
+// The command `azimuth conflicts` lists the conflict log, which holds the values that merges gave
+// up. It can also print the commands that restore those values, and needs no running node. The
+// lines of one unit (a transaction or script) are listed together, and restored in one transaction.
 #pragma once
 
 #include <cstdint>
@@ -9,13 +10,15 @@ namespace azimuth::merge {
 
 struct LosersOptions {
   std::string data_dir;
-  // Filters; by default each matches everything. A whole unit (transaction) is selected if one of
-  // its lines matches all filters.
+  // The next fields are filters, and each matches everything by default. A whole unit (transaction)
+  // is selected if one of its lines matches all filters.
   std::string key;  // a pattern, as for KEYS
   std::string merge, reason;
   std::uint32_t unit = 0;
   std::string since;  // a UTC time such as 2026-01-31T23:59:59Z, or a prefix of one
-  int db = -1;        // also used as the database of lines whose database is unknown
+  // Selects the lines of this database. A line whose database is unknown is assumed to belong to
+  // this one.
+  int db = -1;
   bool json = false;
   bool restore = false;
   // If true, the command prints nothing. Instead it permits the node to overwrite its Redis,

@@ -1,5 +1,5 @@
-// A file of users' data that is appended to: buffered, readable by its owner only, and durable on
-// request. Errors are thrown as a Failure.
+// An append-only output file for users' data. The file is buffered, readable only by its owner, and
+// synced to disk on request. Errors are thrown as a Failure.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,5 @@
-// How far this node's merges are, for /status, the metrics and the group.
+// The progress of this node's merges, as reported to /status, the metrics and the group. A merge
+// applies a former primary's unreplicated writes to the present primary.
 #pragma once
 
 #include <array>
@@ -35,7 +36,7 @@ struct MergeStatus {
   std::uint64_t tail_bytes = 0;
   std::uint64_t keys = 0, keys_left = 0;
   KeyCounts counts{};
-  std::string reason = {};  // why it waits, or has failed
+  std::string reason = {};  // why the merge is waiting or has failed
 
   bool under_way() const { return stage > Stage::kNone && stage < Stage::kDone; }
 };

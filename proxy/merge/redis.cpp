@@ -15,7 +15,8 @@
 namespace azimuth::merge {
 namespace {
 
-constexpr std::size_t kMessageBytesMax = 2 * kValueBytesMax;  // a reply, or a replicated command
+// The size limit of one reply or one replicated command.
+constexpr std::size_t kMessageBytesMax = 2 * kValueBytesMax;
 constexpr std::size_t kMessageElementsMax = kMessageBytesMax / std::string_view(":0\r\n").size();
 
 Reply reply_of(ParsedReply from) {
@@ -102,7 +103,7 @@ const Reply& expect(const Reply& reply, std::string_view command) {
   if (!reply.error) return reply;
   const std::string error = reply.text.value_or("");
   const std::string refuses = "Redis refuses " + std::string(command);
-  if (error.starts_with("NOPERM")) {  // A NOPERM error is not quoted, because it may name a key.
+  if (error.starts_with("NOPERM")) {  // Redis's text is left out, because it may name a key.
     const std::string needs = refuses + ": to merge, azimuth's login needs ";
     if (is_forbidden(reply)) {
       throw Forbidden(needs + "~*, or ~" + std::string(kMarkerPrefix) +
@@ -253,7 +254,7 @@ std::string Feed::read_bytes(std::size_t count) {
 
 // REDIS: a full resync may reuse a snapshot that is already being written to disk, however old
 // (syncCommand). A diskless snapshot is never reused. The transfer begins only after the snapshot
-// has ended, so a second request gets one that is new enough.
+// has ended, so a second request gets a snapshot that is new enough.
 FullCopy FullCopy::fresh(const Info& before, const std::function<FullCopy()>& begin) {
   FullCopy copy = begin();
   if (copy.eof_delimiter_.empty() && before.text("rdb_bgsave_in_progress") != "0") copy = begin();

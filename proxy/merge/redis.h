@@ -1,5 +1,5 @@
-// Blocking access to one Redis: commands, the replication stream, and full copies. Whatever goes
-// wrong, also with a file, is thrown as a Failure. Owned by the calling thread.
+// Blocking access to one Redis: commands, the replication stream, and full copies (RDB transfers).
+// All errors are thrown as a Failure, including file errors. Owned by the calling thread.
 #pragma once
 
 #include <cstddef>
@@ -24,7 +24,7 @@ namespace azimuth::merge {
 
 // The most that one key may take in Redis's memory if it has to be read whole.
 inline constexpr std::size_t kValueBytesMax = 64 * kMiB;
-// The most memory that azimuth may use for the summary of one side's writes (Touches).
+// The most memory that azimuth may use for the summary of one primary's writes (Touches).
 inline constexpr std::size_t kTouchesBytesMax = 256 * kMiB;
 
 inline constexpr std::string_view kMergeRights =
@@ -97,8 +97,8 @@ class Redis {
   Reply reply_to(const Command& command);
   Reply ask(const Command& command) { return expect(reply_to(command), command[0]); }
   Info info() { return Info(ask({"INFO"}).text.value_or("")); }
-  // Whether the server knows the command `name`. The test sends it without arguments, so it must be
-  // a command that requires some.
+  // Whether the server knows the command `name`. The check sends the command without arguments. So
+  // `name` must require arguments, or the command would really run.
   bool has_command(const std::string& name);
 
   struct KeyFacts {
@@ -112,7 +112,7 @@ class Redis {
                                 const std::vector<Command>& first = {});
 
   // Calls `take` at least once with each key of each database, and stops if `take` returns false.
-  // Skips the key in which azimuth stores its checkpoint.
+  // Skips the key in which azimuth stores its checkpoint (a replication offset).
   void scan(const std::function<bool(int db, const std::string& key)>& take);
 
   std::unique_ptr<Channel> release() && { return std::move(channel_); }
@@ -129,11 +129,12 @@ class Redis {
 // must outlive the callback.
 KeysOf keys_by(const Server& server);
 
-// Takes a command of a stream, and the offset of its end.
+// A callback that receives a command of a replication stream, and the offset at which the command
+// ends.
 using TakeCommand = std::function<void(const Words&, std::uint64_t)>;
 
-// Reads a server's replication stream. It acknowledges only offset 0, so it never counts as a
-// replica that holds a write (I3).
+// Reads a server's replication stream. A Feed acknowledges only offset 0, so Redis never counts it
+// as a replica that holds a write (I3).
 class Feed {
  public:
   // Starts reading after `offset` under the replication id `replid`. The backlog must reach back
@@ -162,9 +163,9 @@ class FullCopy {
  public:
   explicit FullCopy(Redis redis) : channel_(std::move(redis).release()) {}
 
-  // Returns a copy that is at least as new as the INFO reply `before`, or as this call if `before`
-  // is empty. The callback `begin` must open a new connection and start a copy. It is called once
-  // or twice.
+  // Returns a copy whose data is at least as new as the INFO reply `before`. If `before` is empty,
+  // the data is at least as new as this call. The callback `begin` must open a new connection and
+  // start a copy, and is called once or twice.
   static FullCopy fresh(const Info& before, const std::function<FullCopy()>& begin);
 
   // Sends SYNC, or PSYNC for a full copy, and waits until the copy begins. Returns Redis's error,

@@ -1,3 +1,6 @@
+// Saves the tail: the local Redis's writes that the new primary lacks. The replication backlog
+// shows which keys were written, and their values are then read from Redis. A unit is a transaction
+// or script with several writes. The conflict log keeps the writes that are not merged.
 #include "proxy/merge/save.h"
 
 #include <algorithm>
@@ -61,7 +64,7 @@ LabelOf all_as(std::string_view why) {
 }
 
 // Returns a unit number for the transaction at `offset`. The number is the same in each attempt,
-// and too high to collide with the units that Touches numbers.
+// and too high to collide with the unit numbers that the class Touches assigns.
 UnitId transaction_at(std::uint64_t offset) {
   constexpr UnitId kFirst = 1'000'000'000;
   return kFirst + static_cast<UnitId>(offset % kFirst);
@@ -131,8 +134,9 @@ class Saver {
     if (!db) db = survey.guess_database(loser_.server);
     if (!db) throw LastingFailure("the database of the unreplicated writes is unknown");
     first_db_ = *db;
-    // This Redis may also hold unshared writes that it replicated from an earlier primary. Merging
-    // them is that primary's job. But it may never return, so put them into the conflict log here.
+    // This Redis may also hold writes that it replicated from an earlier primary, and that the new
+    // primary lacks. The earlier primary is responsible for merging those writes, but may never
+    // come back. So put them into the conflict log here.
     if (split_.inherits() && info_.backlog_reaches(split_.inherited_from())) {
       file_all(split_.inherited_from(), split_.begin, reason::kInherited);
     }
@@ -157,8 +161,8 @@ class Saver {
     Feed(loser_.server, split_.replid, begin).read_commands(end, take);
   }
 
-  // Used if the backlog has lost the writes. Treats every key as replaced, with the lowest
-  // timestamp, so that it overrides no known write.
+  // Lists every key as written, for use when the backlog has lost the tail. Each key gets the
+  // lowest timestamp, so that its value never overrides a known write of the new primary.
   Touches list_all_keys() {
     // Redis computes used_memory_dataset by subtracting an estimate of its overhead. For a small
     // data set the result can wrap around to a huge number, so cap it at used_memory.
@@ -190,8 +194,8 @@ class Saver {
     }
     if (total == 0 && touches.skipped().empty()) {
       if (header.history.empty() || split_.shared_replid.empty()) return;
-      // No client wrote anything after the histories diverged. Report a finished merge anyway, so
-      // that sessions that read from this Redis are not told that data was lost.
+      // No client wrote anything after the histories diverged. Report a finished merge anyway.
+      // Otherwise client sessions that have read from this Redis would be told that data was lost.
       return progress_.update([&](MergeReport& report) {
         report.merged = {header.history, loser_.successor};
       });
@@ -325,7 +329,7 @@ class Saver {
     unread_[{change.db, change.key}] = {why, source.first_unit};
   }
 
-  // Records which keys have expired since the last unreplicated write. The lookups made here can
+  // Records which keys have expired since the last unreplicated write. This class's key lookups can
   // themselves trigger expiries.
   void note_expiries(const Touches& touches) {
     if (!behind_tail_)
@@ -408,8 +412,8 @@ class Saver {
   // selected at `begin`. A transaction's commands are logged as one unit.
   void file_commands(std::uint64_t begin, std::uint64_t end, int db, const LabelOf& label_of) {
     UnitId unit = 0;  // the number of the open transaction, or 0
-    // True if the open transaction came from another member's merge. It is not logged, because that
-    // member will merge the same writes again.
+    // True if the open transaction came from another member's merge. Such a transaction is not
+    // logged, because that member will itself merge the same writes into the new primary.
     bool merged = false;
     each_command(begin, end, [&](const Words& words, std::uint64_t offset) {
       const std::string name = lower_case(words[0]);
@@ -440,8 +444,9 @@ class Saver {
     file_commands(begin, end, db.value_or(kUnknownDb), all_as(why));
   }
 
-  // Logs the extra writes of a Redis that was not the primary (Evidence::kCopied). A higher offset
-  // alone proves no write, since expiries also advance it after a start or promotion.
+  // Handles a Redis that was not the primary, but holds writes that the primary lacks
+  // (Evidence::kCopied). Puts those writes into the conflict log. A higher replication offset alone
+  // proves no write, since key expiries also advance the offset after a start or promotion.
   void file_copied() {
     const bool ahead = split_.fork < split_.begin;
     if (!ahead && info_.number("rdb_changes_since_last_save") + info_.number("rdb_saves") == 0)
@@ -471,8 +476,8 @@ class Saver {
   const bool fields_expire_ = info_.has_field_ttls();
   LosersFile losers_;
   int first_db_ = kUnknownDb;
-  // True if the stream's first database is known, not guessed. Pops are merged by position, so they
-  // must be applied to the right list.
+  // True if the database in which the tail begins is known, not guessed. List pops are merged only
+  // in that case, because a wrong guess would remove elements from another database's list.
   bool pops_are_sure_ = false;
   bool timed_ = false;
   std::unique_ptr<Feed> behind_tail_;

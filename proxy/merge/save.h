@@ -18,13 +18,15 @@ struct FormerPrimary {
   Server server;       // the local Redis, whose writes must be blocked
   std::string run_id;  // identifies the Redis process in which `split` was found
   Split split;
-  // True if all listeners of this node use `quorum` durability. Clients then got no success reply
-  // for the tail's writes and have retried them, unless their session or sidecar chose `async`. So
-  // the writes go to the conflict log, since merging them could apply them twice.
+  // True if all listeners of this node use `quorum` durability. The tail's writes then go to the
+  // conflict log, since merging could apply them twice: clients got no success reply for these
+  // writes, and have retried them. (The exception is a client whose session or sidecar chose
+  // `async`.)
   bool quorum_only = false;
   std::vector<EpochStart> history;  // the former primary's last epochs
   EpochStart successor;             // the epoch of the new primary
-  // The latest checkpoint in the local Redis's data, among those of the history that it led.
+  // The latest checkpoint (a replication offset stored in the data) in the local Redis. Only
+  // checkpoints from the history that this Redis had as the primary count.
   Checkpoint checkpoint = {};
   // The replication offset at which this node saw the local Redis's stream end; 0 if unknown.
   std::uint64_t last_seen = 0;
@@ -49,9 +51,9 @@ inline constexpr std::size_t kSnapshotsKept = 3;
 // The file in which an operator names a merge whose data may be discarded.
 inline constexpr const char* kDiscardName = "merge.discard";
 
-// The last resort: writes all data to a snapshot (snapshot.cpp), and reports that the merge has
-// failed because of `why`. Throws Failure if its single attempt fails. Does nothing if the backlog
-// shows that the primary lacks no write.
+// Writes all of the local Redis's data to an RDB file as a last resort (snapshot.cpp), and reports
+// that the merge has failed because of `why`. Makes one attempt, and throws Failure if that fails.
+// Does nothing if the backlog shows that the new primary lacks no write.
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress);
 

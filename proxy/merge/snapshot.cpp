@@ -19,8 +19,9 @@
 namespace azimuth::merge {
 namespace {
 
-// Whether the local backlog proves that the new primary lacks none of this Redis's writes, but only
-// checkpoints and pings. No snapshot is needed then.
+// Whether the local backlog proves that the new primary has all client writes of this Redis. No
+// snapshot is needed then. Pings and checkpoints (replication offsets that azimuth stores in the
+// data) do not count as writes.
 bool has_no_write_to_keep(const FormerPrimary& loser) {
   const Split& split = loser.split;
   if (split.evidence != Evidence::kUnplaced || split.shared_replid.empty()) return false;

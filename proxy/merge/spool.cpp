@@ -1,3 +1,5 @@
+// Reads and writes the spool, a file in which a merge keeps a copy of the primary's replication
+// stream.
 #include "proxy/merge/spool.h"
 
 #include <fcntl.h>

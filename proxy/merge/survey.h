@@ -1,5 +1,6 @@
-// A first pass over one side's replication stream, for what must be known before its commands can
-// be understood: when they were written, and which database is selected where it begins.
+// A first pass over a replication stream that takes part in a merge. The pass finds two facts that
+// are needed to interpret the commands: when each was written, and which database is selected at
+// the start of the stream.
 #pragma once
 
 #include <cstdint>
@@ -19,9 +20,10 @@ class Survey {
 
   const Timeline& timeline() const { return timeline_; }
   // Returns the database that is selected where the stream begins, which is after `offset` in the
-  // backlog of `server`. A clock record (timeline.h) before the first SELECT implies database 0.
-  // Otherwise the backlog is searched for an earlier SELECT. Returns kUnknownDb if the answer does
-  // not matter, because no write precedes the first SELECT. Returns nothing if the search fails.
+  // backlog of `server`. Azimuth writes its timestamps (clock records, see timeline.h) in database
+  // 0, so a clock record before the first SELECT gives the answer. Otherwise the backlog is
+  // searched for an earlier SELECT. Returns kUnknownDb if the answer does not matter, because no
+  // write precedes the first SELECT. Returns nothing if the search fails.
   std::optional<int> find_database(const Server& server, std::uint64_t offset) const;
   // A fallback for find_database(). Returns the only database that holds any of the stream's first
   // keys, or nothing if there is not exactly one.

@@ -1,6 +1,7 @@
 // `data_dir/merge-ID.tail` holds a tail: a former primary's unreplicated writes. The file stays
 // until enough members hold the merged result. It is a zstd frame of RESP arrays: a header, then
-// one array for each change (health/merge/change.h). Changes are grouped by unit, in unit order.
+// one array for each change (health/merge/change.h). Changes are sorted by the number of their unit
+// (the transaction or script that made them).
 // Invariants: a file gets its final name only once it is whole and durable. If a reader reaches the
 // end without throwing, the file is undamaged.
 #pragma once
@@ -27,7 +28,9 @@ struct TailHeader {
   // The former primary's last epochs. Set only if the file covers all its writes since the
   // histories diverged.
   std::vector<Position> history = {};
-  bool timed = false;  // the writes have timestamps, because several sides were writable at once
+  // True if the writes have timestamps, because several sides of a network split were writable at
+  // once.
+  bool timed = false;
 };
 
 struct DamagedFile : LastingFailure {

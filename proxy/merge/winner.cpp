@@ -1,3 +1,6 @@
+// Writes a former primary's changes to the present primary (the winner). A unit is one of the
+// former primary's transactions or scripts. The marker is a temporary key that every transaction of
+// the merge writes. The spool is a copy of the winner's replication stream on disk.
 #include "proxy/merge/winner.h"
 
 #include <algorithm>
@@ -31,8 +34,8 @@ std::unique_ptr<Redis> connect_to_primary(const Server& server, const std::strin
 }
 
 // Explains to the operator why the primary's backlog does not reach back to where the histories
-// diverged. A backlog that is far from full has dropped nothing, so it must have been created
-// later.
+// diverged. A backlog that is far from full has dropped nothing, so it must have been created after
+// the divergence.
 std::string why_backlog_is_short(const Info& info) {
   const bool ran_over = info.number("repl_backlog_histlen") >= info.number("repl_backlog_size") / 2;
   return ran_over ? "the primary's backlog no longer reaches the fork; raise "
@@ -264,8 +267,9 @@ bool Winner::read_history(bool timed) {
   }
   spool_.set_notes(notes);
 
-  // The former primary stopped taking writes before this primary reached `notes.met`. So writes
-  // after that offset are later, whatever the clocks say.
+  // `notes.met` is the winner's offset when this merge first connected. The former primary had
+  // stopped taking writes by that time. So the winner's writes after that offset count as later,
+  // whatever the clocks say.
   const Timeline& timeline = survey.timeline();
   const std::uint64_t timed_until = timed ? std::min(notes.met, timeline.end()) : 0;
   touches_.begin_in(notes.first_db);

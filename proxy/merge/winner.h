@@ -48,8 +48,9 @@ class Winner {
   std::optional<std::vector<const Touch*>> track_other_keys();
 
   // Reads the primary's writes since the histories diverged. Call this once, before merge().
-  // `timed` says whether the writes to be merged have timestamps. Returns true if both sides'
-  // writes are ordered by time, and false if all the primary's writes count as later.
+  // `timed` says whether the writes to be merged have timestamps. Returns true if the writes of
+  // both primaries are ordered by time, and false if all the present primary's writes count as
+  // later.
   bool read_history(bool timed);
   // Reads the primary's new writes, up to its present offset.
   void catch_up();
@@ -63,7 +64,8 @@ class Winner {
   void merge(Items items);
   // Compares `items` with the primary's keys, without writing to the primary. This is used when the
   // former primary's backlog is lost, so that its whole data set is merged as one unit. Sets `done`
-  // on the items that are equal on both sides. One conflict sends the unit to the conflict log.
+  // on the items whose values the primary already has. One conflict sends the unit to the conflict
+  // log.
   void compare(Items items);
   // The primary's replication offset.
   std::uint64_t offset();
