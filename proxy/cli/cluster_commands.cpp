@@ -1,6 +1,7 @@
 // The commands that change a running cluster: `switchover`, `elect`, `member`, `region`, `align`
-// and `takeover`. Each exits with 0 once the new primary is ready, or a majority knows the change.
-// On failure it prints the reason and exits with 1, or with 2 if the address is invalid.
+// and `takeover`. Each exits with 0 once the new primary is ready, or once a majority of the voters
+// knows the change. On failure a command prints the reason and exits with 1, or with 2 if the
+// address is invalid.
 #include <unistd.h>
 
 #include <cctype>
@@ -21,8 +22,9 @@
 namespace azimuth::cli {
 namespace {
 
-// This is longer than the node's own timeout for a region move, so that the node can report the
-// outcome before the command gives up.
+// The timeout for a region move, which transfers the primary and the votes to another region. It is
+// longer than the node's own timeout, so that the node can report the outcome before the command
+// gives up.
 constexpr uint32_t kMoveTimeoutMs = 75'000;
 
 std::string percent_encoded(std::string_view text) {
@@ -51,7 +53,8 @@ AskedNode::TakeStatus print_with_voters(const std::string& text) {
 }
 
 // Prints how `status` differs from the earlier status `seen`, and updates `seen`. The lines follow
-// the order of a region move: added voters, the new primary, then removed voters.
+// the order in which a cluster moves to another region: added voters, the new primary, then removed
+// voters.
 void print_move_steps(Json& seen, const Json& status) {
   const auto print_only_in = [](const Json& one, const Json& other, const char* what) {
     const std::vector<std::string> others = texts_of(member(other, "cluster"), "voters");
@@ -96,7 +99,8 @@ int go_on_without(const AskedNode& node, const std::vector<std::string>& names, 
 
 void print_aligned(const Json& status) {
   std::vector<std::string> lines = texts_of(member(status, "cluster"), "aligned");
-  // A node of an older release does not report what it aligned.
+  // After `azimuth align`, a node of an older release does not report which users and settings were
+  // changed. Print a general success message in that case.
   if (lines.empty()) lines.emplace_back(config::kAligned);
   for (const std::string& line : lines) std::puts(line.c_str());
 }

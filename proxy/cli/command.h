@@ -1,7 +1,7 @@
 // Describes each command of the program as data: its name, its options and its action. The parser,
-// --help and the advice for unknown words all work from this description. examples/packaging makes
-// the manual page and the shell's completion from the layout of --help. This code does no I/O,
-// except that mistake() prints.
+// --help and the advice for unknown words all work from this description. The scripts in
+// examples/packaging make the manual page and the shell's completion from the layout of --help.
+// This code does no I/O, except that mistake() prints.
 #pragma once
 
 #include <cstdint>
@@ -50,7 +50,7 @@ struct Advice {
 };
 
 struct Command {
-  std::string name;  // "status", or "member remove"
+  std::string name;  // the command's words, such as "status" or "member remove"
   std::string summary;
   // Example command lines, without the leading "azimuth ". Each may end in "  # comment".
   std::vector<std::string> examples = {};
@@ -92,7 +92,8 @@ struct Command {
 
 class Commands {
  public:
-  // --help lists commands in the order in which they are added. The name "" is the program itself.
+  // Adds a command and returns it. --help lists commands in the order in which they are added. The
+  // name "" stands for the program itself.
   Command& add(std::string name, std::string summary);
   // Returns the command called `name`, or null. Also accepts command names from earlier releases,
   // which --help does not list.

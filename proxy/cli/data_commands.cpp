@@ -14,10 +14,10 @@
 namespace azimuth::cli {
 namespace {
 
-// Sets the Redis login in `options`. If the user gave no login, falls back to the one in the node's
-// settings, because REDISCLI_AUTH is not set under sudo or cron. Anyone who can read those settings
-// may use that login. With --addr, the fallback applies only if --config is given too. The same
-// rule holds for the admin password.
+// Sets the Redis login in `options`. If the user gave no login, falls back to the login in the
+// node's settings, because REDISCLI_AUTH is not set under sudo or cron. Anyone who can read those
+// settings may use that login. With --addr, the login (like the admin password) is taken from the
+// settings only if --config is given too.
 void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   const char* const given = std::getenv("REDISCLI_AUTH");
   if (given != nullptr) options.password = given;
@@ -29,8 +29,8 @@ void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   // unrelated process may be listening there, and must not receive the Redis login.
   if (!is_named && !settings.admin) return;
   const RedisSettings redis = settings.redis.value_or(RedisSettings());
-  // Outside a cluster, azimuth's own ACL user may lack the permissions that the job needs. So do
-  // not fall back to that user.
+  // Outside a cluster, do not fall back to azimuth's own ACL user (redis.username), because that
+  // user may lack the permissions that a backup or a restore needs.
   if (!settings.cluster && !redis.username.empty()) return;
   const auto stored = password_in_file(read_regular_file(redis.password_file).value_or(""));
   options.password = stored.value_or(redis.password);

@@ -106,8 +106,8 @@ void print_settings(Settings settings) {
 }
 
 // Checks that the node can access its files and run its Redis. If not, prints the problems and
-// returns false. Only this machine's default settings file is checked, because any other file may
-// be meant for another machine.
+// returns false. The check runs only for this machine's default settings file, because any other
+// settings file may be meant for another machine.
 bool can_start(const RunOptions& options) {
   const std::optional<Installation> installed = installation_of(options);
   if (!installed) return true;
@@ -217,8 +217,9 @@ int wrap_server(const Command& command, SettingsArguments arguments,
   options.stands_in = true;
   if (const int wrong = load_settings(arguments, false, options); wrong != 0) return wrong;
   // Containers that share a network namespace cannot all bind the default admin port, so the node
-  // may fall back to a UNIX socket. Only the container image's entry point sets this variable,
-  // because only the tools in that image look for the socket.
+  // may fall back to a UNIX socket. AZIMUTH_SPARE_ADMIN names that socket. Only the container
+  // image's entry point sets the variable, because only the tools in that image look for the
+  // socket.
   const char* const spare = std::getenv("AZIMUTH_SPARE_ADMIN");
   const auto& admin = options.settings.admin;
   if (spare != nullptr && admin && admin->address == tcp_endpoint("127.0.0.1", kUsualAdminPort))

@@ -85,9 +85,9 @@ Option& add_config_option(Command& command, std::string help, std::string& into)
   return command.text("--config,-c", "FILE", std::move(help), into);
 }
 
-// Derives the password for admin operations from the cluster key, for use in later requests. Looks
-// for the key first through the settings file `named` (or the default file), and then through the
-// file that `azimuth init` writes for a non-root user.
+// Derives the password for admin operations from the cluster key, for use in later requests. The
+// key's path is looked up first in the settings file `named` (or the default file), and then in the
+// settings file that `azimuth init` writes for a non-root user.
 void find_operations_password(const std::string& named) {
   const char* const home = std::getenv("HOME");
   for (const std::string& file :

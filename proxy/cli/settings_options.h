@@ -37,7 +37,8 @@ struct SettingsArguments {
   std::vector<std::string> overrides;  // the --set values, which override everything else
 };
 
-// Adds the options --config and --set. Returns --config, so that the caller can call bare() on it.
+// Adds the options --config and --set. Returns the --config option, so that the caller can also
+// make it a positional argument with Option::bare().
 Option& add_settings_options(Command& command, SettingsArguments& arguments);
 
 // Parses the settings file and applies `arguments`. Ignores errors, which load_settings() reports
@@ -74,7 +75,7 @@ std::string node_address(const Command& command, const NodeArguments& arguments)
 
 // ask_node() sets up a command that queries a running node. It adds --addr and --config, and an
 // action that calls `ask` with node_address(). `ask` may throw Reported. Returns the --addr option,
-// so that the caller can call bare() on it.
+// so that the caller can also make it a positional argument with Option::bare().
 using AskNode = std::function<int(const std::string& address)>;
 Option& ask_node(Command& command, NodeArguments& arguments, AskNode ask);
 Option& ask_node(Command& command, AskNode ask);

@@ -1,4 +1,4 @@
-// `azimuth init`, `join`, `token` and `keygen`.
+// The commands that create a cluster or add a machine to one: `init`, `join`, `token` and `keygen`.
 #include <cstdio>
 #include <cstdlib>
 

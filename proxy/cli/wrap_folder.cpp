@@ -1,3 +1,4 @@
+// Chooses node.data_dir for `azimuth wrap`, which runs a redis-server behind azimuth.
 #include "proxy/cli/wrap_folder.h"
 
 #include <sys/stat.h>
@@ -38,7 +39,8 @@ bool can_write_or_make(const fs::path& folder) {
   return errno == ENOENT && folder.has_relative_path() && can_write_or_make(folder.parent_path());
 }
 
-// Outside a cluster, only the subfolder `redis` has to be writable. It may be a volume or a link.
+// Returns whether the current user can use `data_dir`. Outside a cluster, only the subfolder
+// `redis` has to be writable. That subfolder may be a volume or a link with its own permissions.
 bool is_meant_for_this_user(const fs::path& data_dir) {
   const fs::path redis = data_dir / "redis";
   return can_write_or_make(data_dir) || can_write_or_make(redis) || is_own_folder(redis);
@@ -67,7 +69,8 @@ std::vector<fs::path> wrap_folders(const RedisConf& conf, const Endpoint& listen
   return folders;
 }
 
-// Warns of each folder that the server may have used under another port or user.
+// Warns of each other folder that may have been this redis-server's data_dir, when the server ran
+// on another port or as another user.
 void warn_of_other_folders(const fs::path& chosen, const fs::path& usual, const fs::path& data) {
   const auto warn = [&](const fs::path& other) {
     if (other == chosen) return;
@@ -115,7 +118,7 @@ Outcome choose_wrap_folder(const RedisConf& conf, SettingsArguments& arguments) 
   // Never choose a folder for a cluster member. Its data_dir records its votes in elections, so the
   // path must stay the same when a port or a permission changes.
   if (settings.cluster || given.file_positions.contains("node.data_dir")) return Done{};
-  // These settings are invalid. load_settings() will report the error later.
+  // Settings without a listener or a Redis are invalid. load_settings() reports that error later.
   if (settings.listen.empty() || !settings.redis) return Done{};
   const std::vector<fs::path> folders = wrap_folders(conf, settings.listen.front().address);
   const Result<fs::path> chosen = pick_wrap_folder(settings.node.data_dir, folders);

@@ -4,7 +4,7 @@
 //
 // Invariants: if this user has wrapped the same redis-server before, the same folder is chosen
 // again. When a server gets a new folder, the log names the existing folders that the server may
-// have used earlier. No folder of another user is chosen instead of the default, since that user
+// have used earlier. A folder that another user owns never replaces the default, since its owner
 // could plant a redis.conf that loads a module. The function blocks on disk I/O.
 #pragma once
 

@@ -273,7 +273,7 @@ void Control::on_listener_secret(size_t listener, const ListenerSecret& secret) 
       [listener, secret](Worker& each) { each.backend().login().set_secret(listener, secret); });
   if (listener != lent_.listener) return refresh_board();
   // The previous secret may still be under test against Redis. Collect the result of that test
-  // before the new secret replaces it.
+  // before switching to the new secret.
   try_password();
   lent_.newest = secret;
   try_lent_secret();
@@ -293,7 +293,8 @@ void Control::try_lent_secret() {
   if (refused) listener_secrets_.hurry(lent_.listener);
   if (lent_.newest.text == lent_.secret) return;
   // A new secret is normally tested against Redis first, so that a bad one cannot replace a working
-  // login. Skip the test if azimuth has no working borrowed login to lose.
+  // login. The test is skipped unless azimuth currently uses the listener's login and Redis accepts
+  // that login.
   if (refused || !lent_.used || !watch_ || lent_.secret.empty()) return use_lent_secret();
   if (password_trial_ && password_trial_->password() == lent_.newest.text) return;
   password_trial_ = std::make_unique<PasswordTrial>(&loop_, process_.tls, lent_.newest.text);

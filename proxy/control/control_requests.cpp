@@ -44,7 +44,7 @@ std::string why_no_restore(const Settings& settings, const Topology& topology, c
 
 }  // namespace
 
-// --- changes to the cluster, asked by clients and through the admin listener -------------------
+// --- changes to the cluster, requested by clients or through the admin listener ----------------
 
 void Control::ask(const Wish& wish, const Operations::Answer& answer) {
   if (group_) return group_->ask(wish, answer);
@@ -105,9 +105,9 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
   } else if (path != "/align" && path != "/takeover") {
     return std::nullopt;
   }
-  // The operation finishes asynchronously. The response only gives it a number, under which the
-  // HTTP client finds the outcome by polling /status. If the operation is refused immediately, the
-  // response carries the refusal instead.
+  // The operation finishes asynchronously. The response only carries the operation's number. The
+  // HTTP client polls /status for the outcome under that number. If the operation is refused
+  // immediately, the response carries the refusal instead.
   const uint64_t number = wishes_.empty() ? 1 : wishes_.rbegin()->first + 1;
   if (wishes_.size() >= kWishesMax) wishes_.erase(wishes_.begin());
   const std::optional<OperationResult>& result = wishes_[number];
@@ -125,8 +125,9 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
 
 // --- backups and restores ----------------------------------------------------------------------
 
-// Returns how a backup job can connect to the Redis of `member`, or nullopt if it cannot. Another
-// member's Redis is reached through worker 0's link to that node.
+// Returns the means for a backup job to connect to the Redis of `member`, or nullopt if there is
+// none. Another member's Redis is reached through the first worker thread's connection to that
+// node.
 std::optional<backup::Way> Control::way_to(const Member* member) {
   if (member == nullptr) return std::nullopt;
   const bool is_own = !following_ && member->id == settings_->node.id;

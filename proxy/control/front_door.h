@@ -41,8 +41,8 @@ class FrontDoor {
   void close() { dns_server_.reset(); }
   void set_settings(const Settings& settings) { dns_ = settings.dns; }
 
-  // Publishes a new directory. Call it whenever the report may have changed, and once a second.
-  // `group` is null without a cluster.
+  // Publishes a new directory. Call it whenever the node's status `report` may have changed, and
+  // once a second. `group` is null without a cluster.
   void refresh(Instant now, const NodeReport& report, Group* group);
 
  private:

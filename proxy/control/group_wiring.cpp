@@ -1,3 +1,5 @@
+// Passes messages between the worker threads and the "group", which is the object that runs this
+// node's part of the cluster protocol.
 #include "proxy/control/group_wiring.h"
 
 #include <unistd.h>
@@ -218,9 +220,9 @@ void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
   if (!holding_ || !quiet_.say(index, hand_over)) return;
   group_.set_busy_client(quiet_.oldest_work().client);
   for (std::size_t i = 0; i < process_.workers.size(); ++i) {
-    // Keep waiting if a worker has not reported yet, unless that worker has ended and so never
-    // will. Posting an empty task tells the two cases apart, because post() fails for an ended
-    // worker.
+    // Keep waiting if a worker has not yet reported that it has no write in flight. Do not wait for
+    // a worker that has ended, because it will never report. Posting an empty task tells the two
+    // cases apart, because post() fails for an ended worker.
     if (!quiet_.is_quiet(i) && process_.workers[i]->post([](Worker&) {})) return;
   }
   if (!quiet_.announces()) return group_.on_drained();

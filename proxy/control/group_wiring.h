@@ -1,7 +1,7 @@
 // Connects a node's Group (the object that runs its part of the cluster protocol) to the worker
-// threads, through their mailboxes. GroupWiring gives the workers each new topology, and has a
-// worker send the Group's requests to other nodes. It also coordinates the workers in switchovers,
-// full syncs and replication (proxy/peer/tunnel.h).
+// threads, through their mailboxes. GroupWiring gives the workers each new topology (the list of
+// members and the current primary), and has a worker send the Group's requests to other nodes. It
+// also coordinates the workers in switchovers, full syncs and replication (proxy/peer/tunnel.h).
 //
 // Invariant: during a switchover, each worker reports when it has no write in flight.
 // Group::on_drained() is called only after all workers have reported in that same switchover. Owned
@@ -26,7 +26,8 @@ LinkSettings link_settings(const Settings& settings, const Membership& membershi
 class GroupWiring {
  public:
   struct Hooks {
-    // Called when the topology changes. The hook must call mail_topology().
+    // Called when the topology changes. The hook must pass the topology on to the workers by
+    // calling mail_topology().
     std::function<void(const std::shared_ptr<const Topology>&)> on_topology;
     // Called when the cluster's part of /status has changed.
     std::function<void()> on_news;
@@ -47,7 +48,8 @@ class GroupWiring {
   // Pipes the socket `fd` to the Redis of `node`; closes `fd` on failure. Any thread may call this.
   void pipe_to(int fd, const SocketAddress& address, const std::string& node, std::uint64_t epoch,
                StreamKind kind) const;
-  // Call once a second.
+  // Updates the state of full syncs, and retries a replication tunnel (see mail_first()) that
+  // failed to open. Call once a second.
   void on_tick();
 
  private:
@@ -77,7 +79,7 @@ class GroupWiring {
   SocketAddress redis_;  // the local Redis's address, as last sent to the workers
   // The epoch for which worker 0 was last asked to open a replication tunnel.
   std::uint64_t tunnel_wanted_ = 0;
-  // If that tunnel failed to open, this is its epoch, and on_tick() tries again. Otherwise 0.
+  // The epoch of a replication tunnel that failed to open, or 0. on_tick() retries that tunnel.
   std::uint64_t tunnel_to_retry_ = 0;
 };
 

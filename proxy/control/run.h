@@ -1,5 +1,5 @@
 // Runs a node from start to exit: opens the listeners, starts the workers, and acts as the control
-// thread until they have drained. Called once, on the main thread.
+// thread until the workers have drained their clients. Called once, on the main thread.
 #pragma once
 
 #include <memory>
@@ -25,10 +25,10 @@ inline constexpr int kExitMistake = 2;
 struct RunOptions {
   std::string config_file;             // reloaded on SIGHUP; empty if there is no file
   std::vector<std::string> overrides;  // --set and its shorthand flags, in order
-  Settings settings;                   // the file with the overrides applied
+  Settings settings;                   // the parsed file, with the overrides applied
   std::shared_ptr<const LinkCertificates> certificates;  // loaded from the peer.tls_* files
   TlsContexts tls;              // loaded from the listen.tls_* and redis.tls_* files
-  std::optional<KeyList> keys;  // from cluster.key_file
+  std::optional<KeyList> keys;  // the cluster keys, loaded from cluster.key_file
   // The stat() signatures of the files that hold secrets. They were taken before the files were
   // read, so that any later change is noticed.
   FileSignatures stamps;

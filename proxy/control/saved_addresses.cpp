@@ -8,8 +8,9 @@
 namespace azimuth {
 namespace {
 
-// For this long after the start, only the configured seeds are contacted. The saved addresses are
-// less reliable, since one of them may belong to another machine by now.
+// For this long after the start, only the configured gossip seeds are contacted. The members'
+// addresses saved on disk are less reliable, since one of them may belong to another machine by
+// now.
 constexpr Duration kSeedsHeadStart = seconds(3);
 // How long the address of a missing non-voting member is kept. It must expire eventually, because
 // an operator may switch such a member off for good without removing it from the cluster.

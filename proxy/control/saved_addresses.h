@@ -2,9 +2,9 @@
 // data_dir. If a member is not heard from, for example after this node restarts, its saved address
 // is used as an additional gossip seed.
 //
-// Invariants: a file that is missing, damaged or unwritable only costs these hints. The file is
-// written in the background, when its text has changed or the last write has failed. Owned by the
-// control thread.
+// Invariants: if the file is missing, damaged or unwritable, the node merely lacks these additional
+// seeds. The file is written in the background, when its text has changed or the last write has
+// failed. Owned by the control thread.
 #pragma once
 
 #include <string>
@@ -21,8 +21,8 @@ class SavedAddresses {
   // Reads the file. `group` must outlive this object.
   SavedAddresses(Group& group, const ClusterSettings& cluster);
 
-  // Saves changed addresses, and gives the group the addresses of missing members as seeds. Call
-  // once a second, and when a shutdown begins.
+  // Saves changed addresses, and passes the addresses of missing members to `group_` as gossip
+  // seeds. Call once a second, and when a shutdown begins.
   void update();
 
  private:

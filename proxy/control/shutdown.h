@@ -32,8 +32,8 @@ class Shutdown {
   // Whether the node should keep serving, to give clients time to find another node through
   // Sentinel or DNS.
   bool serves_on(uint64_t now_ms) const { return now_ms < serves_until_ms_; }
-  // Ends the hand-over phase and enters the drain phase. Returns false if draining had already
-  // begun.
+  // Ends the phase in which a primary hands its role to another member, and starts the phase in
+  // which the workers drain their clients. Returns false if draining had already begun.
   bool begin_drain() {
     end_step_down();
     return !std::exchange(drains_, true);

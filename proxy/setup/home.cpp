@@ -150,8 +150,8 @@ Files::~Files() {
   if (kept_) return;
   std::error_code error;
   if (written_) {
-    // It is safe to empty data_dir, because it was empty before the setup, and the node has served
-    // no client.
+    // It is safe to empty data_dir, because the folder held no data before `init` or `join` ran,
+    // and the node has served no client.
     for (const fs::path& path : data_in(home_.paths.data_dir)) fs::remove_all(path, error);
   }
   for (auto path = made_.rbegin(); path != made_.rend(); ++path) fs::remove(*path, error);

@@ -18,7 +18,7 @@ namespace azimuth::setup {
 
 struct Home {
   Paths paths;
-  bool is_system = false;        // true if these are the package's paths, such as /etc/azimuth
+  bool is_system = false;        // true if the Linux package's paths are used, such as /etc/azimuth
   std::optional<Account> owner;  // the user that runs the node; unset for the current user
 };
 
@@ -28,8 +28,8 @@ Home find_home(const std::string& folder);
 // Throws a Refusal if `home` already holds a node's settings, secrets or data.
 void check_vacant(const Home& home);
 
-// Writes the plan's files. The destructor puts back what was there before, unless keep() was
-// called.
+// Writes a new node's settings and secrets, as described by a Plan. The destructor undoes these
+// changes, unless keep() was called.
 class Files {
  public:
   explicit Files(Home home) : home_(std::move(home)) {}

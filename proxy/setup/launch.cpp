@@ -34,8 +34,8 @@ bool has_service(const Home& home) {
 
 Launch::Launch(const Home& home) {
   if (has_service(home)) {
-    // Use `restart` rather than `start`, because the unit may already be retrying with the
-    // package's sample settings.
+    // Use `restart` rather than `start`, because the unit may already be in a restart loop with the
+    // sample settings that azimuth's package installs.
     if (succeeds({"systemctl", "--quiet", "enable", "azimuth.service"}, true) &&
         succeeds({"systemctl", "restart", "azimuth.service"}, true)) {
       return;

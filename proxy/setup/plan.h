@@ -36,7 +36,7 @@ struct RedisChoice {
 // Describes the Redis from which the new member will replicate. The new member's own Redis must
 // have a matching start-up configuration.
 struct Model {
-  std::string name;  // "the primary" or "the source", for messages; empty if there is none
+  std::string name;  // "the primary" or "the source" (--from), for messages; empty if none
   config::Startup startup;
 };
 

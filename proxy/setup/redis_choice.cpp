@@ -88,8 +88,9 @@ std::string error_of(merge::Redis& redis, const merge::Command& command) {
   return reply.error ? printable(reply.text.value_or("ERR"), kQuotedInErrorBytesMax) : "";
 }
 
-// Logs in to Redis, or throws. Tries the cluster's login first, then the one from the options. If
-// neither has a password, prompts for one on the terminal.
+// Logs in to Redis, or throws. Tries the cluster's Redis login (`clusters`) first, then the login
+// that the operator gave (`found.login`). If neither has a password, prompts for a password on the
+// terminal.
 void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
   const Login given = std::exchange(found.login, {});
   const std::string user = given.username.empty() ? clusters.username : given.username;
@@ -144,8 +145,8 @@ void check_fit(const Found& found) {
   std::string why = why_unsupported(server_release(
       info.text("redis_version"), info.text("server_name"), info.text("valkey_version")));
   if (!why.empty()) throw Refusal(found.name() + ": " + why);
-  // An azimuth node attaches to its Redis as a pseudo-replica (the "tap"). Only that replica shows
-  // port=0 in INFO.
+  // Detect a Redis that another azimuth node already manages. Such a node keeps a replication
+  // connection to its Redis (the "tap"), which INFO lists as a replica with port=0.
   const bool tapped = std::ranges::any_of(info.all(), [](const auto& field) {
     return field.first.starts_with("slave") && field.second.find(",port=0,") != std::string::npos;
   });

@@ -17,18 +17,19 @@ namespace azimuth::setup {
 
 struct RedisOptions {
   std::string address;  // --redis, as an address or URL; if empty, 127.0.0.1:6379 is tried
-  bool own = false;     // --own-redis
+  bool own = false;     // --own-redis: start a new Redis even if one is running
   std::string user, password_file;
 };
 
-// Chooses the Redis of a cluster's first member. If azimuth starts that Redis, it gets the
-// operator's password, or else a random one.
+// Chooses the Redis of a cluster's first member. If azimuth starts that Redis, the Redis gets the
+// password that the operator gave, or else a random password.
 RedisChoice choose_first_redis(const RedisOptions& options);
-// Parses the value of --from. If the URL has no password, uses the one from `options`.
+// Parses the value of --from, which names an external Redis from which the new cluster copies its
+// data. If the URL has no password, uses the password from `options`.
 Url source_named(const std::string& from, const RedisOptions& options);
-// Chooses the Redis of a first member that copies from `source`. Unless the operator names a Redis,
-// azimuth starts one. If the login at the source is for the user `default`, the new Redis gets the
-// same password.
+// Chooses the Redis of a cluster's first member, when that member copies its data from the external
+// Redis `source`. Unless the operator names a Redis, azimuth starts one. If the login at the source
+// is for the user `default`, the new Redis gets the same password.
 RedisChoice choose_copying_redis(const RedisOptions& options, const Url& source);
 // Chooses the Redis of a joining member. An existing Redis must be empty, or a replica with one of
 // the cluster's replication ids.

@@ -11,20 +11,21 @@
 
 namespace azimuth::setup {
 
-// Fetches the start-up configuration of `source`. If the source is unreachable, that configuration
-// is empty, and the node reports the cause once it runs.
+// Fetches the start-up configuration of `source`, the external Redis named by --from. If that Redis
+// is unreachable, the returned configuration is empty, and the new node reports the cause after
+// starting.
 Model source_model(const Url& source, const Settings& settings);
 // Fetches the start-up configuration of the primary's Redis. Throws if the primary does not answer,
 // unless `force` is set.
 Model primary_model(const Survey& survey, const Login& login, bool force);
 
-// Makes the local Redis match plan.model. If azimuth starts that Redis, adds the necessary
-// redis.conf lines to the plan. Throws if Redis still lacks something, such as a module. With
-// `force`, throws only if Redis could not load the data. Prints the remaining differences as
-// warnings, unless `warns_later` is set.
+// Makes the local Redis match plan.model, the Redis to replicate from. If azimuth starts the local
+// Redis, adds the necessary redis.conf lines to the plan. Throws if Redis still lacks something,
+// such as a module. With `force`, throws only if Redis could not load the data. Prints the
+// remaining differences as warnings, unless `warns_later` is set.
 void make_alike(Plan& plan, bool force, bool warns_later);
-// Prints a warning for each difference between the Redis at `address` and plan.model. Returns false
-// if that Redis does not answer yet.
+// Prints a warning for each difference between the Redis at `address` and plan.model (the Redis to
+// replicate from). Returns false if the Redis at `address` does not answer yet.
 bool warn_of_differences(const Plan& plan, const Endpoint& address);
 
 }  // namespace azimuth::setup

@@ -1,3 +1,6 @@
+// Implements `azimuth init`, `join` and `token`. The "plan" holds the choices made for the new
+// node, from which its settings file is written. The "token" is the text that an existing member
+// prints so that another machine can join. "Seeds" are the addresses that a node contacts first.
 #include "proxy/setup/setup.h"
 
 #include <unistd.h>
@@ -37,9 +40,9 @@ namespace {
 // How long to wait for the node to become a member. The timeout restarts while the node copies
 // data.
 constexpr Duration kPatience = seconds(30);
-// The shorter timeout that applies while copying from the --from source keeps failing.
+// Replaces kPatience while the node keeps failing to copy from the Redis named by --from.
 constexpr Duration kSourcePatience = seconds(4);
-// The shorter timeout that applies while a joining node hears no other node.
+// Replaces kPatience while a joining node receives gossip from no other node.
 constexpr Duration kGossipPatience = seconds(10);
 constexpr Duration kProgressEvery = seconds(3);
 
@@ -48,7 +51,7 @@ void say(const std::string& text) {
   std::fflush(stdout);
 }
 
-// --- the plan ------------------------------------------------------------------------------------
+// --- building the plan ---------------------------------------------------------------------------
 
 // Resolves plan.advertise. Debian gives a machine's own name the address 127.0.1.1, which other
 // machines cannot reach. So if the advertised name resolves to a loopback address, the plan uses
@@ -121,8 +124,9 @@ void keep_clients_local(Plan& plan) {
 void move_listeners(Plan& plan, const Token& token, int shift) {
   for (Listener& each : plan.listeners) {
     Endpoint& address = each.address;
-    // If the inviter bound a plaintext listener to an address that it does not advertise, use
-    // loopback here. The advertised address could expose the listener to another network.
+    // A plaintext listener moves to this machine's advertised address only if the inviter's
+    // listener is on the inviter's advertised address. Otherwise use loopback, because the
+    // advertised address could expose the listener to another network.
     const bool may_move = address.host == token.nodes.front().host ||
                           each.lines.find("tls_cert_file") != std::string::npos;
     if (!is_loopback(address) && !is_wildcard(address))
@@ -180,7 +184,7 @@ Settings complete(Plan& plan) {
   return result.settings;
 }
 
-// --- the node ------------------------------------------------------------------------------------
+// --- starting the node and waiting for it to join ------------------------------------------------
 
 bool is_member(const Json& status, const Plan& plan) {
   const std::string& id = plan.id;
@@ -210,8 +214,8 @@ std::string copy_progress(const Json& status) {
   return "Copying the data: " + size_text(static_cast<std::uint64_t>(number_of(sync, "bytes")));
 }
 
-// Whether the node has learned who the cluster's voters are. From then on its files may hold
-// election promises and data, and must not be deleted.
+// Whether the node has learned who the cluster's voters are. From then on its files may hold its
+// votes in elections and the cluster's data, and must not be deleted.
 bool is_in_cluster(const Paths& paths) {
   const Result<GroupState> state =
       decode_group_state(read_settings_file(paths.data_dir + "/group.state").value_or(""));
@@ -236,8 +240,8 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
     if (why == "-") why = "its Redis is not in sync with the primary";
     if (says(status, "role", NodeRole::kRemoved)) break;
-    // A firewall may block UDP to the node's port even though survey_cluster() succeeded, because
-    // that check received its replies on another port.
+    // A firewall may block UDP to the node's gossip port. The earlier UDP test in survey_cluster()
+    // cannot detect that, because the test received its replies on another port.
     const bool is_deaf = !plan.seeds.empty() && member(status, "members").size() < 2;
     if (is_deaf) {
       why = "it hears no other node, though " + to_string(plan.seeds.front()) +
@@ -315,8 +319,9 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
     return 0;
   }
   Launch node(home);
-  ::unsetenv(kAdminPasswordVariable);  // await_member() must use the new node's admin password, and
-                                       // a password in the environment would take precedence.
+  // await_member() must use the new node's admin password. Unset any password in the environment,
+  // which would take precedence.
+  ::unsetenv(kAdminPasswordVariable);
   offer_password(kAdminPasswordVariable, plan.admin_password,
                  {plan.paths.settings(), plan.paths.data_dir});
   const Result<Json> status = await_member(plan, redis, node);
@@ -327,8 +332,9 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   }
   files.keep();
   // Rewrite the settings so that the node never creates a cluster again. Otherwise, after losing
-  // its data_dir, it would create a second cluster or serve an outdated --from source. This change
-  // does not interrupt a copy from the source, because that copy is already recorded in data_dir.
+  // its data_dir, it would create a second cluster or serve outdated data from the Redis named by
+  // --from. The rewrite does not interrupt a running copy from that Redis, because that copy is
+  // already recorded in data_dir.
   plan.founds = false;
   forget_removed(plan, status.value_or(Json()));
   files.revise(plan);

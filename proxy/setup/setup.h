@@ -1,4 +1,5 @@
-// `azimuth init`, `azimuth join` and `azimuth token`.
+// The setup commands. `azimuth init` creates a cluster, `azimuth token` prints the token that lets
+// another machine join, and `azimuth join` adds this machine to the token's cluster.
 //
 // Invariants: everything that can be checked is checked before a file is written. If the node then
 // fails before it is part of a cluster, it is stopped and its files are removed. Owned by the main
@@ -17,10 +18,10 @@ inline constexpr std::uint16_t kUsualBasePort = 6380;
 
 // The command-line options. An empty string means that the value is detected or has a default.
 struct Options {
-  std::string folder;  // --dir
+  std::string folder;  // --dir: the folder for the node's files
   std::string name, zone, region, advertise;
-  // The port for clients. The peer port is base_port + 1000, and the admin port is base_port +
-  // 3000.
+  // The port for clients. The port for other nodes is base_port + 1000, and the admin port is
+  // base_port + 3000.
   std::uint16_t base_port = kUsualBasePort;
   RedisOptions redis;
   bool no_start = false;

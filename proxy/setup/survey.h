@@ -21,7 +21,8 @@ struct Survey {
   PeerAccess access;
 };
 
-// Throws a Refusal unless a node answers by TCP and UDP, and its cluster has a primary.
+// Probes the nodes that `token` lists, and returns what one of them knows about the cluster. Throws
+// a Refusal unless a node answers by TCP and UDP, and its cluster has a primary.
 Survey survey_cluster(const Token& token);
 
 // Asks the local node, at the address `local`, for the peer addresses of the other live members.
@@ -40,9 +41,9 @@ std::string likely_address();
 std::string address_towards(const Endpoint& peer);
 // Whether `endpoint` is an address of this machine. Also true for a name that does not resolve.
 bool is_this_machine(const Endpoint& endpoint);
-// Resolves `name` to one numeric address. Prefers the address family of `usual`, which is this
-// machine's likely address, and then a routable address. Returns nothing for a name that does not
-// resolve.
+// Resolves `name` to one numeric address, or returns nullopt if the lookup fails. Among several
+// addresses, prefers one in the same family (IPv4 or IPv6) as `usual`, and then a routable one.
+// `usual` holds the address that this machine would advertise by default.
 std::optional<Endpoint> likely_address_of(const Endpoint& name, const Endpoint& usual);
 // Whether `endpoint` can be bound for both TCP and UDP.
 bool is_free(const Endpoint& endpoint);

@@ -42,8 +42,8 @@ std::string lines_of(Settings settings, std::string_view table, std::size_t inde
   return text;
 }
 
-// Describes the member's listeners in `token`. Omits a listener that logs in to Redis for its
-// clients, because the token does not hold that password.
+// Describes the member's listeners in `token`. Omits any listener that logs in to Redis on behalf
+// of its clients, because the token does not hold the password for that login.
 void add_listeners(const Settings& settings, Token& token) {
   const bool has_password = !token.login.password.empty();
   const bool has_tls = std::ranges::any_of(

@@ -33,7 +33,7 @@ struct SentinelPort {
 
 struct Listener {
   Endpoint address;
-  std::string lines;  // its other settings, as TOML
+  std::string lines;  // the listener's other settings, as TOML
 };
 
 // The settings that a new member copies from the inviting member, which printed the token.
@@ -52,14 +52,15 @@ struct ClusterTerms {
 };
 
 struct Token : ClusterTerms {
-  std::vector<Endpoint> nodes;  // peer addresses, the inviting member's first
+  std::vector<Endpoint> nodes;  // the members' peer ports, starting with the inviting member's
   Login login;                  // the login that azimuth uses at every member's Redis
   bool open = false;            // clients may come from the network without TLS
-  bool configured = false;  // the inviting member's Redis has settings and users from its operator
+  bool configured = false;      // true if the operator has configured the inviting member's Redis
 };
 
 // Builds the join token of the member with these settings. The token lists up to three nodes: the
-// member itself, then `others`, then its seeds. Fails if the node is not a member.
+// member itself, then `others`, then the member's configured seeds. Fails if the node is not a
+// member.
 Result<Token> token_of(const Settings& settings, const SecretKey& key,
                        std::vector<Endpoint> others = {});
 

@@ -93,8 +93,8 @@ class NodeJob {
   }
 
  private:
-  // Connects to the node. The Redis password will be sent over this connection, so this also checks
-  // that the local user who listens on the port may know that password. A check after connecting
+  // Connects to the node. The Redis password will be sent over this connection, so this function
+  // also checks that the port's listener belongs to a trusted local user. A check after connecting
   // would not be enough: another user's process could accept our connection and then release the
   // port to the real node. So the check runs both before and after.
   static Opener open(const char* what, const std::string& address, const BackupOptions& options) {
@@ -295,8 +295,8 @@ int run_leave(const std::string& address, const BackupOptions& options) {
       while (message[0] == "progress") message = node.hear();
       return message;
     };
-    // ready[2] describes what will happen. If it is empty, the cluster is already dissolved, so
-    // there is nothing to confirm.
+    // ready[2] is the node's description of what `azimuth leave` will do. An empty description
+    // means that the cluster is already dissolved, so there is nothing to confirm.
     const Command ready = hear();
     if (!options.yes && !ready[2].empty()) {
       confirm("leave",

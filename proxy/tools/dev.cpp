@@ -1,3 +1,5 @@
+// Implements `azimuth dev`, a local playground. Each "zone" simulates an availability zone with one
+// azimuth child process, which runs its own redis-server.
 #include "proxy/tools/dev.h"
 
 #include <fcntl.h>
@@ -56,9 +58,9 @@ void remove_directory(const std::string& path) {
   }
 }
 
-// The body of the janitor process. It waits until the parent closes the pipe `life` or dies, and
-// then removes `path`. It detaches from the terminal and closes all other inherited descriptors
-// first.
+// The body of the janitor, a child process that cleans up even if `azimuth dev` is killed. It waits
+// until the parent closes the pipe `life` or dies, and then removes `path`. It detaches from the
+// terminal and closes all other inherited descriptors first.
 [[noreturn]] void be_janitor(int life, const std::string& path) {
   ::setsid();
   for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGQUIT}) std::signal(number, SIG_IGN);

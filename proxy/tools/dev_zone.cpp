@@ -1,3 +1,5 @@
+// Sets up and queries the zones of `azimuth dev`. Each "zone" simulates an availability zone with
+// one azimuth child process, which runs its own redis-server.
 #include "proxy/tools/dev_zone.h"
 
 #include <fcntl.h>
@@ -31,8 +33,8 @@ namespace {
 // A zone's other ports lie at these distances from its client port. The default client port 6380
 // thus gives the admin port 9380, which `azimuth status` uses by default.
 constexpr unsigned kAdminPortDistance = 3000;
-constexpr unsigned kPeerPortDistance = 1000;  // 6380 -> 7380
-constexpr unsigned kRestPortDistance = 2000;  // 6380 -> 8380
+constexpr unsigned kPeerPortDistance = 1000;  // client port 6380 gives peer port 7380
+constexpr unsigned kRestPortDistance = 2000;  // client port 6380 gives REST port 8380
 constexpr uint32_t kAskMsMax = 300;
 constexpr uint32_t kAddUserMsMax = 5000;
 const std::string kRestUser = "rest";

@@ -23,7 +23,7 @@ struct DevZone {
   std::string rest_password;
   Child azimuth;
   int starts = 0;
-  Instant again_at = kNever;  // when to start its azimuth again
+  Instant again_at = kNever;  // when to restart the zone's azimuth after it has died
   int redis_pid = 0;          // the last known PID of the zone's Redis, or 0 if it has exited
 
   std::string log_file() const { return directory + "/azimuth.log"; }
@@ -53,9 +53,9 @@ Outcome write_settings(const DevZones& zones, const std::string& directory, bool
 int redis_process_of(const DevZone& zone);
 // Whether the zone's azimuth reports ready on /readyz. Blocks for at most 300 ms.
 bool azimuth_answers(const DevZone& zone);
-// Creates the ACL user as which REST clients log in with rest_token(), and returns true on success.
-// It is enough to call this for one zone, because azimuth persists the user and copies it to the
-// other zones.
+// Creates the ACL user for REST clients, who log in with rest_token(). Returns true on success. It
+// is enough to call this for one zone, because azimuth persists the user and copies it to the other
+// zones.
 bool add_rest_user(const DevZone& zone);
 std::string rest_token(const DevZone& zone);
 // Whether the first zone reports all members as in sync. Any one member can then be killed without

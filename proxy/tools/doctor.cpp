@@ -1,3 +1,5 @@
+// Implements `azimuth doctor`. "This node" is the node whose settings are being checked, which may
+// or may not be running. A "finding" is the result of one check: ok, a warning or a problem.
 #include "proxy/tools/doctor.h"
 
 #include <algorithm>
@@ -33,7 +35,8 @@ bool leads(const NodeAnswer& answer) {
   return !answer.records.empty() && answer.records.front().leader == answer.records.front().id;
 }
 
-// Probes this node, its seeds, and the members and witnesses that any of them knows.
+// Probes this node and its configured seeds, and then every member and witness (a voter without a
+// Redis) that those nodes know.
 class NetworkExam {
  public:
   NetworkExam(const RunOptions& options, std::set<std::string> removed)
@@ -52,8 +55,8 @@ class NetworkExam {
     sight_.doubted = runs() && std::ranges::none_of(sight_.others, [&](const NodeAnswer& each) {
                        return knows_alive(each, sight_.id);
                      });
-    // A successful UDP probe from this program does not prove that UDP works for the node. A
-    // firewall may let replies reach this program, but block the node's own port. So count UDP as
+    // A successful UDP probe from `azimuth doctor` does not prove that UDP works for the node. A
+    // firewall may let the probe's replies through, but block the node's own port. So count UDP as
     // broken for each peer that the running node does not see as alive.
     for (NodeAnswer& each : sight_.others) {
       if (runs() && own_.udp && !knows_alive(own_, each.id)) each.udp = false;
@@ -108,8 +111,9 @@ class NetworkExam {
     std::vector<NodeAnswer> answers = probe_nodes(wanted, access_);
     own_ = answers[0];
     if (own_.id == sight_.id) sight_.boot = own_.boot;
-    // Report a listener on our peer port that does not identify as this node. Either the settings
-    // or the key have changed since the node started, or another process has the port.
+    // Report any process that listens on peer.address but does not identify as this node. Either
+    // the settings or the cluster key have changed since the node started, or another program has
+    // the port.
     if (own_.tcp >= NodeAnswer::Tcp::kSilent && sight_.boot == 0) sight_.others.push_back(own_);
     if (!listens_at(peer.address, advertise) || !sight_.advertise_is_local) {
       sight_.advertised = answers[1];
@@ -289,8 +293,8 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   }
   const Settings& settings = options->settings;
   const bool answers = asked.ok() && text_of(*asked, "node") == settings.node.id;
-  // Judge from the node's response whether its admin listener has a password. The settings file is
-  // not enough, because the password may come from elsewhere, for example from --set.
+  // Judge from the node's response whether its admin listener has a password. Reading the settings
+  // file is not enough, because the password may come from elsewhere, for example from --set.
   const bool refused = !asked.ok() && asked.error().code == ErrorCode::kRefused;
   const bool guarded = refused || (asked.ok() && may_have_password(*asked));
   const Json status = answers ? *asked : Json::object();

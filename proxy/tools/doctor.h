@@ -13,9 +13,9 @@ namespace azimuth {
 // Runs the checks. Returns kExitFault if it finds a problem, and otherwise 0. Warnings do not count
 // as problems.
 //
-// `options` holds the node's settings. If it is null, only the running node's own findings are
-// shown. `installed` is set if the settings come from the machine's default file. `admin` is the
-// node's admin address, and may be empty if `options` is given.
+// `options` holds the node's settings. If it is null, only the problems that the running node
+// itself reports are shown. `installed` is set if the settings come from the machine's default
+// file. `admin` is the node's admin address, and may be empty if `options` is given.
 int run_doctor(const RunOptions* options, const std::optional<Installation>& installed,
                const std::string& admin, bool as_json);
 

@@ -162,8 +162,8 @@ Installation find_installation(const std::string& file, const Settings& settings
 Findings denied_files(const RunOptions& options, const Account& account) {
   Findings all;
   const auto look_at = [&](const std::string& setting, const std::string& path, int rights) {
-    // Resolve symlinks, so that the finding's advice names the file that the suggested chown or
-    // chmod would really change.
+    // Resolve symlinks, so that the chown or chmod command suggested to the operator names the file
+    // that would really be changed.
     const fs::path real = without_links(path);
     if (real.empty() || !ActingAs(account).is_denied(path, rights)) return;
     std::error_code error;

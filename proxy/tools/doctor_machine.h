@@ -1,7 +1,7 @@
 // Inspects this machine for `azimuth doctor` and other commands: its user accounts, the state of
 // azimuth.service, and whether azimuth's and Redis's users can access their files.
 //
-// Invariant: a check that cannot be made produces no finding. To test another user's access, the
+// Invariant: a check that cannot be made reports no problem. To test another user's access, the
 // process briefly switches to that user's ids, so no other thread may run. The functions block.
 #pragma once
 
@@ -28,7 +28,7 @@ struct Account {
 std::optional<Account> find_account(const std::function<bool(const Account&)>& wanted);
 
 struct Installation {
-  RunSight sight;  // the service's state according to systemd
+  RunSight sight;  // the state of azimuth.service according to systemd
   // The user as which the node runs. It is unset if that user is root or unknown.
   std::optional<Account> account = {};
 };
@@ -37,7 +37,7 @@ struct Installation {
 // user is taken from azimuth.service, or else from the owner of node.data_dir.
 Installation find_installation(const std::string& file, const Settings& settings);
 
-// Returns a finding for each file named in `options` that `account` cannot access.
+// Reports each file named in `options` that `account` cannot access.
 Findings denied_files(const RunOptions& options, const Account& account);
 
 // Inspects a local Redis through /proc, and adds the results to `sight`. `pid` and `folder` are the

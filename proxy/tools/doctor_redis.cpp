@@ -1,3 +1,5 @@
+// The checks that `azimuth doctor` makes on Redis. A "finding" is the result of one check: ok, a
+// warning or a problem.
 #include "proxy/tools/doctor_redis.h"
 
 #include <unistd.h>
@@ -66,8 +68,9 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   const merge::Reply info = greeted.error ? greeted : redis.reply_to({"INFO"});
   const std::string text = info.text.value_or("");
   if (greeted.error || (info.error && refusal_of(text) == RedisRefusal::kNoAuth)) {
-    // If the node logs in with a listener's password, this refusal is expected and is not reported.
-    // Only the running node fetches that password, so this program did not send it.
+    // Do not report the refusal if the node logs in to Redis with a password that is configured on
+    // one of its client listeners. Only the running node fetches that password, so `azimuth doctor`
+    // did not send it.
     if (borrows_login(settings)) return;
     return exam.findings.push_back(login_refused(address, text, member));
   }
@@ -132,7 +135,7 @@ void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& find
 }
 
 // Drops misleading findings about a Redis that azimuth starts itself (redis.command). That Redis is
-// down whenever the node is, and the node may use a login that this program does not know.
+// down whenever the node is, and the node may use a login that `azimuth doctor` does not know.
 void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
   const std::string& program = redis.command.front();
   const bool password_known = !redis.password.empty() || redis.command.size() == 1;

@@ -1,4 +1,4 @@
-// The part of `azimuth doctor` that talks to Redis. It blocks.
+// The part of `azimuth doctor` that talks to Redis. The functions block.
 #pragma once
 
 #include <map>
@@ -23,7 +23,8 @@ struct RedisExam {
   std::map<std::string, std::string> settings;
 };
 
-// Checks the node's own Redis, or each server and Sentinel that [follow] or [shards] lists.
+// Checks the node's own Redis. If the node proxies externally managed servers instead, checks each
+// server and Sentinel listed in the [follow] or [shards] section of its settings.
 RedisExam examine_redis(const RunOptions& options);
 
 // On a cluster node, reports a Redis at 127.0.0.1:6379 that the node does not use.

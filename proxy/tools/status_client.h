@@ -68,8 +68,9 @@ struct Reported {
   int exit_code;
 };
 
-// A command's client for one node's admin listener. On an error, the methods print a message and
-// throw Reported. Its exit code is 2 for an invalid address, and otherwise 1.
+// The HTTP client with which a CLI command talks to one node's admin listener. On an error, the
+// methods print a message and throw Reported. The exception's exit code is 2 for an invalid
+// address, and otherwise 1.
 class AskedNode {
  public:
   using TakeStatus = std::function<void(const Json& status)>;
@@ -86,10 +87,10 @@ class AskedNode {
   Json status_before() const;
   // Prints /status as a table, or as raw JSON. Returns the exit code.
   int print_status(bool as_json, bool only_members) const;
-  // Requests an operation (a "wish") by a POST to `target`, and polls /status until it is done or
-  // refused. Calls `print_steps` after each poll, and `print_done` on success. If `refusal` is not
-  // null, a refusal's reason is stored there instead of being printed and thrown. Returns the exit
-  // code.
+  // Requests an operation such as a switchover (a "wish") by a POST to `target`, and polls /status
+  // until the operation is done or refused. Calls `print_steps` after each poll, and `print_done`
+  // on success. If `refusal` is not null, a refusal's reason is stored there instead of being
+  // printed and thrown. Returns the exit code.
   int run_wish(const std::string& target, const TakeStatus& print_done,
                const TakeStatus& print_steps = {}, uint32_t timeout_ms = kWishTimeoutMs,
                std::string* refusal = nullptr) const;

@@ -57,8 +57,8 @@ live::Screen present_screen() {
   return screen;
 }
 
-// Fetches a new snapshot from the node and returns "". On failure, returns the reason and leaves
-// `snapshot` unchanged.
+// Fetches the node's current statistics, history and events into `snapshot`, and returns "". On
+// failure, returns the reason and leaves `snapshot` unchanged.
 std::string refresh_snapshot(const Endpoint& node, uint32_t timeout_ms, live::Snapshot& snapshot) {
   live::Snapshot fresh;
   fresh.taken_unix_ms = (clock_now() + clock_day()).ms;
@@ -174,7 +174,7 @@ int run_top(const std::string& address, bool once) {
     return 1;
   }
   // The first request made the node start collecting statistics from the other nodes. Wait for
-  // those, and fetch again.
+  // those statistics to arrive, and fetch a second time.
   ::usleep(kCollectingUs);
   refresh_snapshot(node, kFirstFrameTimeoutMs, snapshot);
   if (!once && has_terminal()) {

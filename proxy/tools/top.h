@@ -1,4 +1,5 @@
-// `azimuth top`: the status page in a terminal. Blocks the calling thread.
+// Implements `azimuth top`, which shows a cluster's live status in a terminal. Blocks the calling
+// thread.
 #pragma once
 
 #include <string>

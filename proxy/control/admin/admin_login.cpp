@@ -29,7 +29,7 @@ std::optional<std::string> offered_password(std::string_view authorization) {
   return login.substr(colon + 1);
 }
 
-// `address` is "HOST" or "HOST:PORT".
+// Returns whether the host in `address` ("HOST" or "HOST:PORT") is a loopback address or localhost.
 bool names_loopback(std::string_view address) {
   if (address.starts_with("[::1]")) return true;
   if (address.starts_with("[::ffff:127.")) return true;

@@ -26,9 +26,8 @@ std::string operations_password(const ClusterKeys& keys);
 bool is_known_host(const AdminSettings& admin, std::string_view host);
 
 // Returns true if the client's address `peer` is on this machine and the Host header also names a
-// loopback address. The client's address alone is not enough, because a local connection with
-// another Host may come from a reverse proxy, or from a browser that shows a foreign web site whose
-// name resolves to 127.0.0.1.
+// loopback address. The client's address alone is not enough, because a reverse proxy also connects
+// locally. So does a browser if a foreign web site's name resolves to 127.0.0.1.
 bool is_local_request(std::string_view peer, std::string_view host);
 
 }  // namespace azimuth

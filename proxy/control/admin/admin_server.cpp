@@ -62,8 +62,8 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
     return {.status = 403, .body = "This Host is not in admin.hosts.\n"};
   }
   if (!is_probe && !password.empty() && !proves_password(request.authorization, password)) {
-    // A request without credentials is not logged as a failed login. A browser always sends one
-    // first, and asks its user for the password only after the 401.
+    // A request without credentials is not logged as a failed login. A browser always sends such a
+    // request first, and asks its user for the password only after the 401.
     if (!request.authorization.empty()) log_warning("admin_login_failed", {{"addr", request.peer}});
     return {.status = 401,
             .body = "This needs admin.password, with any user name.\n",
@@ -123,7 +123,8 @@ AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
   return {.body = "ready\n"};
 }
 
-// The file that stores the last backup's time. Only a member with a Redis has one; others get "".
+// Returns the path of the file that stores the last backup's time. Returns "" unless the node is a
+// cluster member with a Redis.
 std::string last_backup_file(const Settings& settings) {
   return settings.cluster && settings.redis ? settings.node.data_dir + "/backup.time" : "";
 }

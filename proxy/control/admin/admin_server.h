@@ -50,7 +50,8 @@ class AdminServer {
   // The state behind POST /transfer. After that request, the connection stops speaking HTTP and is
   // handed to a backup or restore job (proxy/backup).
   struct Transfers {
-    // Supplies the facts about this node that a job needs. If unset, /transfer is disabled.
+    // Supplies the facts about this node that a backup or restore job needs. If unset, /transfer is
+    // disabled.
     std::function<backup::Surroundings()> surroundings;
     LastBackup last_backup;  // must outlive `jobs`
     backup::Jobs jobs;
@@ -90,9 +91,9 @@ class AdminServer {
 // if the query has no such parameter. Pure.
 std::string query_value(std::string_view query, std::string_view name);
 
-// Serves /tables /status /metrics /healthz /readyz /readyz/synced; 404 for anything else. /healthz
-// is 200 as long as this thread responds, because a Redis that is down is no reason to restart
-// azimuth.
+// Serves /tables, /status, /metrics, /healthz, /readyz, /readyz/reads and /readyz/synced, and
+// returns 404 for any other path. /healthz does not depend on Redis, because a Redis that is down
+// is no reason to restart azimuth.
 AdminResponse admin_page(std::string_view path, const NodeReport& node, WorkerMetricsView workers);
 
 }  // namespace azimuth

@@ -64,8 +64,8 @@ struct WorkerFigure {
   std::string_view json;  // the JSON path in /status, below "counters"
   std::string_view info;  // the key in INFO, without the prefix "azimuth_"
   std::string_view metric = {};
-  // The metric's HELP text. It is empty if this row only adds another labelled sample to the metric
-  // of the previous row.
+  // The metric's HELP text. It is empty if this entry of kRows only adds another labelled sample to
+  // the metric of the previous entry.
   std::string_view help = {};
   MetricLabel label = {};
   bool is_us = false;  // the value is in microseconds, and /metrics shows seconds

@@ -75,7 +75,8 @@ class HttpServer::Connection {
     await(Wire::kReadable);
   }
 
-  // Closes the connection by destroying this object. The caller must not touch it afterwards.
+  // Closes the connection by destroying this object. The caller must not touch the object
+  // afterwards.
   void close() {
     server_.connections_.remove_if([this](const auto& each) { return each.get() == this; });
   }

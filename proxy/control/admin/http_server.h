@@ -32,9 +32,9 @@ namespace azimuth {
 
 struct HttpRequest {
   rest::Method method = rest::Method::kGet;
-  std::string path;        // as sent, without the query; begins with '/' or is "*"
+  std::string path;        // the path as sent, without the query; begins with '/' or is "*"
   std::string query;       // what follows the '?'
-  bool from_page = false;  // true if it has an Origin header, so a web page sent it
+  bool from_page = false;  // true if there is an Origin header, which means a web page sent this
   // True if the request has the header X-Azimuth-Page. A browser does not let a page add custom
   // headers to a cross-origin request, so the header shows that the page came from this server.
   bool from_own_page = false;
@@ -89,7 +89,7 @@ class HttpServer {
   Handler handler_;
   HttpLimits limits_;
   Endpoint bound_;
-  std::list<Acceptor> acceptors_;  // one per address
+  std::list<Acceptor> acceptors_;  // one acceptor per listening address
   Timer pause_;  // resumes accepting after the process ran out of file descriptors
   std::list<std::unique_ptr<Connection>> connections_;
 };

@@ -351,7 +351,7 @@ void append_certificates(Text& text, const NodeReport& node) {
   }
 }
 
-// Commands that are not in the command table all get the label "(other)".
+// Returns the metric label for a command id. All commands unknown to azimuth share "(other)".
 MetricLabel command_label(size_t id) {
   return {"command", id < all_commands().size() ? all_commands()[id].name : "(other)"};
 }

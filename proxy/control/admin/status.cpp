@@ -114,8 +114,8 @@ Json progress_json(const CopyProgress& progress, double seconds) {
   return object;
 }
 
-// How long a replica can be disconnected before the backlog overflows, at the measured write rate.
-// Null if nothing is being written.
+// Returns for how many seconds a replica can be disconnected before the replication backlog
+// overflows, at the measured write rate. Returns null if nothing is being written.
 Json backlog_seconds(const RedisNumbers& numbers) {
   constexpr double kYearSeconds = 86'400.0 * 365;
   if (numbers.write_bytes_per_s < 1) return nullptr;
@@ -212,9 +212,9 @@ Json cluster_json(const ClusterReport& cluster) {
   return object;
 }
 
-// Returns the current write delay and each replica's back-pressure state. This is deliberately a
-// separate object in /status, and not part of each entry in "members". Users' scripts rely on those
-// entries, so their set of fields must stay the same.
+// Returns the delay that slow replicas add to writes, and each replica's back-pressure state. The
+// result is deliberately a separate object in /status, and not part of each entry in "members".
+// Users' scripts rely on those entries, so their set of fields must stay the same.
 Json back_pressure_json(const NodeReport& node) {
   Json replicas = Json::object();
   for (const MemberStatus& each : node.members) {

@@ -1,6 +1,6 @@
 // The node's latest report, published so that workers can answer AZIMUTH STATUS and INFO without
-// waiting for the control thread. The board also caches the process's facts (memory, CPU time, open
-// files), which are slow to read.
+// waiting for the control thread. StatusBoard also caches the process's facts (memory, CPU time,
+// open files), which are slow to read.
 //
 // Invariants: a published report never changes, and the lock is held only to copy or replace the
 // pointer to it. Any thread may call read() and uptime_s(); the rest is for the control thread.
@@ -36,8 +36,8 @@ class StatusBoard {
   }
   uint64_t uptime_s() const { return (monotonic_ns() - started_ns_) / 1'000'000'000; }
 
-  // Reads the process's memory, CPU time and open files again. Does nothing if the last reading is
-  // less than `age_ms_max` old.
+  // Updates the cached reading of the process's memory, CPU time and open files. Does nothing if
+  // that reading is less than `age_ms_max` old.
   void refresh_facts(uint64_t age_ms_max) {
     const uint64_t now_ms = monotonic_ns() / 1'000'000;
     if (facts_read_ms_ != 0 && now_ms - facts_read_ms_ < age_ms_max) return;

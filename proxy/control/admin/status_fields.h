@@ -36,7 +36,8 @@ std::vector<std::string> texts_of(const Json& object, const char* key);
 // Joins the strings in the array `key` with commas. Returns "-" if there are none.
 std::string names_of(const Json& object, const char* key);
 
-// Converts `findings` to the JSON that /status and `azimuth doctor --json` print.
+// Converts `findings` (the results of health checks) to the JSON that /status and `azimuth doctor
+// --json` print.
 Json findings_json(const Findings& findings);
 
 }  // namespace azimuth

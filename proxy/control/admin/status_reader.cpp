@@ -20,9 +20,10 @@ Reasons reasons_in(const Json& list) {
   return reasons;
 }
 
-// Fills `node.not_ready_reason` and `node.why`. A current node reports them as lists, while an
-// older release reports only one sentence for each. `node.ready` and `node.findings` must already
-// be filled in. Clauses that merely repeat a finding are dropped from an older node's "why".
+// Fills `node.not_ready_reason` and `node.why` from /status. A current node reports both as lists,
+// while an older release reports one sentence for each. If the older "why" sentence repeats a
+// problem listed in `node.findings`, that part is dropped. `node.ready` and `node.findings` must
+// already be filled in.
 void read_reasons(const Json& status, NodeReport& node) {
   node.not_ready_reason = reasons_in(member(status, "not_ready_reasons"));
   node.why = reasons_in(member(status, "reasons"));

@@ -57,8 +57,8 @@ std::string redis_line(const Json& redis) {
   return out;
 }
 
-// Formats the address and the health of one Redis server or Sentinel that the node polls in
-// [follow] mode.
+// Formats the address and the health of one Redis server or Sentinel. A node polls these in
+// [follow] mode, in which it proxies externally managed servers.
 std::string polled_line(const Json& polled) {
   const std::string trouble = text_of(polled, "trouble");
   const bool well = trouble == "-" && is_true(polled, "answers");
@@ -267,7 +267,8 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   for (const Json& each : member(cluster, "copies")) add("copy to", copy_line(each));
 }
 
-// Formats the witnesses and the removed nodes, which member_table() leaves out.
+// Formats the nodes that member_table() leaves out: witnesses (voters without a Redis) and nodes
+// that were removed from the cluster.
 std::string other_nodes(const Json& cluster) {
   Rows rows;
   for (const Json& each : member(cluster, "witnesses")) {

@@ -11,13 +11,13 @@
 
 namespace azimuth {
 
-// Formats the diagnosis and all tables. With `only_members`, formats just a cluster's members.
-// Fails if `document` is not the JSON of /status.
+// Formats a summary of the node's health, followed by all status tables. With `only_members`,
+// formats just a cluster's members. Fails if `document` is not the JSON of /status.
 Result<std::string> status_table(std::string_view document, bool only_members = false);
 
-// Formats the diagnosis as text. Each finding's line starts with its level, such as "warning". The
-// exception is a "members_differ" finding, whose line starts with the label that the caller passes
-// as `of_differences`.
+// Formats a summary of a node's health, with one line for each finding (the result of a health
+// check). A line normally starts with the finding's level, such as "warning". The line for a
+// "members_differ" finding starts with the label `of_differences` instead.
 std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences);
 
 }  // namespace azimuth

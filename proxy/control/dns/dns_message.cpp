@@ -12,7 +12,7 @@
 namespace azimuth {
 namespace {
 
-// Bits of the header's flags.
+// These constants are bits of the flags field in the DNS header.
 constexpr unsigned kDnsResponse = 0x8000, kDnsOpcode = 0x7800, kDnsAuthoritative = 0x0400,
                    kDnsTruncated = 0x0200, kDnsRecursionDesired = 0x0100,
                    kDnsCheckingDisabled = 0x0010;

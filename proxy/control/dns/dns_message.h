@@ -33,7 +33,7 @@ enum class DnsTransport : std::uint8_t { kUdp, kTcp };
 
 // The client's network, as a resolver passes it in the EDNS client subnet option.
 struct DnsSubnet {
-  std::string ip;  // 4 or 16 bytes
+  std::string ip;  // the IP address in binary form, 4 or 16 bytes
   std::uint8_t bits = 0;
 };
 

@@ -73,7 +73,7 @@ bool DnsServer::answer_datagram() {
   if (n < 0) return false;
   const std::string response =
       handler_({query.data(), static_cast<size_t>(n)}, path.sender(), DnsTransport::kUdp);
-  // A failure is ignored, because the resolver will retry.
+  // A failure to send the response is ignored, because the resolver will retry.
   if (!response.empty()) path.answer(udp_.fd(), response);
   return true;
 }

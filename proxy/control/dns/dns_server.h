@@ -58,7 +58,7 @@ class DnsServer {
   Handler handler_;
   PolledSocket udp_;
   Acceptor tcp_;
-  std::list<Connection> connections_;  // the oldest first
+  std::list<Connection> connections_;  // ordered from oldest to newest
 };
 
 }  // namespace azimuth

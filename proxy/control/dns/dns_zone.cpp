@@ -110,8 +110,8 @@ class DnsLookup {
       const Nodes inside = serving(*zone);
       return answer_nodes(inside.empty() ? serving() : inside);
     }
-    // These names have no records but must exist, because NXDOMAIN would tell resolvers that their
-    // subdomains do not exist either (RFC 8020).
+    // Intermediate names such as "zone.NAME" have no records, but must not get NXDOMAIN. That code
+    // would tell resolvers that their subdomains do not exist either (RFC 8020).
     bool exists = labels == "_tcp" || labels == "zone" || labels == "node" || labels == "ns";
     for (const DirectoryEntry* node : nodes_) {
       const std::string label = dns_label(node->id);

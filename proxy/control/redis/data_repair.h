@@ -33,8 +33,8 @@ Outcome trim_aof(const DataPaths& data, bool drops_writes, std::vector<TrimmedFi
 // which DataRepair::set_aside() moves damaged files.
 Findings aside_findings(const RedisConf& conf);
 
-// Tracks whether a supervised Redis fails to load its files, and repairs them between starts. Pass
-// each method the `conf` with which Redis was last started.
+// Tracks whether the Redis that azimuth runs fails to load its data files, and repairs the files
+// between starts. Pass each method the `conf` with which Redis was last started.
 class DataRepair {
  public:
   // Call before each start of Redis, while holding the lock on Redis's files. `loads_aof` says

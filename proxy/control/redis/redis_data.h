@@ -41,9 +41,10 @@ Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last);
 // would start normally, but lose its data when it stops.
 Outcome check_can_save(const RedisConf& conf);
 
-// How a replica comes to save a snapshot when it exits. It saves none (kNone), saves on SIGTERM
-// (kByItself), or saves only if azimuth sends SHUTDOWN SAVE (kOnRequest). Unlike an AOF, the
-// snapshot stores the replication id and offset, so it allows a partial resync after the restart.
+// Says whether a replica saves a snapshot when it exits. The replica saves none (kNone), saves on
+// SIGTERM (kByItself), or saves only if azimuth sends SHUTDOWN SAVE (kOnRequest). Unlike an AOF,
+// the snapshot stores the replication id and offset, so it allows a partial resync after the
+// restart.
 enum class LastSave : std::uint8_t { kNone, kByItself, kOnRequest };
 
 // Derives LastSave from the replies to CONFIG GET save, CONFIG GET shutdown-on-sigterm and INFO.

@@ -23,9 +23,9 @@ constexpr size_t kKeySpecsAt = 8, kSubcommandsAt = 9;  // indexes in a COMMAND e
 constexpr std::string_view kNameless = "nameless";
 constexpr Duration kLoginAgainAfter = seconds(2);
 constexpr uint64_t kNamePollMs = 100;
-// The minimum time between two reconnects that MovingRedis forces on the RedisWatch. The watch does
-// its own DNS lookup, which may still return the old address. Without this pause it would then be
-// made to reconnect over and over.
+// The minimum time between two reconnects that MovingRedis forces on the RedisWatch. RedisWatch
+// does its own DNS lookup, which may still return the old address. Without this pause RedisWatch
+// would then be made to reconnect over and over.
 constexpr Duration kWatchStays = seconds(2);
 
 int small_int(const ParsedReply& reply) {
@@ -118,7 +118,7 @@ void RedisWatch::close() {
   client_.stop();
 }
 
-// --- what the probe wants ----------------------------------------------------------------------
+// --- running the actions that RedisProbe requests ----------------------------------------------
 
 void RedisWatch::on_timer() {
   probe_.on_tick(now(), random_());
@@ -163,8 +163,9 @@ void RedisWatch::on_connected() {
 
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
-    // If a reply to COMMAND was pending, it would be just as unreadable on the next connection.
-    // Clearing the flag keeps drop_connection() from scheduling COMMAND again.
+    // The reply could not be parsed. If it was the reply to COMMAND, a retry on the next connection
+    // would fail the same way. Clearing the flag keeps drop_connection() from scheduling that
+    // retry.
     commands_due_ = false;
     return lost(reason);
   }
@@ -191,8 +192,9 @@ void RedisWatch::lost(std::string_view reason) {
 // no reset, so connections to it would hang for many minutes. A busy or stopped Redis is not
 // silent, because its kernel still answers.
 //
-// The test is made on the watch's connection because that one is nearly idle. A connection with
-// heavy traffic can fill the buffers of a live host, which then drops packets and looks dead.
+// The test is made on RedisWatch's own connection, because that connection is nearly idle. A
+// connection with heavy traffic can fill the buffers of a live host, which then drops packets and
+// looks dead.
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
   if (remote_fd_ >= 0) {  // without a connection, silent_since_ms_ keeps its last value
@@ -224,7 +226,7 @@ void RedisWatch::drop_connection() {
   startup_.clear();
 }
 
-// --- asking and answers ------------------------------------------------------------------------
+// --- sending commands to Redis and handling the replies ----------------------------------------
 
 // Handles the reply to INFO. If the list of modules has changed, COMMAND will be sent again.
 void RedisWatch::on_usage_reply(std::string_view info) {
@@ -285,7 +287,7 @@ void RedisWatch::ask_clients() {
   if (probe_.loading() || probe_.state().refusal != RedisRefusal::kNone) return;
   // Schedule the next CLIENT LIST after the longest possible pause. That pause stays in force if
   // Redis refuses the command or the reply is too large. After a good reply, the callback below
-  // replaces it with a pause that fits the reply's size.
+  // chooses a new pause according to the reply's size.
   list_clients_at_ = now() + pause_after_list(kReplyBytesMax);
   std::optional<std::set<std::string>> own = own_connections_to(found_);
   if (!own) return;
@@ -305,7 +307,7 @@ void RedisWatch::on_commands_reply(const ParsedReply& reply) {
   hooks_.on_commands(extra);
 }
 
-// --- a name that moves -------------------------------------------------------------------------
+// --- following a host name that resolves to a new address --------------------------------------
 
 MovingRedis::MovingRedis(uv_loop_t* loop, const Endpoint& name, Hooks hooks)
     : hooks_(std::move(hooks)), name_(name), loop_(loop), timer_(loop, [this] { on_timer(); }) {

@@ -1,6 +1,6 @@
 // RedisWatch is the control thread's connection to the local Redis. It sends the health probes that
-// RedisProbe schedules, and sends COMMAND once to each new Redis process. MovingRedis makes it
-// reconnect when Redis's host name points to a new address.
+// RedisProbe schedules, and sends COMMAND once to each new Redis process. MovingRedis makes
+// RedisWatch reconnect when Redis's host name points to a new address.
 //
 // Invariants: RedisWatch never blocks, never changes anything in Redis, and limits replies to
 // kReplyBytesMax. A Redis that rejects our login still counts as alive. After each lost connection
@@ -42,7 +42,7 @@ class RedisWatch {
     // Called after each completed probe, and whenever Redis's status changes.
     std::function<void()> on_news;
     std::function<void(std::shared_ptr<const ExtraCommands>)> on_commands;
-    // Called when the watch connects to Redis at a new address.
+    // Called when RedisWatch connects to Redis at a new address.
     std::function<void(const SocketAddress&)> on_address;
     // Receives the clients that connect to Redis directly, bypassing azimuth. If unset, CLIENT LIST
     // is not sent.

@@ -41,7 +41,8 @@ constexpr Duration kRedisListensWithin = seconds(30);
 constexpr Duration kFormerRedisEndsWithin = seconds(60);
 // Once Redis has run this long, its start counts as successful and the restart backoff is reset.
 constexpr Duration kRedisSteadyAfter = seconds(10);
-// SIGTERM is repeated at this interval, because Redis ignores it if it cannot save at that moment.
+// SIGTERM is repeated at this interval, because Redis ignores the signal when unable to save at
+// that moment.
 constexpr Duration kAskToEndEvery = seconds(2);
 // The time limit for the SHUTDOWN SAVE that azimuth sends to a Redis configured with `save ""`. The
 // operator of such a Redis expects no save at exit, so the service's stop timeout may be too short
@@ -120,8 +121,9 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
   return redis;
 }
 
-// Outside a cluster, azimuth logs in as a private user with a random password. A member cannot do
-// that, because its Redis uses the same login to replicate from the primary.
+// Outside a cluster, azimuth logs in as a private user with a random password. A cluster member
+// cannot use a random password, because its Redis presents the same login to the primary's Redis in
+// order to replicate.
 RedisSettings SupervisedRedis::adopt(RedisSettings redis) {
   plan_.redis.username = redis.username;
   plan_.redis.password = redis.password;
@@ -134,7 +136,7 @@ RedisSettings SupervisedRedis::adopt(RedisSettings redis) {
   return redis;
 }
 
-// --- starting
+// --- starting Redis
 
 Outcome SupervisedRedis::read_command() {
   Result<RedisCommand> command = load_redis_command(plan_.redis.command);
@@ -147,8 +149,9 @@ bool SupervisedRedis::has_left() const {
   return plan_.member && ::access(files_->path_of(kLeftInDataDir).c_str(), F_OK) == 0;
 }
 
-// Prepares a start of Redis after `azimuth leave`. From then on redis.conf is no longer generated,
-// and the existing file is reused. `found` is that file's parsed content.
+// Prepares a start of Redis after `azimuth leave` has dissolved the cluster. From then on
+// redis.conf is no longer generated, and the existing file is reused. `found` is that file's parsed
+// content.
 Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
   // Refuse to start if redis.conf is missing. Redis could otherwise start without its data, and as
   // an empty primary it would wipe its replicas.
@@ -157,10 +160,10 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
                         " no longer holds its Redis: disable azimuth, or delete the file `" +
                         saved::kLeft.name + "` to start anew");
   }
-  // `azimuth leave` normally rewrites redis.conf. It has not done so if the file still has a
-  // member's directive that blocks writes (the fence), and is no newer than the file `left`. The
-  // ACL users in redis.conf may then be outdated, so take them from the cluster's configuration in
-  // data_dir.
+  // Detect a redis.conf that `azimuth leave` has failed to rewrite. Such a file still has the
+  // directive with which a cluster member blocks writes (has_fence()), and is no newer than the
+  // marker file `left`. Its ACL users may be outdated, so take the users from the cluster's
+  // configuration in data_dir instead.
   std::error_code ignored;
   const auto time_of = [&](const SavedFile& file) {
     return std::filesystem::last_write_time(files_->path_of(file), ignored);
@@ -177,8 +180,8 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
 }
 
 // Writes two files for the next start. redis.conf is what Redis reads, and includes the changes
-// that CONFIG REWRITE has saved. planned.conf is the configuration without those changes, and a
-// later start compares with it to detect the operator's edits.
+// that CONFIG REWRITE has saved. planned.conf is the configuration without those changes. A later
+// start compares its configuration with planned.conf to detect the operator's edits.
 //
 // planned.conf is written last on purpose. After a crash between the two writes, an edit is then
 // applied a second time instead of being lost.
@@ -197,9 +200,10 @@ Outcome SupervisedRedis::write_conf() {
   if (child_.pid() == 0 && !plan_.working_directory.empty()) {
     if (Outcome writable = check_can_save(conf_); !writable.ok()) return writable;
   }
-  // Only a node without a cluster records which ACL users are unchanged, in order to restart them
-  // from the operator's original lines. A member must restart with the users exactly as CONFIG
-  // REWRITE wrote them, or it would mistake the difference for an edit by the operator.
+  // Only a node without a cluster records which ACL users no client has changed. At the next start,
+  // those users are defined by the operator's original `user` lines. A cluster member must instead
+  // keep the lines that CONFIG REWRITE wrote, because it would mistake any difference for an edit
+  // by the operator.
   awaits_users_ = !plan_.member;
   const DataSignatures data = data_signatures(conf_);
   parked_ = plan_.member && !data.snapshot.empty() &&
@@ -210,8 +214,8 @@ Outcome SupervisedRedis::write_conf() {
   if (!snapshot.ok()) return snapshot.error();
   awaits_aof_ = *snapshot;
   // Write a file only if its content has changed, so that Redis can start on a full disk. Outside a
-  // cluster, this helps only when Redis alone restarts. Each start of azimuth generates a new
-  // password for its own login there, which changes both files.
+  // cluster, this helps only when Redis alone restarts. When azimuth restarts too, it generates a
+  // new password for its Redis login, which changes both redis.conf and planned.conf.
   Outcome written = has_conf() ? Done{} : files_->replace(kRedisConfFile, conf_text(conf_));
   if (written.ok()) (void)files_->remove(kUnchangedConfFile);
   if (written.ok() && planned != *before)
@@ -270,8 +274,8 @@ bool SupervisedRedis::drop_refused_rules() {
 }
 
 // If Redis exited after starting from the snapshot of its last shutdown, that snapshot may be
-// damaged. In that case, deletes the file last.save, which vouches for the snapshot, so that the
-// next start loads the AOF instead. Returns true if the file was deleted.
+// damaged. In that case, deletes the file last.save, which marks the snapshot as up to date. The
+// next start then loads the AOF instead. Returns true if the file was deleted.
 bool SupervisedRedis::drop_last_save(const Child::End& end) const {
   return parked_ && awaits_aof_ && end.signal != SIGKILL &&
          ::unlink(files_->path_of(kLastSaveFile).c_str()) == 0;
@@ -380,7 +384,7 @@ Result<bool> SupervisedRedis::start() {
   }
 }
 
-// --- running
+// --- supervising the running Redis
 
 void SupervisedRedis::turn(bool has_primary) {
   const std::optional<Child::End> end = child_.take_end();
@@ -403,7 +407,8 @@ void SupervisedRedis::turn(bool has_primary) {
 }
 
 void SupervisedRedis::on_end(const Child::End& end, bool has_primary) {
-  // Under `azimuth wrap` without a cluster, a clean exit of Redis ends azimuth too.
+  // Under `azimuth wrap` without a cluster, azimuth takes the place of a plain redis-server. So a
+  // clean exit of Redis, as after SHUTDOWN, ends azimuth too.
   if (plan_.as_stock() && end.exit_code == 0 && end.signal == 0) {
     start_at_ = kNever;
     log_info("redis_stopped", {{"how", end.text()}});
@@ -463,7 +468,7 @@ std::string SupervisedRedis::last_lines() const {
   return text;
 }
 
-// --- ending
+// --- stopping Redis
 
 bool SupervisedRedis::files_in_use() const {
   return OwnedFd(lock_redis_files(plan_.directory)).fd == -EWOULDBLOCK;

@@ -2,8 +2,8 @@
 //
 // Invariants: Redis inherits a lock on redis.pid. No second Redis starts while that lock is held,
 // even after azimuth was killed. Redis gets SIGTERM when azimuth dies. Redis gets SIGKILL in only
-// two cases: the operator sends a second signal during the shutdown, or a final save that azimuth
-// requested on its own initiative takes too long.
+// two cases: the operator sends a second signal during the shutdown, or a SHUTDOWN SAVE that
+// azimuth has sent takes too long.
 //
 // A member's Redis may start "parked", that is, as a replica that keeps its replication offset but
 // has no primary yet (health/redis/parked.h). A parked start is possible only if the previous Redis
@@ -51,9 +51,10 @@ class SupervisedRedis {
   //
   // Call stop() later, whatever the result. No other thread may exist during start() or stop().
   Result<bool> start();
-  // Copies Redis's log into azimuth's, and restarts a Redis that has died. Under `azimuth wrap`
-  // without a cluster, a clean exit of Redis ends the node instead. Call many times a second.
-  // `has_primary` says whether there is a primary to resync from (see has_primary_to_copy()).
+  // Copies Redis's log into azimuth's, and restarts a Redis that has died. The exception is
+  // `azimuth wrap` without a cluster, where a clean exit of Redis ends azimuth too. Call many times
+  // a second. `has_primary` says whether there is a primary to resync from (see
+  // has_primary_to_copy()).
   void turn(bool has_primary);
   // Call just before stop(). Asks Redis whether its AOF is on, and whether it will save at exit.
   // May block for a second. `login` is the encoded command that authenticates azimuth.

@@ -30,7 +30,7 @@ Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSet
               seconds(10), kUserListBytesMax},
       pid_(redis.pid()) {
   // A replica without a primary answers PING with MASTERDOWN if replica-serve-stale-data is off.
-  // That still counts as an answer.
+  // That error still counts as a successful poll.
   access_.is_answer = [](std::string_view error) { return error.starts_with("-MASTERDOWN"); };
   timer_.open(loop, [this] { turn(); });
   timer_.start(0, kSupervisionTurnMs);

@@ -1,6 +1,7 @@
-// Drives SupervisedRedis from the control thread's loop. Supervision turns the AOF on after Redis
-// has loaded a snapshot, and tracks whether the AOF is on. Outside a cluster, it also persists
-// clients' changes to users and settings with CONFIG REWRITE.
+// Drives SupervisedRedis (the redis-server that azimuth runs as a child process) from the control
+// thread's loop. Supervision turns the AOF on after Redis has loaded a snapshot, and tracks whether
+// the AOF is on. Outside a cluster, it also persists clients' changes to users and settings with
+// CONFIG REWRITE.
 //
 // Invariant: a client's change is acknowledged only after the same Redis process has run CONFIG
 // REWRITE. Owned by the control thread. After close(), let the loop run before destroying this
@@ -35,8 +36,9 @@ class Supervision {
   void close();
 
   void set_login(const RedisSettings& login);
-  // Handles a client's ACL or CONFIG change on a node without a cluster. In a cluster, the leader
-  // does this instead (health/config/README.md). `epoch` is the topology's epoch.
+  // Handles a client's ACL or CONFIG change on a node without a cluster. In a cluster, the
+  // primary's node handles such changes instead (health/config/README.md). `epoch` is the node's
+  // current epoch.
   //
   // `take` is called once with the verdict, at the latest when the timeout `within` expires. If the
   // node stops before then, `take` is never called.

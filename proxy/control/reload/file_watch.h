@@ -20,7 +20,7 @@ namespace azimuth {
 struct WatchedSecret {
   enum class Kind : std::uint8_t { kListener, kRedisTls, kPeerTls, kPassword, kClusterKey, kUsers };
   Kind kind;
-  std::string name;  // as in the settings: "listen.0", "redis", "peer", "cluster.key_file" ...
+  std::string name;  // the name used in the settings, such as "listen.0" or "cluster.key_file"
   std::vector<std::string> paths;
   std::size_t listener = 0;
 };

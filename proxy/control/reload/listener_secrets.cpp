@@ -20,8 +20,8 @@ constexpr std::uint64_t kSecretsTurnMs = 50;
 // A longer secret could not be sent with AUTH, because Redis rejects any argument above this size
 // from a client that has not logged in yet.
 constexpr std::size_t kListenerSecretBytesMax = kUnauthBulkBytesMax;
-// A command's timeout is password_refresh_ms, clamped to these bounds. The minimum allows for cloud
-// providers' tools, which take seconds to start.
+// The timeout for a listener's password_command is password_refresh_ms, clamped to these bounds.
+// The minimum allows for cloud providers' tools, which take seconds to start.
 constexpr std::uint32_t kCommandMsLeast = 3000, kCommandMsMost = 30'000;
 // The backoff after a failed fetch or a rejected login starts at one second, and doubles at most
 // this many times.
@@ -114,7 +114,7 @@ void ListenerSecrets::start_command(Source& source) {
 
 void ListenerSecrets::attend_command(Source& source) {
   const std::optional<Child::End> end = source.child.take_end();
-  if (!source.output) return;  // the command was killed earlier, and only needs reaping
+  if (!source.output) return;  // password_command was killed earlier, and only needs reaping
   read_up_to(source.output->fd, kListenerSecretBytesMax + 1, source.printed);
   std::string fault;
   if (source.printed.size() > kListenerSecretBytesMax) {
@@ -149,7 +149,7 @@ void ListenerSecrets::take(Source& source, const Result<std::string>& fetched) {
   on_secret_(source.listener, source.secret);
 }
 
-// --- what servers say --------------------------------------------------------------------------
+// --- handling Redis's replies to logins --------------------------------------------------------
 
 void ListenerSecrets::on_judged(std::size_t listener, std::uint32_t number,
                                 const std::string& refusal) {

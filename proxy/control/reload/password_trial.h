@@ -24,8 +24,8 @@ class PasswordTrial {
   const std::string& password() const { return access_.password; }
   // Returns the verdict so far: kOpen if there is no result yet, kRefused if Redis rejects the new
   // password, or kTake if the node should switch to it. Until the verdict is kTake, each call tries
-  // the login again. An unreachable Redis also gives kTake, because there is then no working login
-  // to protect. Call once a second.
+  // to log in with the new password. An unreachable Redis also gives kTake, because there is then
+  // no working login to protect. Call once a second.
   Verdict poll(const RedisSettings& redis);
 
  private:

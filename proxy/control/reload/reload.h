@@ -32,7 +32,7 @@ Result<std::string> read_regular_file(const std::string& path);
 // result.errors. Does nothing if `result` already has errors.
 void read_password_file(SettingsResult& result);
 
-// --- cluster.users_dir. The meaning of its files: health/config/user_files.h
+// --- ACL users from cluster.users_dir (health/config/user_files.h describes the files)
 inline constexpr const char* kUsersSecret = "cluster.users_dir";
 
 // Whether this node takes its ACL users from cluster.users_dir. Only a node with a Redis does.
@@ -40,7 +40,7 @@ bool follows_users_dir(const Settings& settings);
 // Whether redis.password_file is one of the user files in cluster.users_dir. Such a file sets
 // redis.password only at start-up. After that, it is treated like any other user file.
 bool has_password_among_users(const Settings& settings);
-// The paths to watch for changes: the folder and its files.
+// Returns the paths to watch for changes to ACL users: `folder` itself and the files in it.
 std::vector<std::string> users_paths(const std::string& folder);
 // Reads the files in `folder`. Fails if the folder cannot be listed, or has too many files.
 Result<config::Folder> read_users_folder(const std::string& folder);

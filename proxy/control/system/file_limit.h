@@ -6,12 +6,13 @@
 
 namespace azimuth {
 
-// Raises the limit to the hard limit, since each client takes a descriptor. The lower soft limit
-// exists only to protect programs that use select(). Call it before any thread starts.
+// Raises the soft limit on open files to the hard limit, since each client takes a descriptor. The
+// soft limit exists only to protect programs that use select(). Call this function before any
+// thread starts.
 void raise_open_files(const Settings& settings);
 
-// Reads the limit again, since an operator may change it at run time with prlimit(1). If the limit
-// has changed and is too low for limits.clients_max, logs a warning.
+// Reads the current limit on open files, since an operator may change it at run time with
+// prlimit(1). If the limit has changed and is too low for limits.clients_max, logs a warning.
 void watch_open_files(const Settings& settings);
 
 // Moves `fd` to the lowest free descriptor number, if that is lower, and returns the descriptor to

@@ -19,7 +19,8 @@ namespace azimuth {
 struct Listening {
   std::string text;         // the bound address, including a port that the kernel chose
   std::string socket_file;  // the path of a UNIX socket; empty for TCP
-  // One socket per worker and address. Socket n belongs to worker n % workers, which must close it.
+  // The listening sockets, one per worker and address. Socket n belongs to worker n % workers, and
+  // that worker must close the socket.
   std::vector<int> sockets;
 };
 
@@ -28,9 +29,10 @@ struct Listening {
 Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned workers,
                                      bool dual_stack = false);
 
-// Opens the client listeners in the order of the settings and then, in a cluster, the peer port. A
-// client listener whose host is "localhost" binds both 127.0.0.1 and ::1. If the settings assign
-// one of these addresses to another listener on the same port, that address is skipped.
+// Opens the client listeners in the order of the settings and then, in a cluster, the port for
+// other nodes. A client listener whose host is "localhost" binds both 127.0.0.1 and ::1. If the
+// settings assign one of these addresses to another listener on the same port, that address is
+// skipped.
 Result<std::vector<Listening>> open_listeners(const Settings& settings);
 
 // Logs a warning that a listener on "localhost" could bind only one of 127.0.0.1 and ::1. The

@@ -1,4 +1,4 @@
-// Measures this process's memory and its limit, and returns freed memory to the system.
+// Measures this process's memory and its memory limit, and returns freed memory to the system.
 //
 // glibc's free() only shrinks a heap from its end, so one live allocation there pins all the free
 // memory below. malloc_trim releases that memory, but blocks allocating threads for milliseconds.
