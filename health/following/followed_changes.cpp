@@ -36,7 +36,7 @@ std::string why_follower_locked_out(const config::Value& user,
                                     const std::vector<std::string>& rules,
                                     const std::string& password, const config::PasswordHash& hash) {
   const std::string assumed = password.empty() ? "on\nnopass" : "on\n#" + hash(password);
-  // Unlike a cluster member, a node in follow mode needs only the right to INFO.
+  // Azimuth needs only the right to INFO at servers that it does not manage.
   const std::string before = user.value_or(assumed) + "\n-@all\n+info";
   const auto why_after = [&](const std::vector<std::string>& applied) {
     return config::why_locked_out(before, applied, {password}, hash);
@@ -48,9 +48,8 @@ std::string why_follower_locked_out(const config::Value& user,
   std::vector<std::string> with_any_password = rules;
   with_any_password.emplace_back("nopass");
   if (std::string why = why_after(with_any_password); !why.empty()) return why;
-  // The change only removes azimuth's password. It is refused even if it gives a new one in plain
-  // text, because nodes in follow mode, unlike cluster members, do not learn passwords from
-  // commands.
+  // The change only removes azimuth's password. Refuse it even if it gives a new password in plain
+  // text: azimuth learns passwords from commands only for servers that it manages.
   if (password.empty())
     return "azimuth has no password. First give it a user of its own (redis.username)";
   return "azimuth would know none of its passwords. Add the new one with ACL SETUSER, give it to "

@@ -1,5 +1,5 @@
 // Checks a client's change of users or settings at servers that azimuth does not manage. Finds the
-// replicas that the change cannot reach, and whether it would lock azimuth out. Pure.
+// replicas that the change cannot reach, and whether the change would lock azimuth out. Pure.
 #pragma once
 
 #include <string>
@@ -19,8 +19,8 @@ namespace azimuth {
 std::vector<Endpoint> unknown_replicas(std::string_view info, const Topology& topology);
 
 // Returns why the ACL `rules` would lock azimuth out, or an empty string. Azimuth logs in with
-// `password`. `user` is its ACL user from config::user_of(), or nullopt if the server does not show
-// that user.
+// `password`. `user` is azimuth's ACL user from config::user_of(), or nullopt if the server does
+// not show that user.
 std::string why_follower_locked_out(const config::Value& user,
                                     const std::vector<std::string>& rules,
                                     const std::string& password, const config::PasswordHash& hash);

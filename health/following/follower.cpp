@@ -1,3 +1,6 @@
+// Finds the primary among servers whose failover is run by Sentinel or a managed service.
+//
+// A "history" is the replication stream that one replication id names.
 #include "health/following/follower.h"
 
 #include <algorithm>
@@ -13,9 +16,10 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kFollowedTextBytesMax = 200;
-// Nodes report reads at replicas to the primary, so that it does not evict those keys as unused.
-// All nodes together may report kCountedReadsMax keys per second. Nodes in follow mode do not know
-// each other, so each assumes that this many nodes share that budget.
+// Azimuth tells the primary which keys were read at replicas, so that the primary does not evict
+// them as unused. All azimuth nodes together may report kCountedReadsMax keys per second. Nodes
+// that follow external servers do not know each other, so each assumes that this many nodes share
+// that budget.
 constexpr std::uint32_t kFollowersAssumed = 16;
 
 bool forks_from(const FollowedServer& later, const FollowedServer& earlier) {
@@ -52,10 +56,11 @@ Follower::Follower(const FollowSettings& settings) : panel_(settings.sentinels) 
   }
 }
 
-// --- news --------------------------------------------------------------------------------------
+// --- results of polls --------------------------------------------------------------------------
 
 bool lacks_command(std::string_view reply) {
-  // Any other -ERR may be temporary, such as that of a gateway that has lost its server.
+  // Only errors with these words count. Any other -ERR may be temporary, for example from a gateway
+  // that has lost its server.
   constexpr std::string_view kWords[] = {"unknown",     "support",      "not available", "disabled",
                                          "not allowed", "syntax error", "wrong number"};
   const std::string text = reply.starts_with("-ERR") ? lower_case(reply) : "";
@@ -153,8 +158,8 @@ void Follower::decide(Instant now) {
              chosen->is_same_process(*named);
 }
 
-// Keeps known replicas that the Sentinels no longer list, because after SENTINEL RESET they take up
-// to ten seconds to find them again.
+// Updates `servers_` from the Sentinels' lists. A known replica stays even if it is no longer
+// listed, because after SENTINEL RESET a Sentinel takes up to ten seconds to rediscover replicas.
 void Follower::renew_servers(Instant now) {
   const std::vector<Endpoint>& known = panel_.servers();
   std::erase_if(servers_, [&](const FollowedServer& each) {
@@ -302,8 +307,8 @@ unsigned Follower::quorum_replicas() const {
   return std::max(1U, leader != nullptr ? static_cast<unsigned>(leader->acknowledged.size()) : 0);
 }
 
-// Replicas acknowledge to the primary only once a second, so the offsets in their own INFO are used
-// if those are higher.
+// Replicas acknowledge to the primary only once a second, so the primary's record of their offsets
+// may be stale. The offsets in the replicas' own INFO are used if they are higher.
 Position Follower::safe() const {
   const FollowedServer* const leader = primary();
   if (leader == nullptr) return {};
@@ -367,8 +372,9 @@ const FollowedServer* Follower::choose_among_nodes(Instant now) const {
   if (current != nullptr && (is_superseded(*current) || long_refusing(*current, now))) {
     current = nullptr;
   }
-  // If there has long been no primary, accept even one that was replaced earlier. Do not do so if
-  // its successor (`last`) answers as a primary again, even if that successor is still loading.
+  // If there has long been no primary, accept even a server that was replaced earlier. The
+  // exception is when the most recent primary (`last`) answers in the primary role, even while
+  // loading.
   const FollowedServer* const last = find(last_.address);
   const bool last_resort = current == nullptr && long_vacant(now) &&
                            (last == nullptr || !last->answers() ||
@@ -417,8 +423,8 @@ const FollowedServer* Follower::incumbent() const {
   return only([this](const FollowedServer& each) { return each.leads() && continues(each); });
 }
 
-// Returns the server that the Sentinels name as the primary. If their address for it is
-// unreachable, a configured address with the same run id may work.
+// Returns the server that the Sentinels name as the primary. The address that they give may be
+// unreachable, so a configured address with the same run id is also considered.
 const FollowedServer* Follower::named_server() const {
   const std::optional<SentinelReport>& verdict = panel_.verdict();
   if (!verdict) return nullptr;
@@ -461,7 +467,7 @@ bool Follower::is_superseded(const FollowedServer& server) const {
 }
 
 // Whether the server has restarted from a snapshot, while a replica of the same history was
-// promoted. Even a node that started after that failover can detect this.
+// promoted. Even an azimuth node that started after the promotion can detect this.
 bool Follower::has_promoted_sibling(const FollowedServer& server) const {
   return server.never_replicated && !server.state.replid2.empty() &&
          any([&](const FollowedServer& each) {

@@ -3,9 +3,9 @@
 // the replication stream that one replication id names.
 //
 // Invariants: a server is chosen only while it reports the primary role, or if it is the only
-// server and reports no role. Every change of history that may have lost writes begins an epoch.
-// Pure: the owner polls servers() and sentinels().seats(), reports the results, and then calls
-// decide().
+// server and reports no role. Every change of history that may have lost writes increments the
+// topology's epoch. Pure: the owner polls servers() and sentinels().seats(), reports the results,
+// and then calls decide().
 #pragma once
 
 #include <cstdint>
@@ -28,23 +28,23 @@ namespace azimuth {
 struct FollowedServer {
   Endpoint address;
   bool listed = false;    // The address is from the settings, not from discovery.
-  std::string zone = {};  // from the settings, or else from Valkey's INFO
+  std::string zone = {};  // The availability zone, from the settings or else from Valkey's INFO.
   Contact contact = Contact::kUnasked;
-  std::string trouble = {};         // why it does not answer
+  std::string trouble = {};         // Why the server's last poll failed.
   Instant refusing_since = kNever;  // When the server began answering with errors other than -BUSY.
 
   // The following fields come from the server's last answer.
   Instant answered_at = {};
-  std::string reached = {};  // its numeric address
-  // True if azimuth can check which server a new connection has reached. For that it must be able
-  // to run INFO on the connection, and then log out again.
+  std::string reached = {};  // The server's numeric address.
+  // True if azimuth can check which server a new connection has reached. For that, azimuth must be
+  // able to run INFO on the connection, and then log out again.
   bool provable = false;
   // The server is the only one configured, and its INFO replication has shown no role. Its history
-  // is therefore unknown, and only a full INFO is useful.
+  // is unknown. Polls of such a server need a full INFO.
   bool opaque = false;
   RedisState state = {};
   Divergence divergence{};
-  // The offsets that its replicas have acknowledged, from acknowledged_offsets().
+  // The offsets that this server's replicas have acknowledged, from acknowledged_offsets().
   std::vector<std::uint64_t> acknowledged = {};
   // When the server was first seen as a primary. Cleared when the server restarts.
   std::optional<Instant> promoted_at = {};
@@ -55,8 +55,8 @@ struct FollowedServer {
   // Azimuth chose another primary over this server, and this server has not been a replica since.
   // Unlike a replication id, the flag survives the server's restart.
   bool passed_over = false;
-  // The REPLICAOF address with which this process last replicated from the chosen primary, if ever.
-  // If the current address differs, somebody has reconfigured the replica.
+  // The address that this replica had as its REPLICAOF target when it last replicated from the
+  // chosen primary. If the current target differs, somebody has reconfigured the replica.
   std::optional<Endpoint> fed_by = {};
 
   // One process may have several addresses: a host name, an IP address, or a service's primary
@@ -113,11 +113,11 @@ class Follower {
   // Whether this INFO reply comes from a new primary, rather than the current or a replaced one.
   bool shows_new_primary(std::string_view info) const;
   Topology topology() const;
-  // Returns how many replicas a `quorum` write needs: all that have acknowledged anything, but at
-  // least one.
+  // Returns how many replicas must confirm a write with `quorum` durability. That is the number of
+  // replicas that have acknowledged any offset, but at least one.
   unsigned quorum_replicas() const;
-  // Returns the position that quorum_replicas() replicas have reached. Its epoch is 0 if there are
-  // too few replicas.
+  // Returns the replication position that quorum_replicas() replicas have reached. Its epoch is 0
+  // if there are too few replicas.
   Position safe() const;
 
  private:

@@ -13,8 +13,8 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kSentinelTextBytesMax = 200;
-// The most discovered Sentinel addresses to poll. This leaves room for kDiscoveredMax addresses in
-// the Sentinels' current lists, and for as many again that have dropped out of those lists.
+// The most discovered Sentinel addresses to poll. Half of the limit is for addresses that other
+// Sentinels list now, and half for addresses that they listed earlier.
 constexpr std::size_t kDiscoveredSeatsMax = 2 * kDiscoveredMax;
 
 bool is_same_sentinel(const SentinelPanel::Seat& one, const SentinelPanel::Seat& other) {
@@ -221,9 +221,9 @@ std::size_t SentinelPanel::votes_for(const SentinelReport& word) const {
 
 bool SentinelPanel::confirmed() const { return verdict_ && votes_for(*verdict_) != 0; }
 
-// Whether this Sentinel belongs to the total of which calm() requires half. A Sentinel that has
-// stopped answering still does, as long as another Sentinel lists it. It may be running a failover
-// on the other side of a network partition.
+// Whether this Sentinel counts as a voter. calm() requires that half of the voters confirm the
+// primary. A silent Sentinel stays a voter while another Sentinel lists it, because the silent one
+// may be running a failover beyond a network partition.
 bool SentinelPanel::is_voter(const Seat& seat) const {
   if (seat.answers()) return is_ours(seat.word);
   const auto is_seat = [&](const SentinelReport::Server& entry) {
@@ -234,9 +234,10 @@ bool SentinelPanel::is_voter(const Seat& seat) const {
          });
 }
 
-// Returns the report with the most votes, then the highest epoch, or null on a tie. An address may
-// be reused by another group's Sentinel. So a report of an unknown primary counts only if its
-// Sentinel is known by id, or most configured addresses agree.
+// Returns the report whose primary is named by the most Sentinels. The higher configuration epoch
+// breaks a tie; if that is equal too, returns null. A polled address may since have passed to
+// another group's Sentinel. So a report of an unknown primary counts only if its Sentinel is known
+// by id, or if most configured Sentinels agree.
 const SentinelReport* SentinelPanel::most_voted() const {
   const SentinelReport* best = nullptr;
   std::pair<std::size_t, std::uint64_t> best_rank;
@@ -257,8 +258,8 @@ const SentinelReport* SentinelPanel::most_voted() const {
   return tied ? nullptr : best;
 }
 
-// Whether `word`, the report with the most votes, replaces the current verdict. It may do so even
-// if its configuration epoch is lower than the verdict's.
+// Whether `word`, the report with the most votes, replaces the report that azimuth currently
+// believes (`verdict_`). It may do so even if its configuration epoch is lower than the verdict's.
 bool SentinelPanel::carries(const SentinelReport& word, bool afresh) const {
   const bool all_asked = find_by(seats_, &Seat::contact, Contact::kUnasked) == nullptr;
   // Accept an entirely unknown group if most configured Sentinels name it and none names the old

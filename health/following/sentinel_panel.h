@@ -1,9 +1,10 @@
 // Combines the Sentinels' reports into a verdict on which server is the primary. Some Sentinels may
 // be stale, unreachable, or watching another group of the same name.
 //
-// The first verdict is decided by a vote. After that one Sentinel with a higher configuration epoch
-// is enough, as among Sentinels themselves, provided that it reports on the same servers. Pure.
-// Source: addReplySentinelRedisInstance and sentinelGetCurrentMasterAddress in Redis's sentinel.c.
+// The first verdict is decided by a vote. Later, a single Sentinel can change the verdict by
+// reporting a higher configuration epoch for the same servers. Sentinels use that rule among
+// themselves too. Pure. Source: addReplySentinelRedisInstance and sentinelGetCurrentMasterAddress
+// in Redis's sentinel.c.
 #pragma once
 
 #include <cstddef>
@@ -44,8 +45,8 @@ struct SentinelReport {
 // also asks for the Sentinel's id and its lists of replicas and other Sentinels.
 std::vector<std::string> sentinel_questions(std::string_view name, bool thorough);
 
-// Parses the replies to sentinel_questions(). If the round was not `thorough`, copies the id and
-// the lists from `before`. An error's message says what is wrong with the Sentinel.
+// Parses the replies to sentinel_questions(). If the poll was not `thorough`, copies the id and the
+// lists from `before`. An error's message says what is wrong with the Sentinel.
 Result<SentinelReport> read_sentinel_report(std::span<const std::string> replies,
                                             const SentinelReport& before);
 
@@ -53,8 +54,8 @@ Result<SentinelReport> read_sentinel_report(std::span<const std::string> replies
 enum class Contact : std::uint8_t {
   kUnasked,
   kAnswers,
-  kRefuses,  // It answers with errors.
-  kSilent,   // busy, frozen or cut off
+  kRefuses,  // The peer answers with errors.
+  kSilent,   // The peer is busy, frozen or cut off.
   kDown,     // connections fail
 };
 
@@ -68,8 +69,8 @@ class SentinelPanel {
     Endpoint address;
     bool listed = false;  // The address is from the settings, not from discovery.
     Contact contact = Contact::kUnasked;
-    std::string trouble = {};  // why it does not answer
-    std::string reached = {};  // its numeric address
+    std::string trouble = {};  // Why the Sentinel's last poll failed.
+    std::string reached = {};  // The Sentinel's numeric address.
     SentinelReport word = {};  // The Sentinel's last report.
     // When the Sentinel last reported on our servers. Nullopt if it never has, or counts as gone.
     std::optional<Instant> heard_at = {};

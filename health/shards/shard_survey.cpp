@@ -1,3 +1,7 @@
+// Builds the slot map of a Redis Cluster from polls of its servers.
+//
+// A "view" is one server's description of the cluster's nodes and slots. The "home server" is the
+// primary that azimuth uses for logins and for commands without keys.
 #include "health/shards/shard_survey.h"
 
 #include <algorithm>
@@ -16,7 +20,7 @@ constexpr Duration kRevisitLeast = seconds(30);
 constexpr Duration kHomeSettles = seconds(5);
 // For this long, a newly joined server is the last choice as home server, since it may still lack
 // the ACL users. The time is limited because an azimuth node that starts later cannot tell that the
-// server is new. Afterwards all nodes choose the same home server again.
+// server is new. Once the time is over, all azimuth nodes agree on the home server.
 constexpr Duration kNewFor = seconds(3600);
 // If no view of the slots is accepted for this long, the configured addresses (seeds) are polled
 // again. They may lead to a rebuilt cluster by then.
@@ -56,7 +60,7 @@ ShardSurvey::ShardSurvey(const ShardSettings& settings) : seeds_(settings.nodes)
   }
 }
 
-// --- news --------------------------------------------------------------------------------------
+// --- results of polls --------------------------------------------------------------------------
 
 void ShardSurvey::on_replies(const Endpoint& asked, const std::string& reached,
                              std::span<const std::string> replies, Instant now) {
@@ -221,7 +225,7 @@ void ShardSurvey::note_hearsay(const ShardView& view) {
   }
 }
 
-// Returns the addresses at which to poll the node. The first one goes into the map.
+// Returns the addresses at which to poll the node. The first one goes into the slot map.
 //
 // A server that has restarted with a new IP address still gives the old one in its own line of
 // CLUSTER NODES. So for the server that gave the view, the address that other servers list is
@@ -237,8 +241,8 @@ std::vector<Endpoint> ShardSurvey::addresses_of(const ShardView::Node& node) con
   const Endpoint& listed = by_hearsay ? known.hearsay : node.endpoint;
   if (answers_at(known.endpoint)) return {known.endpoint, listed};
   // The view has no address for this owner of slots. That happens when two servers have swapped
-  // addresses: each lists the other without one. The remaining servers reach both, so try the
-  // address that they list (`hearsay`).
+  // addresses: each lists the other without one. The cluster's other servers still know the owner's
+  // address, so try the one that they list (`hearsay`).
   if (listed.port == 0 && !node.slots.empty()) {
     if (answers_at(known.hearsay)) return {known.hearsay};
     return {listed, known.hearsay};
@@ -247,7 +251,7 @@ std::vector<Endpoint> ShardSurvey::addresses_of(const ShardView::Node& node) con
 }
 
 void ShardSurvey::choose_addresses() {
-  // Maps each endpoint to poll to its node id, which is empty if the map does not use that
+  // Maps each endpoint to poll to its node id, which is empty if the slot map does not use that
   // endpoint.
   std::map<std::string, std::string> ids;
   for (const ShardView::Node& node : view_.nodes) {
@@ -268,8 +272,8 @@ void ShardSurvey::choose_addresses() {
     const std::string former = std::exchange(server.id, ids[name]);
     if (former == server.id) continue;
     server.due = {};
-    // The node has moved away. Discard its last answer here, or addresses_of() would choose this
-    // address again.
+    // The node has moved to another address. Discard its last answer at the old address, or
+    // addresses_of() would choose the old address again.
     if (!former.empty() && former == server.own_id) server.well = false;
   }
 }

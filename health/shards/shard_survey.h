@@ -64,10 +64,10 @@ class ShardSurvey {
     bool seed = false;  // The endpoint is from the settings.
     // The endpoint has been a node's own IP address, not a name or a load balancer.
     bool direct = false;
-    std::string id;         // The node id that the map has at this endpoint, or empty.
+    std::string id;         // The node id that the slot map lists at this endpoint, or empty.
     Instant due;            // When the next poll is due.
     bool answered = false;  // The server has answered at least once as a member of this cluster.
-    bool foreign = false;   // its last view was of another cluster
+    bool foreign = false;   // The server's last answer described another cluster.
     // The following fields describe the server's latest poll. An answer from another cluster counts
     // as a failed poll.
     std::string reached, trouble, own_id, zone, replicates;
@@ -81,7 +81,7 @@ class ShardSurvey {
 
   // The state of a node that survives new views and changes of address.
   struct KnownNode {
-    Endpoint endpoint;  // The node's address in the map.
+    Endpoint endpoint;  // The node's address in the slot map.
     Endpoint hearsay;   // The address that another server last listed for this node.
     Instant new_until;  // A node that joined after the first view counts as new until this time.
   };
@@ -103,7 +103,7 @@ class ShardSurvey {
   std::string why_vacant() const;
 
   const std::vector<FollowedNode> seeds_;
-  std::map<std::string, Server> servers_;  // by endpoint: the seeds and the nodes of `view_`
+  std::map<std::string, Server> servers_;  // The seeds and the nodes of `view_`, by endpoint.
   ShardView view_;                         // The accepted view. Empty until the cluster is chosen.
   Endpoint source_;                        // The server that gave `view_`.
   Instant view_at_;

@@ -22,12 +22,13 @@ constexpr std::size_t kShardNameBytesMax = 64;
 // --- CLUSTER SLOTS -----------------------------------------------------------------------------
 
 struct SlotsServer {
-  // Empty means the host that was asked. "?" means that the server has no host name configured.
+  // An empty host stands for the host to which CLUSTER SLOTS was sent. "?" means that the server
+  // has no host name configured.
   std::string_view host;
   std::int64_t port = 0;
   std::string_view zone;
 };
-using SlotsServers = std::map<std::string_view, SlotsServer>;  // by id
+using SlotsServers = std::map<std::string_view, SlotsServer>;  // keyed by node id
 
 // Calls `take(index, bytes)` for each element of the array in `reply`.
 template <typename Take>

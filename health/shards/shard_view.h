@@ -28,7 +28,7 @@ struct ShardView {
     // A primary's configuration epoch. Of two claims to a slot, the higher epoch is newer.
     std::uint64_t epoch = 0;
     bool failed = false;
-    std::vector<SlotRange> slots;  // ascending
+    std::vector<SlotRange> slots;  // The node's slot ranges, in ascending order.
 
     friend bool operator==(const Node&, const Node&) = default;
   };
@@ -47,7 +47,7 @@ struct ShardView {
 
 // One parsed line of CLUSTER NODES. The string views point into the line's text.
 struct NodesLine {
-  ShardView::Node node;  // without endpoint and zone
+  ShardView::Node node;  // The fields `endpoint` and `zone` are not filled in.
   std::string_view host_name, port;
   bool myself = false, suspected = false, joining = false;
   bool imports = false;  // This primary is importing a slot.

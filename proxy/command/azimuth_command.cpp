@@ -1,4 +1,9 @@
-// The AZIMUTH command: the node's state, a session's settings, and requests to the group.
+// The AZIMUTH command: the node's state, a session's settings, and an operator's requests to the
+// cluster.
+//
+// A "floor" is the replication position that a replica must have reached to serve a client's reads.
+// A "scope" is a set of clients that share one floor. A "token" is a replication position as text,
+// which an application can pass from one connection to another.
 #include <utility>
 #include <variant>
 
@@ -100,8 +105,7 @@ ReplyOrStep azimuth_session(const Invocation& asked) {
 
 // --- tokens ------------------------------------------------------------------------------------
 
-// Raises the floor (the replication position that reads must reach) of the client and of its scope
-// to the token's position. Returns the reply.
+// Raises the floors of the client and of its scope to the token's position. Returns the reply.
 std::string take_token(Worker& worker, Client& client, Position token) {
   const Topology& topology = worker.backend().topology();
   const std::optional<Position> position =
@@ -122,9 +126,10 @@ std::string take_token(Worker& worker, Client& client, Position token) {
     // `before`, is not passed to the scope, because its offset may not be known yet.
     client.scope->raise(floor);
   } else if (client.scope != nullptr && client.scope->sight().floor < floor) {
-    // Two kinds of token must not raise a floor that other clients share. In follow mode, nodes
-    // share no key, so anybody can forge a token. A token without an offset would never be reached
-    // by a replica. The scope's next read goes to the primary instead.
+    // Two kinds of token must not raise a floor that other clients share. One is any token for
+    // servers that azimuth does not manage: the nodes then share no signing key, so anybody could
+    // forge it. The other is a token without an offset, which no replica would ever reach. In both
+    // cases, the scope's next read goes to the primary instead.
     client.scope->show_unplaced();
   }
   floor = with_token(before, floor);
@@ -162,7 +167,7 @@ ReplyOrStep azimuth_token(const Invocation& asked) {
     };
     // Ask the primary for its replication offset, which covers everything that this session has
     // written or read. The connection may send another command in place of ROLE, depending on the
-    // user's rights and on the kind of group.
+    // user's rights and on who manages the servers.
     return ask_redis(worker, client, &command_row(CommandId::kRole), kAskRole, then, Topic::kToken);
   }
   const Result<Position> position = worker.peers().tokens().read(asked.args[2]);
@@ -322,7 +327,7 @@ ReplyOrStep azimuth_slowlog(const Invocation& asked) {
   return Step::kDone;
 }
 
-// --- requests to the group ---------------------------------------------------------------------
+// --- an operator's requests to the cluster -----------------------------------------------------
 
 std::optional<Wish> region_wish(Args args) {
   using Kind = Wish::Kind;
@@ -355,8 +360,8 @@ std::optional<Wish> wish_in(Args args) {
   return std::nullopt;
 }
 
-// Passes the operator's request to the control thread, which answers once it has succeeded or
-// failed.
+// Passes the operator's request to the control thread, which answers once the request has succeeded
+// or failed.
 ReplyOrStep azimuth_wish(const Invocation& asked) {
   Worker& worker = asked.worker;
   const auto then = [&worker, &client = asked.client](const std::string& why_not) {
@@ -421,7 +426,7 @@ ReplyOrStep azimuth_help(const Invocation&) {
 struct AzimuthSubcommand {
   std::string_view name;
   size_t words_min, words_max;  // these counts include AZIMUTH and the subcommand
-  bool needs_right;             // Redis's ACL must allow it first (session/permission.h)
+  bool needs_right;  // Redis's ACL must allow the subcommand first (session/permission.h).
   ReplyOrStep (*run)(const Invocation&);
 };
 constexpr AzimuthSubcommand kAzimuthSubcommands[] = {

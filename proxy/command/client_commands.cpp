@@ -1,7 +1,8 @@
 // The subcommands of CLIENT. Azimuth performs them itself, because Redis does not see azimuth's
 // clients. Redis's ACL still decides: azimuth first sends a harmless form of the subcommand as the
-// same user (permission.cpp). Other nodes do not repeat that check, because the cluster key
-// authenticates this node. A client is only touched on its own worker's thread.
+// same user (permission.cpp). LIST, KILL and UNBLOCK also cover the clients of other azimuth nodes.
+// Those nodes trust this node's check, because the cluster's shared key authenticates this node. A
+// client is only touched on its own worker's thread.
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -29,7 +30,7 @@ constexpr std::string_view kAmbiguousAddress =
 struct FoundClients {
   // One line per client (see ClientAction). Clients of nodes that did not answer are missing.
   std::string lines;
-  std::string error;  // if not empty, the reply to give instead
+  std::string error;  // If not empty, the client gets this error instead of the result.
 };
 using OnFound = std::function<void(const FoundClients&)>;
 
@@ -88,14 +89,14 @@ ClientDescription describe(Worker& worker, Client& client, uint64_t asker) {
 }
 
 // Returns a line with Redis's id for the blocked connection of `client`, or empty if there is none.
-// The requesting node uses the id for CLIENT UNBLOCK.
+// The node that received CLIENT UNBLOCK sends that id to Redis.
 std::string blocked_connection(Worker& worker, Client& client, const ClientQuery& query) {
   if (ShardPath* const shards = worker.shards()) {
     return shards->begin_unblock(client, same_word(query.words.back(), "error"));
   }
-  // The requesting node will send the id to the primary of `query.epoch`. So return an id only for
-  // a live connection to that primary. At another Redis, the same id would name an unrelated
-  // connection.
+  // The node that received CLIENT UNBLOCK will send the id to the primary of `query.epoch`. So
+  // return an id only for a live connection to that primary. At another Redis, the same id would
+  // name an unrelated connection.
   if (client.dedicated == nullptr || client.dedicated->parked()) return {};
   if (worker.backend().target().epoch != query.epoch) return {};
   // Never reuse this connection, or a late CLIENT UNBLOCK could hit another client.
@@ -293,8 +294,9 @@ std::optional<size_t> redirect_position(Args args) {
   return std::nullopt;
 }
 
-// Gives the target of a REDIRECT a dedicated connection, and calls `tell` with Redis's id for it
-// (empty on failure). The target client did not ask for this, so its session must not be disturbed.
+// Gives the target of a REDIRECT a dedicated connection, and calls `tell` with Redis's id for that
+// connection (empty on failure). The target client did not ask for this, so its session must not be
+// disturbed.
 void pin_target(Worker& worker, Client& target, uint64_t epoch, const Tell& tell) {
   if (worker.backend().login().lets(target) != true) return tell({});
   if (target.dedicated == nullptr) {
@@ -346,7 +348,7 @@ void track_with_redirect(Worker& worker, Client& client,
     sent[at] = redis_id.empty() ? std::string_view("0") : redis_id;
     // `redis_id` is valid only at the primary that issued it, so tie this connection to that
     // primary's epoch. If `epoch` is 0, there was no primary when the command began, and the id
-    // comes from the current one.
+    // comes from the current primary.
     client.dedicated->bind_to_epoch(epoch != 0 ? epoch : worker.backend().target().epoch);
     send_tracking(worker, client, args, sent);
   };
@@ -412,7 +414,8 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
     worker.record_command(&row, CommandRoute::kLocal);
     return answer_in_turn(worker, client, unknown_command(request.args()));
   }
-  // An unknown subcommand may change the connection's state, so it must not run on a shared one.
+  // An unknown subcommand may change the connection's state, so it must not run on a shared
+  // connection.
   if (row.container == row.id) return forward_single_use(worker, client, request, row);
   const bool ours = is_any_word(sub, {"id", "getname", "setname", "info", "list", "kill", "unblock",
                                       "no-evict", "reply", "setinfo", "capa"});

@@ -13,17 +13,18 @@
 
 namespace azimuth {
 
-// Returns the first client id of a cluster node, derived from its random `boot` number. Nodes thus
-// need not coordinate, and an id from before a restart matches no client afterwards. Ids stay below
-// 2^53, so that JavaScript reads them exactly. They stay above the ids of older releases, which
-// count from 1.
+// Returns the first client id of an azimuth node. The id is derived from `boot`, a random number
+// that the node draws at each start. Nodes thus need not coordinate, and an id from before a
+// restart matches no client afterwards. Ids stay below 2^53, so that JavaScript reads them exactly.
+// They stay above the ids of older releases, which count from 1.
 std::uint64_t first_client_id(std::uint64_t boot);
 
-// What a worker does with each client that a query selects. It answers with one line for each.
-// The numbers are sent between nodes.
+// What a worker does with each client that a query selects. The worker answers with one line per
+// client. The enum's values are sent between nodes.
 enum class ClientAction : std::uint8_t {
-  kList = 1,     // answers with the client's line of CLIENT LIST
-  kKill = 2,     // answers with the client's id, and disconnects it unless it is the asker
+  kList = 1,  // answers with the client's line of CLIENT LIST
+  // answers with the client's id, and disconnects that client unless it sent the command
+  kKill = 2,
   kUnblock = 3,  // answers with Redis's id for the client's blocked connection
   kFind = 4,     // answers with an empty line
   kLocate = 5,   // as kFind, but only the filters ADDR and LADDR apply

@@ -16,9 +16,9 @@ EmulatedNode emulated_node(const Worker& worker, const Client& client) {
   return {script_name(to_string(address)), address, !listener.tls_cert_file.empty()};
 }
 
-// Returns true if the server would answer this command outside cluster mode. Valkey does so for
-// READONLY and READWRITE since 8.0, and for KEYSLOT since 9.1. The version is detected by other
-// commands that those releases added.
+// Returns true if the server would answer this command outside cluster mode. Valkey answers outside
+// cluster mode for READONLY and READWRITE since 8.0, and for KEYSLOT since 9.1. The version is
+// detected by other commands that those releases added.
 bool single_server_answers(const Worker& worker, const CommandRow& row) {
   const ExtraCommands* const server = worker.extra_commands();
   if (server == nullptr) return false;

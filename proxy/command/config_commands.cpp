@@ -1,7 +1,8 @@
-// ACL and CONFIG commands that change the whole cluster (I12). The leader first approves the change
-// (prepare). The command then runs at the primary's Redis as the client's user, and the leader
-// spreads the result (commit); see health/config/README.md. Outside a cluster, the supervisor of
-// redis.command acts as the leader. For servers that azimuth only follows, see spread_change.cpp.
+// ACL and CONFIG commands that change the whole cluster (invariant I12). The leader (the azimuth
+// node that leads the cluster) first approves the change (prepare). The command then runs at the
+// primary's Redis as the client's user, and the leader spreads the result (commit); see
+// health/config/README.md. Outside a cluster, a node that starts its own Redis (redis.command) acts
+// as the leader. For servers that azimuth does not manage, see spread_change.cpp.
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -31,7 +32,8 @@ struct PreparedChange {
 struct UserBatch {
   ClientRef client;
   config::Verdict prepared;
-  config::Change change = {};  // made at the primary, and not committed yet
+  // The changes that have run at the primary, but are not committed yet.
+  config::Change change = {};
   size_t names_bytes = 0;
   size_t commands = 0;
   bool running = false, committing = false;
@@ -44,7 +46,7 @@ using ConfigStep = config::Request::Step;
 using OnVerdict = std::function<void(const ChangeVerdict& verdict)>;
 
 // How long SCRIPT LOAD waits for the script to reach all members. The client gets its reply even
-// after a timeout, because its own node can load the script again.
+// after a timeout, because this node remembers the script and can load it wherever it is missing.
 constexpr Duration kScriptSharedWithin = seconds(1);
 constexpr uint64_t kUsesGatheredMs = 1000;
 constexpr size_t kUsesGatheredMax = 1000;  // this many script names fit into one change
@@ -54,16 +56,15 @@ constexpr size_t kBatchCommandsMax = 1000;
 
 Duration patience(Worker& worker) { return milliseconds(worker.settings().hold.timeout_ms); }
 
-// Returns true if azimuth's leader manages the users, settings and scripts. That is not so while
-// the cluster still replicates from an external Redis that it is taking over, because they then
-// belong to that Redis.
+// Returns true if azimuth's leader manages the users, settings and scripts. Returns false while the
+// cluster is taking over from an external Redis, which still owns all three.
 bool has_shared_config(Worker& worker) {
   return worker.process().shared_config.ask && !worker.backend().topology().source;
 }
 
 void ask_leader(Worker& worker, config::Request request, Duration within, OnVerdict then) {
-  // Extend the timeout for a distant primary: the link may have to be opened first, and each
-  // request takes two round trips.
+  // Extend the timeout for a distant primary: the connection to its node may have to be opened
+  // first, and each request takes two round trips.
   const PingRecord pings = worker.process().pings.of(worker.backend().target().node);
   within = pings.round_trip.deadline(within, 16);
   worker.process().shared_config.ask(std::move(request), within,
@@ -80,8 +81,8 @@ void report_uses(Worker& worker) {
 }
 
 // Refuses the command with the reason `why`. The reason may name azimuth's user, so only users who
-// may run the command see it (I9). To learn whether this user may run it, azimuth sends an invalid
-// form of the command, which Redis rejects only after its ACL check.
+// may run the command see it (invariant I9). To learn whether this user has that right, azimuth
+// sends an invalid form of the command, which Redis rejects only after its ACL check.
 Step refuse_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
                    const std::string& why) {
   if (client.session.in_multi) return poison(client);
@@ -134,7 +135,7 @@ Step run_change(Worker& worker, Client& client, const Request& request, const Co
     if (reply.starts_with('-')) return;
     Client* const asking = worker.client(ref);
     if (asking == nullptr) return spread(reply, [](const std::string&) {});
-    // continuation() parks the client anew, so the callback `then` below will not run for this
+    // continuation() replaces the client's pending callback, so `then` below will not run for this
     // reply.
     spread(reply, continuation(worker, *asking, pass_reply(worker, *asking)));
   };
@@ -206,9 +207,9 @@ void add_to_batch(config::Change& batch, const config::Change& change) {
   }
 }
 
-// Commits the changes collected during the previous commit, or ends the batch if there are none.
-// The withheld replies already say OK. So if a commit fails, the client is disconnected without
-// them, as after any uncertain write.
+// Commits the changes that the batch has collected since its last commit began, or ends the batch
+// if there are none. If a commit fails, the client's withheld replies would wrongly say OK. So the
+// client is disconnected without getting them.
 void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
   if (batch->committing) return;
   if (!batch->change.names.empty()) {
@@ -295,7 +296,7 @@ std::string without_logins(const std::string& reply) {
 
 // Queues CONFIG GET inside MULTI. `reply` is Redis's reply to the same command outside the
 // transaction. Azimuth cannot filter EXEC's reply, so the queued command lists the settings from
-// `reply` by name, and leaves out those that may hold a login.
+// `reply` by name, and leaves out those that may contain credentials.
 void queue_get(Client& client, const std::string& reply) {
   if (client.dedicated == nullptr) return;
   if (reply.starts_with('-') && !reply.starts_with("-NOPERM")) return void(poison(client));
@@ -484,7 +485,8 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
                       body.size() <= kSharedScriptBytesMax &&
                       (flush || worker.backend().changes().share_script(name, worker.now_ms()));
   if (!shares) return answer(worker, client, reply);
-  report_uses(worker);  // the leader may have to evict a script, and needs to know which are in use
+  // The leader may have to evict a script, and needs to know which scripts are in use.
+  report_uses(worker);
   config::Change change;
   change.names = {flush ? config::Name{config::Kind::kCommand, std::string(config::kScriptFlush)}
                         : config::Name{config::Kind::kScript, name}};

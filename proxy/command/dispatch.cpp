@@ -96,7 +96,7 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
   if (!own_connection(worker, client)) return Step::kWait;
   DedicatedUpstream& own = *client.dedicated;
   // Wait for all outstanding replies before the first subscription. Once the connection is in
-  // pub/sub mode, azimuth could mistake one of them for a message.
+  // pub/sub mode, azimuth could mistake such a reply for a message.
   if (!own.subscribed() && !drained_or_wait(client)) return Step::kWait;
   own.begin_pubsub();
   client.session.subscribed = true;
@@ -134,7 +134,8 @@ Step monitor(Worker& worker, Client& client, const Request& request, const Comma
 // connection to it must be ready. This saves a round trip for clients that send SELECT every few
 // commands.
 bool has_just_selected(Worker& worker, Identity& there) {
-  // The cached permission is safe only if this node hears of ACL changes (I12).
+  // The cached permission to SELECT is safe only if this node is told of every ACL change
+  // (invariant I12).
   if (!worker.backend().judge().hears_of_changes()) return false;
   const Upstream* const reads = there.lone ? there.any_shared() : there.slot(Role::kReads);
   return reads != nullptr && reads->ready() && !reads->retired() &&
@@ -151,7 +152,8 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
   if (client.session.in_multi) {
     // Azimuth does not track whether EXEC runs the queued SELECT, so it will not know the client's
-    // database. The client therefore keeps this connection, which has the right one either way.
+    // database. The client therefore keeps this connection, which has the right database either
+    // way.
     client.dedicated->bind_to_owner();
     return forward_plain(worker, client, request, &row);
   }
@@ -196,7 +198,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
 // Handles INFO and ROLE. INFO gets an extra section about azimuth. In a cluster, both replies are
 // rewritten, because the primary also lists replicas that WAIT does not count
 // (session/replication_info.h). INFO's memory section is rewritten too, so that its counts of
-// functions leave out azimuth's own library.
+// functions leave out the function library that azimuth itself stores in Redis.
 Step info(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool role = is(row, CommandId::kRole);
   if (!role && !is(row, CommandId::kInfo)) return handle_cluster(worker, client, request, row);
@@ -306,7 +308,8 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kEvalsha:
       return handle_script(worker, client, request, row);
     case Handling::kScan:
-      // Inside MULTI the cursor is not rewritten, because it comes back within EXEC's reply.
+      // Azimuth normally rewrites the cursor in a scan's reply. It cannot inside MULTI, where the
+      // cursor comes back within EXEC's reply.
       if (in_multi) break;
       return forward_plain(worker, client, request, &row, EntryKind::kReply, Topic::kScan);
     case Handling::kAclChange:

@@ -14,18 +14,17 @@ bool in_order_or_wait(Client& client, const Upstream* upstream) {
   return client.owed.allows(upstream) || drained_or_wait(client);
 }
 
-// Returns the connection for SCRIPT KILL and similar commands, which always uses database 0. While
-// a script hangs, Redis accepts new connections but refuses SELECT, so a connection to another
-// database could not be opened.
+// Returns the connection for SCRIPT KILL and similar commands. That connection always uses database
+// 0, because while a script hangs, Redis accepts new connections but refuses SELECT.
 Upstream& urgent_connection(Worker& worker, const Client& client) {
   Pool& pool = worker.backend().pool();
   const Identity& now = *client.identity;
   return pool.shared(pool.identity_like(now, now.protocol, 0), Role::kReads);
 }
 
-// Returns how many requests of one client may be in flight on `upstream`. A bulk connection, which
-// carries heavy traffic to a distant primary, has a separate limit. Its round trip is long, so this
-// number caps its throughput.
+// Returns how many requests of one client may be in flight on `upstream`. A bulk connection carries
+// heavy traffic to a distant primary. It has a separate limit, because with a long round trip the
+// limit caps the throughput.
 uint32_t inflight_max(const Upstream& upstream) {
   return upstream.bulk ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
 }
@@ -171,10 +170,10 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
   return &picked;
 }
 
-// Handles a session whose lost writes were merged back after a failover, except for keys that had a
-// newer value by then. The session is notified once, when it uses one of those keys. A read always
-// gets an error. A write may instead disconnect the client, as after any lost write, because job
-// queues do not retry a write that fails with an error.
+// Handles a session whose writes were lost in a failover and later restored. Keys that had a newer
+// value by then were not restored. The session is notified once, when it uses one of those keys. A
+// read always gets an error. A write may instead disconnect the client, as after any lost write,
+// because job queues do not retry a write that fails with an error.
 [[gnu::cold]] std::optional<Step> tell_of_later_write(Worker& worker, Client& client,
                                                       const Request& request,
                                                       const CommandRow* row) {
@@ -196,7 +195,8 @@ bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
   }
   if (upstream.role() == Role::kReplicaSession || client.behind_loss) return false;
   if (backend.floors().owes_notice(client) || backend.floors().watches_keys(client)) return false;
-  // Writes that need a quorum must use the quorum connection, since no other waits for the voters.
+  // Writes that need a quorum must use the quorum connection, since no other connection waits for
+  // the replicas' confirmation.
   return !backend.wants_quorum(client) || upstream.traits().quorum ||
          upstream.traits().reads_only();
 }
@@ -226,8 +226,8 @@ std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& 
 Step forward_dedicated(Worker& worker, Client& client, const Request& request,
                        const CommandRow& row, EntryKind kind, Topic topic) {
   Entry entry = entry_for(client, &row, kind, topic);
-  // The commands with a topic here are those that control a transaction, such as WATCH and EXEC.
-  // They depend on this connection's state, so they must never be resent on another one.
+  // Here only the commands that control a transaction have a `topic`, for example WATCH and EXEC.
+  // They depend on this connection's state, so they must never be resent on another connection.
   entry.bound = entry.bound || topic != Topic::kNone;
   worker.record_command(&row, CommandRoute::kDedicated);
   client.dedicated->forward(client, entry, request.block, request.bytes);
@@ -263,7 +263,8 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
   // before using the dedicated one, so that the replies stay in order.
   if (upstream != nullptr && !in_order_or_wait(client, upstream)) return Step::kWait;
   if (upstream == nullptr || (!client.owed.any() && !client.pinned())) {
-    if (upstream != nullptr) worker.backend().pool().take_back(client);  // no longer pinned
+    // The client no longer needs its dedicated connection.
+    if (upstream != nullptr) worker.backend().pool().take_back(client);
     const bool more = client.mixed_credit != 0 && may_mix(worker, client, request);
     upstream = pick(worker, client, row, request.bytes.size(), more);
     if (upstream != nullptr && worker.backend().distant()) {

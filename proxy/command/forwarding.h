@@ -1,5 +1,6 @@
-// The building blocks of command handlers: wait, forward, ask Redis, answer. A null `row` stands
-// for a command that is not in the command table. Called on the thread that owns the client.
+// The building blocks of command handlers: wait, forward, ask Redis, answer. `row` is the command's
+// row in the command table, or null for an unknown command. Called on the thread that owns the
+// client.
 #pragma once
 
 #include <cstdint>
@@ -20,10 +21,11 @@ using Args = std::span<const std::string_view>;
 struct Request {
   const RequestFrame& frame;
   std::string_view bytes;
-  const BlockRef& block;           // the block that holds `bytes`, or empty if they are in no block
-  bool more;                       // the client has sent more bytes after this request
-  std::string_view behind = {};    // the bytes after this request, if available
-  mutable size_t taken_along = 0;  // bytes of `behind` that dispatch() has forwarded with it
+  const BlockRef& block;         // the block that holds `bytes`, or empty if they are in no block
+  bool more;                     // the client has sent more bytes after this request
+  std::string_view behind = {};  // the bytes after this request, if available
+  // How many bytes of `behind` dispatch() has forwarded together with this request.
+  mutable size_t taken_along = 0;
 
   // Returns only the first few arguments, which the frame stores. all_args() returns all of them.
   Args args() const { return {frame.args.data(), frame.stored}; }
@@ -44,11 +46,11 @@ inline bool room_or_wait(Client& client, Upstream& upstream) {
   upstream.wait_for_room(client);
   return false;
 }
-// Gives the client a dedicated connection, once no replies are outstanding on any other.
+// Gives the client a dedicated connection, once no replies are outstanding on any other connection.
 bool own_connection(Worker& worker, Client& client);
 // Ensures that the next reply on the client's dedicated connection really answers the next request.
 // A client can forge a reply by making Redis echo line breaks in an error. If that may have
-// happened, Redis is first asked to echo a random word.
+// happened, Redis is first asked to echo a random word, which no client can predict.
 bool in_step_or_wait(Client& client);
 
 // --- back-pressure from a replica that does not keep up (data/write_pace.h)
@@ -65,8 +67,8 @@ Entry entry_for(Client& client, const CommandRow* row, EntryKind kind = EntryKin
 // nothing. With a `topic`, azimuth reads the reply itself. Without one, the reply is relayed to the
 // client.
 Entry entry_on_behalf(Client& client, Topic topic = Topic::kNone);
-// Forwards the request on the client's dedicated connection if it must keep one, otherwise on a
-// shared connection.
+// Forwards the request on a shared connection, or on the client's dedicated connection if that
+// holds state such as a transaction or a subscription.
 Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                    EntryKind kind = EntryKind::kReply, Topic topic = Topic::kNone);
 // Returns a shared connection to the primary with room for a request of `role`, or null if the
@@ -128,8 +130,8 @@ inline Step close_in_turn(Worker& worker, Client& client) {
   worker.clients().close_when_flushed(client);
   return Step::kDone;
 }
-// Returns a continuation that relays Redis's reply unchanged. Use it when a command is awaited only
-// so that the next command sees its effect.
+// Returns a continuation that relays Redis's reply unchanged. Use it when azimuth need not read the
+// reply, but the client's next command must wait until this command has taken effect.
 inline Continuation pass_reply(Worker& worker, Client& client) {
   return [&worker, &client](const std::string& reply) { answer(worker, client, reply); };
 }
@@ -142,9 +144,10 @@ inline bool may_be_told(Worker& worker, const Client& client) {
 // Tells the client that a failover lost a write, once no replies are outstanding. Returns nullopt
 // if no notice is due.
 std::optional<Step> tell_of_lost_write(Worker& worker, Client& client);
-// Call before a request that touches data (I4). Notifies the client if a failover has lost one of
-// its writes. Also notifies it if the request names a key for which a merge kept a newer value
-// instead of the lost write. Returns nullopt if no notice is due, so that the request may run.
+// Call before a request that touches data (invariant I4). Notifies the client if a failover has
+// lost one of its writes. Azimuth may have restored the lost writes, except for keys that had a
+// newer value by then. In that case the client is notified if the request names such a key. Returns
+// nullopt if no notice is due and the request may run.
 std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& request,
                                  const CommandRow* row);
 

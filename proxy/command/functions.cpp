@@ -18,7 +18,7 @@ Step restore_functions(Worker& worker, Client& client, const Request& request,
                             {request.frame, encode_request(args), BlockRef(), request.more}, row);
 }
 
-// REDIS: a lazy flush frees the functions on another thread, while azimuth loads the next
+// REDIS: FUNCTION FLUSH ASYNC frees the functions on another thread, while azimuth loads the next
 // checkpoint into the same Lua state. That can crash the server (redis/redis#13383), so the flush
 // is sent with SYNC.
 std::optional<Step> flush_functions(Worker& worker, Client& client, const Request& request,

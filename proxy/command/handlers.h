@@ -152,8 +152,9 @@ void note_configured(Worker& worker, Client& client);
 // even if the client has disconnected. In a later loop iteration, it calls `tell` with the reply
 // for the client.
 using Spread = std::function<void(const std::string& reply, const Continuation& tell)>;
-// Returns a Spread that repeats the command at the other servers of a followed group, or null if
-// the command concerns only one machine. `replication` is the primary's reply to INFO replication.
+// Returns a Spread that repeats the command at the other servers of a replication group that
+// azimuth does not manage, or null if the command concerns only one machine. `replication` is the
+// primary's reply to INFO replication.
 Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args,
                           const std::string& replication);
 
@@ -173,7 +174,7 @@ void note_evaluated(Worker& worker, std::string_view body,
                     ScriptCache::Origin origin = ScriptCache::Origin::kEvaluated);
 void forget_scripts(Worker& worker, bool all_members = true);
 // Returns the command table row to route the request by. This is normally `row`. For a read-only
-// script that the setting reads.scripts lets a replica run, it is the variant from
+// script that the setting reads.scripts lets a replica run, the result is the variant from
 // as_replica_read().
 const CommandRow& routed_as(Worker& worker, const CommandRow& row, Args args);
 inline bool replica_may_answer(Worker& worker, const CommandRow& row, const RequestFrame& frame) {

@@ -6,9 +6,9 @@
 namespace azimuth {
 namespace {
 
-// Returns true if the command may be forwarded before it has fully arrived. That includes scripts.
-// A streamed script is missing from azimuth's script cache, but it matters more not to buffer a
-// large request. `row` may be null.
+// Returns true if the command may be forwarded before it has fully arrived. Even scripts may:
+// avoiding a large buffer matters more than adding the script to azimuth's script cache. `row` may
+// be null.
 bool may_stream(const CommandRow* row) {
   using enum Handling;
   if (row == nullptr) return true;
@@ -27,23 +27,25 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (backend.distant() && needed <= kDistantRetainedRequestBytesMax) {
     return StreamDecision::kGather;  // a switchover may require sending the request again
   }
-  if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
+  // The command's name has not arrived yet.
+  if (beginning.stored == 0) return StreamDecision::kGather;
   const Args args(beginning.args.data(), beginning.stored);
   const CommandRow* row = resolve(args, worker.extra_commands());
-  // If the client spells the name as azimuth spells its own commands (such as "seT"), the command
-  // would be hidden from MONITOR. So gather the request, to have its name rewritten.
+  // Azimuth spells its own commands with a final capital ("seT"), and hides such commands from
+  // MONITOR. If a client uses that spelling, buffer the request so that its name can be rewritten.
   if (is_own_name(args[0])) return StreamDecision::kGather;
   const auto name_unclear = [&] {
     return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
   };
   if (name_unclear()) return StreamDecision::kGather;
-  // The request may have to be refused, which is possible only once it is complete. That applies to
-  // a client whose replies azimuth cannot parse (see pass_on()), and to one with an earlier write
-  // whose outcome is unknown.
+  // A request can be refused only once it is complete. So buffer it for two kinds of client that
+  // may get a refusal: one whose replies azimuth cannot parse (`opaque`), and one with an earlier
+  // write of unknown outcome (`behind_loss`).
   if (client.opaque || client.behind_loss) return StreamDecision::kGather;
   if (backend.login().lets(client) != true || !may_stream(row)) return StreamDecision::kGather;
   if (may_be_told(worker, client) && backend.floors().owes_notice(client)) {
-    // Gather the request, so that tell_of_loss() can answer it.
+    // The client must be told that a failover has lost one of its writes. Buffer the request, so
+    // that tell_of_loss() can answer it with that notice.
     if (needed <= kGatheredRequestBytesMax) return StreamDecision::kGather;
     const std::optional<Step> told = tell_of_lost_write(worker, client);
     // Disconnect after the notice, because the remaining bytes of the request cannot be skipped.
@@ -80,7 +82,8 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (entry.runs_evalsha()) client.dedicated->load_lost_script(encode_request(args));
   worker.record_command(row, CommandRoute::kDedicated);
   client.dedicated->forward(client, entry, {}, {});
-  // Any back-pressure delay paid for this request only, so leave no allowance for later ones.
+  // After a back-pressure delay, a client may write `paced_bytes` without a further delay. This
+  // large request uses up that allowance.
   client.paced_bytes = 0;
   return StreamDecision::kStream;
 }

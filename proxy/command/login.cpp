@@ -43,9 +43,9 @@ Step ask_own(Client& client, const Request& request, Continuation then) {
   return Step::kDone;
 }
 
-// Gives the client a dedicated connection for good if it changes its user while outside database 0.
-// Redis keeps a connection's database across AUTH, even if the new user may not run SELECT. A
-// shared connection of the new user might therefore be unable to reach that database.
+// Gives the client a dedicated connection for good if the client changes its user while outside
+// database 0. Redis keeps a connection's database across AUTH, even if the new user may not run
+// SELECT. A shared connection of the new user would need SELECT to reach that database.
 void keep_database(Worker& worker, Client& client, std::string_view user) {
   const Identity& now = *client.identity;
   if (client.session.db == 0 || (now.logged_in && now.user == user)) return;
@@ -207,7 +207,7 @@ Step handle_auth(Worker& worker, Client& client, const Request& request) {
   if (!drained_or_wait(client)) return Step::kWait;
   for (std::string_view arg : request.args()) {
     // Refuse an overlong argument without asking Redis. The shared connection for logins may be
-    // unauthenticated, and Redis would then close it.
+    // unauthenticated, and Redis would then close that connection.
     if (arg.size() > kUnauthBulkBytesMax) {
       answer_login(worker, client, "", kWrongPassReply);
       return Step::kDone;

@@ -12,10 +12,11 @@
 namespace azimuth {
 namespace {
 
-constexpr size_t kCommandNamesMax = 1024;  // unknown names cached for each identity
+// The most unknown command names that are cached for each login (Identity).
+constexpr size_t kCommandNamesMax = 1024;
 constexpr size_t kCommandNameBytesMax = 1024;
-// How long a failed lookup of a command name is cached. It expires because Redis may have been
-// busy, or the right may have been granted since.
+// How long a failed lookup of a command name is cached. The cached failure expires because Redis
+// may have been busy, or the right to COMMAND INFO may have been granted since.
 constexpr uint64_t kUnnamedMs = 10'000;
 
 // Returns the shared connection on which azimuth checks the rights of the client's user. That
@@ -79,8 +80,8 @@ void on_permission(Worker& worker, Client& client, Args args, const std::string&
 // --- a command under another name --------------------------------------------------------------
 
 // Parses `info`, the reply to COMMAND INFO `name`, which shows a renamed command's original name.
-// Returns the command's row, or a null pointer if Redis has no such command. Returns nullopt if the
-// reply does not identify the command.
+// Returns the command's row in the command table, or a null pointer if Redis has no such command.
+// Returns nullopt if the reply does not identify the command.
 std::optional<const CommandRow*> real_row_in(std::string_view info, const std::string& name) {
   ReplyReader reader(info);
   ReplyElement list, command, original;

@@ -4,6 +4,8 @@
 // Invariant: an action is allowed only if Redis has allowed exactly that action for this user. A
 // missing, old or unrecognised reply counts as a refusal. Called on the thread that owns the
 // client.
+//
+// To "park" a client is to suspend the processing of its requests.
 #pragma once
 
 #include <optional>
@@ -28,8 +30,9 @@ const std::string* heard_by_either_or_wait(Worker& worker, Client& client, Comma
 // Asks whether the user may run this CLIENT or AZIMUTH command, and performs it if so.
 Step ask_permission(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 // Checks that the client's user still exists, for commands that describe the cluster without asking
-// Redis. A sidecar closes idle connections, so it may have missed the user's deletion. Returns
-// false while the client waits.
+// Redis. Redis signals a user's deletion by closing that user's connections. An azimuth sidecar
+// keeps no idle connections, so it may have missed the signal. Returns false while the client
+// waits.
 bool user_exists_or_wait(Worker& worker, Client& client);
 // Call after sending EXEC. If the transaction contained AUTH or a HELLO with a login, this asks
 // Redis which user the connection is now logged in as.
@@ -55,7 +58,7 @@ bool keeps_apart(const Worker& worker, const CommandRow& row, std::string_view n
 // connection, except over REST, where requests are independent.
 void keep_connection(Client& client);
 // Returns true for ACL SETROLE or DELROLE (Valkey 9.2) when there are several servers. Azimuth does
-// not spread these commands.
+// not repeat these commands at the other servers.
 bool is_role_at_one_of_several(const Settings& settings, const CommandRow& row);
 
 // --- commands that Redis may allow only to local clients (behind azimuth, all clients look local)

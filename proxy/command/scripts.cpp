@@ -17,8 +17,9 @@ void on_all_workers(Worker& worker, const Mailbox<Worker>::Task& task) {
   }
 }
 
-// Returns true if read-only scripts may be sent to replicas. They never are in follow mode or in
-// Redis Cluster mode, because nobody would kill a script that hangs on one of those replicas.
+// Returns true if read-only scripts may be sent to replicas. That excludes replicas that azimuth
+// does not manage, such as those of a Redis Cluster, because nobody would kill a script that hangs
+// there.
 bool replicas_run_scripts(Worker& worker) {
   return worker.settings().reads.scripts && worker.backend().clustered() &&
          !worker.backend().topology().followed;
@@ -79,7 +80,7 @@ void remember_script(Worker& worker, const std::string& name, std::string_view b
 }
 
 // Scripts from EVAL are remembered too, because Redis caches them and client libraries rely on
-// that. They send EVAL once, and EVALSHA from then on.
+// that. The libraries send EVAL once, and EVALSHA from then on.
 void note_evaluated(Worker& worker, std::string_view body, ScriptCache::Origin origin) {
   if (const std::string* const known = worker.backend().scripts().evaluated_as(body))
     return note_script_use(worker, *known);

@@ -1,5 +1,6 @@
 // Answers SENTINEL on an ordinary listener, and builds the view of the cluster that Sentinel
-// listeners use too.
+// listeners use too. A Directory lists the azimuth nodes and their addresses. The "master" that
+// clients are told of is one of those nodes.
 #include <algorithm>
 #include <string>
 #include <tuple>
@@ -44,9 +45,9 @@ Endpoint master_address(const Settings& settings, const Directory& directory, si
   return best;
 }
 
-// Returns the directory's entry for this node's address `own`, or null if it is not listed. A
-// client at an unlisted address came by another network or a second listener, so the listed
-// addresses may not suit it.
+// Returns the directory's entry for this node's address `own`, or null if there is none. A client
+// that connected to an unlisted address came by another network or a second listener, and may be
+// unable to use the listed addresses.
 const ServiceAddress* listed_as(const Directory& directory, const Endpoint& own) {
   for (const Service service : {Service::kRedis, Service::kRedisTls}) {
     const ServiceAddress* const listed = directory.self.find(service);

@@ -1,6 +1,6 @@
-// Changes of users and settings in a followed group or a Redis Cluster. Redis does not replicate
-// them, and azimuth keeps no record of them. So the command is sent to every server, as the
-// client's user, and the reply names those that have missed it.
+// Changes of users and settings at servers that azimuth does not manage, including a Redis Cluster.
+// Redis does not replicate such changes, and azimuth keeps no record of them. So the command is
+// sent to every server as the client's user, and the reply names the servers that have missed it.
 #include <memory>
 #include <utility>
 #include <vector>
@@ -106,9 +106,10 @@ std::string MissedServers::reply_or(std::string_view success) const {
                     ". Repeat it later, or make the change there");
 }
 
-// The recorded time serves to disconnect the client after a failover, so that it repeats its
-// change. REST clients are skipped, because their connections have no state and a disconnect would
-// tell them nothing.
+// Records when the client first changed a user or a setting. If a later primary may lack the
+// change, azimuth disconnects the client, so that the client repeats the change on reconnecting.
+// REST clients are skipped, because their connections have no state and a disconnect would tell
+// them nothing.
 void note_configured(Worker& worker, Client& client) {
   if (client.translated || client.extra().configured_ms != 0) return;
   client.extra().configured_ms = worker.now_ms();

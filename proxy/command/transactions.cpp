@@ -20,7 +20,7 @@ Step poison(Client& client, uint16_t command) {
 // Inside MULTI the command is forwarded for Redis to queue. At EXEC it changes the state of the
 // dedicated connection, so the client keeps that connection afterwards.
 Step queue_local(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  // Wait for MULTI's reply: if Redis has refused it, this command would run at once.
+  // Wait for MULTI's reply: if Redis has refused MULTI, this command would run at once.
   if (!drained_or_wait(client)) return Step::kWait;
   const std::vector<std::string_view> args = all_args(request);
   if (row.handling == Handling::kAzimuth) return poison(client);
@@ -83,8 +83,9 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
   if (client.dedicated == nullptr) return Step::kDone;
   if (mixed && entry.topic == Topic::kExec) {
     // Subscription confirmations or MONITOR lines will appear inside EXEC's reply and make it
-    // invalid RESP. The reply is relayed unparsed and cannot wait for a quorum, so a transaction
-    // with `quorum` writes is aborted (I3).
+    // invalid RESP. Azimuth must relay that reply unparsed, and cannot withhold it until replicas
+    // confirm the writes. So a transaction that writes with `quorum` durability is aborted
+    // (invariant I3).
     if (client.session.multi_writes && worker.backend().wants_quorum(client)) {
       client.dedicated->send(own_entry(), {}, kPoisonRequest);
     }

@@ -24,8 +24,9 @@ rest::Failure login_failure(std::string_view reply) {
   if (reply.starts_with("-ERR unknown command")) {
     return {503, "ERR azimuth: REST needs the command AUTH, which this Redis has renamed"};
   }
-  // Replace the error's text, which may name nodes if an earlier request on this connection has
-  // logged in (I9).
+  // Replace the error's text, because a request without a verified token must not learn node names
+  // (invariant I9). The text may contain them if an earlier request on this connection has logged
+  // in.
   if (reply.starts_with("-CLUSTERDOWN") || reply.starts_with("-UNCERTAIN")) {
     return {503, "CLUSTERDOWN azimuth: no Redis is in reach to check the token; nothing has run"};
   }
@@ -81,9 +82,9 @@ bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
   return !failure;
 }
 
-// Omits the user name "default". If that user has no password, `AUTH default X` accepts any X,
-// whereas `AUTH X` fails. This keeps out web pages, which can make a browser send any ?_token= to
-// localhost.
+// Sends AUTH, without the user name if that is "default". If the default user has no password,
+// `AUTH default X` accepts any X, whereas `AUTH X` fails. Accepting any token would let in any web
+// page, since a page can make a browser send a request with ?_token=X to localhost.
 void Bearers::ask(Client& client, const rest::Login& login) {
   const std::string auth = auth_request(login.user == "default" ? "" : login.user, login.password);
   Entry entry = entry_on_behalf(client);

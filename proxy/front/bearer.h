@@ -20,7 +20,8 @@ class Bearers {
     bool asking = false;   // the client's next reply is for on_answer()
     bool suspect = false;  // The connection's last token was wrong.
     uint64_t queued_ms = 0;
-    // The number of the earliest AUTH check whose result is valid for this request. 0 accepts any.
+    // AUTH checks are numbered in order. This request may only use the result of a check with this
+    // number or a later one; 0 allows any check.
     uint64_t since = 0;
     std::string answer;  // Redis's reply to AUTH, kept until admit() reads it.
   };

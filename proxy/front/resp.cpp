@@ -26,8 +26,8 @@ const RequestLimits& RespFront::limits(const Client& client) const {
 void RespFront::on_readable(Client& client) {
   if (client.stream && splice_stream(client)) return;
   Clients& clients = worker_.clients();
-  // Read only a small amount if memory is short, if the requests will wait, or if a body can be
-  // spliced.
+  // Read only a small amount if memory is short, if the requests will wait, or if a large value may
+  // follow that splice() can forward without a copy.
   const bool will_wait = clients.crowded() || (worker_.backend().pace().on() && is_writer(client));
   const bool little =
       clients.memory().tight() ||
@@ -152,8 +152,8 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
   return client.close_after_flush ? end : p;  // Input after QUIT is discarded.
 }
 
-// Inline commands and odd line ends are encoded anew: on a shared connection, every server must
-// agree with azimuth on where a request ends.
+// Re-encodes an inline command, or a request with irregular line endings, as plain RESP. On a
+// shared connection, Redis must agree with azimuth on where each request ends.
 Step RespFront::dispatch_rewritten(Client& client, const char* begin) {
   std::vector<std::string_view> args;
   collect_args(frame_, begin, args);
@@ -236,8 +236,8 @@ const char* RespFront::continue_stream(Client& client, const BlockRef& block, co
 }
 
 // Splices the available part of the request's body to Redis, without a copy. Returns false if the
-// caller must read it normally. While memory is tight, the client instead waits until Redis has
-// taken the earlier bytes.
+// caller must read the bytes normally. While memory is tight, the client instead waits until Redis
+// has taken the earlier bytes.
 bool RespFront::splice_stream(Client& client) {
   RequestStream& stream = *client.stream;
   const uint64_t left = stream.cursor.body_left();

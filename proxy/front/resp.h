@@ -1,7 +1,8 @@
-// The front for clients that speak RESP: reads them, frames their requests and dispatches each.
+// The front (the handler of one client protocol) for RESP. It reads from clients, splits the input
+// into requests, and dispatches each request.
 //
-// Requests are dispatched directly from the worker's receive block. Only those that are partial or
-// have to wait are copied, to `client.input`. Requests above kStreamThresholdBytes are streamed
+// Requests are dispatched directly from the worker's receive buffer. Only requests that are partial
+// or have to wait are copied, to `client.input`. Requests above kStreamThresholdBytes are streamed
 // instead of buffered. Owned by one worker.
 #pragma once
 
@@ -19,7 +20,8 @@ class RespFront final : public Front {
 
   void on_readable(Client& client) override;
   void on_resume(Client& client) override;
-  // Takes RESP that another front has made, in pieces of any size. The client must not be waiting.
+  // Takes RESP requests that another front, such as REST, has generated. The bytes may come in
+  // pieces of any size. The client must not be waiting.
   void feed(Client& client, std::string_view bytes) {
     on_bytes(client, {}, bytes.data(), bytes.data() + bytes.size());
   }
@@ -35,7 +37,7 @@ class RespFront final : public Front {
   void read_along(Client& client);
   void protocol_error(Client& client, std::string_view reply);
 
-  // Requests that have arrived in part.
+  // These methods handle requests that have arrived only in part.
   void keep_input(Client& client, const BlockRef& block, std::string_view bytes);
   void scan_partial(Client& client);
   void stream_input(Client& client);

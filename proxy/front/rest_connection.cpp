@@ -22,9 +22,8 @@ constexpr std::string_view kBanner =
     "azimuth: Redis over HTTP, compatible with the Upstash REST API. Try GET /ping with the header "
     "\"Authorization: Bearer TOKEN\".\n";
 
-// The front for clients that speak the Upstash REST protocol (examples/manual/applications.md). It
-// keeps a RestConnection for each client that is in use; an idle one costs no more than a RESP
-// client.
+// Serves clients that speak the Upstash REST protocol (examples/manual/applications.md). Only
+// active clients have a RestConnection, so an idle client costs no more than a RESP client.
 class RestFront final : public Front {
  public:
   explicit RestFront(Worker& worker) : shared_{worker} {}
@@ -163,7 +162,8 @@ bool RestConnection::read(std::string_view& input) {
   if (!http_.in_request()) since_ms_ = worker_.now_ms();
   using Event = rest::HttpReader::Event;
   const Event event = http_.next(input);
-  // A body that only trickles must not hold its memory or its file for ever.
+  // Restart the timeout only after real progress, so that a body that merely trickles in cannot
+  // hold memory or a temporary file for ever.
   if (event == Event::kBody) body_bytes_ += http_.body().size();
   if (body_bytes_ >= kProgressBytesMin) {
     body_bytes_ = 0;
@@ -212,8 +212,8 @@ void RestConnection::on_head() {
     body_ << kBanner;
     return respond({.type = "text/plain"});
   }
-  // RFC 9112, 3.2 requires a Host header. The banner is exempt, because load balancers' health
-  // checks omit it.
+  // RFC 9112, 3.2 requires a Host header. The request for kBanner above is exempt, because load
+  // balancers' health checks omit the header.
   const std::string_view host = head[rest::Header::kHost];
   if ((head.http_1_1 && !head.has(rest::Header::kHost)) || host.find_first_of(", /") != host.npos) {
     return fail({400, "ERR an HTTP/1.1 request needs one Host header, with a host and a port"});
@@ -229,8 +229,8 @@ void RestConnection::check_token() {
     handle_reset(worker_, client_);
     return;
   }
-  // Make the data path report a lost request as an error instead of disconnecting.
-  // leaves_to_retry() then applies listen.on_loss.
+  // If the connection to Redis is lost, have that reported as an error instead of disconnecting the
+  // client. leaves_to_retry() later decides what the client sees, by the setting listen.on_loss.
   client_.session.errors_set = client_.session.errors_on_loss = true;
   std::optional<rest::Failure> failure;
   if (shared_.bearers.admit(client_, call_.token(), attempt_, failure)) {
@@ -250,9 +250,10 @@ void RestConnection::start() {
   const rest::HttpHead& head = http_.head();
   const std::optional<bool> late = rest::sends_token_late(head);
   const std::string_view token = head[rest::Header::kSyncToken];
-  // An SDK of unknown version may send its sync token one request late. So keep the connection's
-  // floor (the position that reads must see), which covers its own writes. A floor that came only
-  // from the last request's token is dropped, since it may be invented.
+  // The sync token tells azimuth which replication position this request's reads must see (the
+  // floor). An SDK of unknown version may send each token one request late. For such an SDK, keep
+  // the previous floor, which covers the connection's own writes. But drop a floor that came only
+  // from the previous request's token, since the client may have invented that token.
   const bool advanced = !client_.tagged || client_.session.floor != first_floor_;
   worker_.backend().floors().begin_request(
       client_, late.value_or(false) ? std::nullopt : shared_.tokens.read(token),
@@ -279,8 +280,9 @@ bool RestConnection::run() {
   } else if (phase_ == Phase::kCommands) {
     send_commands();
   } else {
-    // Wait for the replies without parking the client, on purpose. OutputBufferLimit assumes that a
-    // parked client cannot read, and would buffer a large reply instead of applying back-pressure.
+    // Wait for the replies without suspending (parking) the client. OutputBufferLimit assumes that
+    // a parked client cannot read, and would buffer a large reply instead of applying
+    // back-pressure.
     if (!client_.owed.any()) worker_.clients().cut(client_, CutReason::kUpstream);
     return false;
   }
@@ -349,8 +351,8 @@ void RestConnection::on_reply(std::string_view bytes) {
   if (running() && !results_.done()) on_results(bytes);
 }
 
-// on_resume() finishes the response later, once the replication position that follows the replies
-// has been read too.
+// Adds Redis's replies to the response. on_resume() finishes the response later, because the sync
+// token needs the replication offset, which arrives after the replies.
 void RestConnection::on_results(std::string_view bytes) {
   results_.feed(bytes);
   const bool large = body_.size() > kRestWholeResponseBytesMax && !results_.done();
@@ -381,8 +383,8 @@ void RestConnection::finish() {
 bool RestConnection::leaves_to_retry(Trouble most) const {
   if (most != Trouble::kInterrupted && most != Trouble::kLost) return false;
   if (listener().on_loss == OnLoss::kError) return false;
-  // An interrupted transaction has not run, so a retry is safe. Outside a transaction, a script
-  // could have returned the same error.
+  // An interrupted transaction has not run, so a retry is safe. For other requests, kInterrupted
+  // proves nothing: a script could have run and returned the same error text.
   if (most == Trouble::kInterrupted && call_.kind() == rest::CallKind::kTransaction) return true;
   const rest::Commands& commands = call_.commands();
   return commands.moved_out() == 0 && rest::is_idempotent(commands.in_memory());

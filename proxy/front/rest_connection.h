@@ -27,14 +27,15 @@
 
 namespace azimuth {
 
-// Makes and reads the header upstash-sync-token. Its value is the text of AZIMUTH TOKEN, a dot, and
-// a number that differs in every response.
+// Makes and reads the header upstash-sync-token. A client sends the header back in order to read
+// its own writes. The value is a signed replication position (as from AZIMUTH TOKEN), a dot, and a
+// number that differs in every response.
 class SyncTokens {
  public:
-  // A `random` start keeps the numbers of different workers and nodes apart.
+  // The numbers start at a `random` value, so that different workers and nodes use different ones.
   SyncTokens(const Tokens& tokens, uint64_t random) : tokens_(tokens), number_(random >> 16) {}
 
-  // The text is valid until the next call.
+  // Returns the header's value for `position`. The text is valid until the next call.
   std::string_view make(Position position) {
     if (last_.text.empty() || last_.position != position || generation_ != tokens_.generation()) {
       generation_ = tokens_.generation();
@@ -45,8 +46,8 @@ class SyncTokens {
     return (made_ << last_.text << "." << ++number_).view();
   }
 
-  // Returns the token's position: zero for an empty token, and nullopt for an invalid or foreign
-  // one. The trailing number is optional.
+  // Returns the token's position: zero for an empty token, and nullopt for a token that cannot be
+  // verified. The trailing number is optional.
   std::optional<Position> read(std::string_view token) {
     if (token.empty()) return Position{};
     const std::string_view text = token.substr(0, token.find('.', token.find('.') + 1));
@@ -71,8 +72,9 @@ class SyncTokens {
   uint64_t number_;
   uint64_t generation_ = 0;  // The generation of the keys that signed `last_`.
   rest::Bytes made_;
-  // Signatures are cached, because they are slow: the requests of one batch share a position, and
-  // tokens mostly return to the worker that made them.
+  // Signed tokens are cached, because signing and verifying are slow. The cache usually hits:
+  // requests that are answered together share a position, and tokens mostly return to the worker
+  // that made them.
   Signed last_;
   std::array<Signed, 256> recent_;
 };
@@ -80,7 +82,7 @@ class SyncTokens {
 // What the connections of one listener and worker have in common.
 struct RestShared {
   Worker& worker;
-  RespFront resp{worker};  // takes the translated commands
+  RespFront resp{worker};  // Dispatches the commands once they are translated to RESP.
   Bearers bearers{worker};
   SyncTokens tokens{worker.peers().tokens(), worker.random()};
   rest::Scripts scripts{};
@@ -122,7 +124,8 @@ class RestConnection {
   bool running() const { return phase_ >= Phase::kMulti && phase_ <= Phase::kReplies; }
   const ListenSettings& listener() const { return worker_.settings().listen[client_.listener]; }
 
-  // Requests. A step returns false if it needs input or replies.
+  // These methods process a request. Those that return bool return false if they must wait for more
+  // input or for replies.
   void advance(std::string_view& input);
   bool step(std::string_view& input);
   bool read(std::string_view& input);
@@ -133,7 +136,7 @@ class RestConnection {
   void send_commands();
   void wait_a_turn();
 
-  // Responses.
+  // These methods build and send the response.
   void finish();
   void fail(const rest::Failure& failure);
   void respond(rest::ResponseHead head);
@@ -155,13 +158,14 @@ class RestConnection {
   bool head_sent_ = false;
   bool chunked_ = false;
   bool last_ = false;      // the connection ends with this response
-  uint64_t since_ms_ = 0;  // the start of the present time limit
+  uint64_t since_ms_ = 0;  // When the current phase's timeout began to run.
   uint64_t heard_ms_ = 0;
-  size_t body_bytes_ = 0;  // received since `since_ms_`
+  size_t body_bytes_ = 0;  // The bytes of the body received since `since_ms_`.
   size_t fed_bytes_ = 0;   // The bytes of commands dispatched since the last wait_a_turn().
-  std::string unread_;     // input that has to wait, from `unread_at_` on
+  std::string unread_;     // Input that has to wait. The unprocessed part starts at `unread_at_`.
   size_t unread_at_ = 0;
-  // The session's floor (the position that its reads must see) when the last request began.
+  // The session's floor (the replication position that its reads must see) when the last request
+  // began.
   Position first_floor_;
   rest::HttpReader http_;
   rest::Call call_{shared_.scripts};

@@ -1,8 +1,9 @@
-// The front of a listener with protocol = "sentinel", which stands in for Redis Sentinel's port.
+// Serves the clients of a listener with protocol = "sentinel", which stands in for Redis Sentinel's
+// port. The "master" that clients are told of is an azimuth node. A Directory lists those nodes.
 //
-// Invariant (I9): it never calls dispatch(), so nothing that its clients send reaches Redis. That
-// is why it can have a login of its own, or none, and answers while Redis is away. Owned by one
-// worker.
+// Invariant (I9): this code never calls dispatch(), so nothing that these clients send reaches
+// Redis. That is why the listener can have its own password or none, and can answer while Redis is
+// down. Owned by one worker.
 #include <openssl/crypto.h>
 
 #include <algorithm>
@@ -43,7 +44,8 @@ class SentinelSession {
     return reply;
   }
 
-  // Returns the frames to send this client for a published message; empty if it has not subscribed.
+  // Returns the frames to send this client for a published message; empty if the client has not
+  // subscribed.
   std::string deliver(const char* channel, std::string_view message) const {
     std::string tail;
     append_bulk(tail, channel);
@@ -246,7 +248,7 @@ class SentinelFront final : public Front {
     clients.close_when_flushed(client);
   }
 
-  void on_resume(Client&) override {}  // its clients never wait
+  void on_resume(Client&) override {}  // Sentinel clients never wait.
 
   // Tells subscribers when a node has stopped serving, since it may be the one that they use.
   void on_tick() override {
@@ -267,7 +269,7 @@ class SentinelFront final : public Front {
   }
 
  private:
-  // Answers the whole requests in `bytes`, and returns what is left of them.
+  // Answers the complete requests in `bytes`, and returns the unconsumed bytes.
   std::string_view answer_all(Client& client, std::string_view bytes) {
     Clients& clients = worker_.clients();
     const SentinelView view = sentinel_view(worker_, client);
@@ -337,9 +339,9 @@ class SentinelFront final : public Front {
     });
   }
 
-  // Sends +switch-master to the subscribers whose master is a node that is now avoided because it
-  // is impaired. Some libraries reconnect at every +switch-master, so other subscribers get none,
-  // and nobody is sent back when that node recovers.
+  // Sends +switch-master to the subscribers whose master has become impaired (see avoided_ids()).
+  // Some libraries reconnect at every +switch-master. So other subscribers get no message, and no
+  // subscriber is switched back when the impaired node recovers.
   void leave_avoided(const Directory& before, const Directory& now) {
     const std::vector<std::string> avoided = now.avoided_ids();
     if (avoided == before.avoided_ids()) return;

@@ -19,7 +19,8 @@ std::string ok_or_refusal(const Result<Value>& parsed) {
   return parsed ? std::string(kOkReply) : parsed.error().message;
 }
 
-// A Sentinel has no keys, so nothing is ever sent to the target of a REDIRECT.
+// Only records the options of CLIENT TRACKING. Any positive REDIRECT id is accepted, because a
+// Sentinel has no keys and never sends an invalidation.
 std::string set_sentinel_tracking(Args args, TrackingState& state) {
   auto next = parse_client_tracking(args, state, [](int64_t id) { return id > 0; });
   if (!next) return next.error().message;

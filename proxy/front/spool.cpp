@@ -16,7 +16,8 @@
 namespace azimuth {
 namespace {
 
-std::atomic<uint64_t> spooled_bytes{0};  // The total over all workers.
+// The bytes that all workers together keep in temporary files.
+std::atomic<uint64_t> spooled_bytes{0};
 
 std::string spool_directory() {
   const char* const directory = std::getenv("TMPDIR");

@@ -1,6 +1,7 @@
 // Keeps the commands of a large REST request in an unnamed file in $TMPDIR, or in /tmp, until the
-// request has arrived whole. They cannot go to Redis before: RESP needs each length in advance, and
-// a body that turns out to be invalid or incomplete must run nothing. Owned by one worker.
+// request has arrived whole. The commands cannot go to Redis earlier: RESP needs each length in
+// advance, and a body that turns out to be invalid or incomplete must run nothing. Owned by one
+// worker.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,7 @@
 // A call is one request to one server, with its reply. A client's command makes one call, or one
 // for each key or shard that it is split over. Owned by one worker.
+//
+// The "home server" is the primary that azimuth uses for logins and for commands without keys.
 #pragma once
 
 #include <concepts>
@@ -31,15 +33,18 @@ class Pipeline;
 struct Call;
 struct Server;
 
-// The kind of connection that a call takes. kOwn stays last: the others are shared.
+// The kind of connection that a call takes. kOwn must stay last, because the values before it index
+// an array of shared connections.
 enum class Via : uint8_t {
   kShared,
   // A RESP3 connection that reports changes of the keys that were read on it (waiter.h).
   kNotifying,
   kQuestions,  // For azimuth's own queries, which must not wait behind a paused write (copies.h).
-  kReplica,    // to a replica, with READONLY (read_router.h)
-  kPublish,    // For PUBLISH at the home server. Abandoned soon after the home server changes.
-  kOwn,        // A connection dedicated to one client.
+  kReplica,    // A READONLY connection to a replica (read_router.h).
+  // A connection for PUBLISH at the home server. It is abandoned soon after the home server
+  // changes.
+  kPublish,
+  kOwn,  // A connection dedicated to one client.
 };
 
 // A callback that receives a command's reply instead of the client. `last` is the command's last
@@ -59,14 +64,16 @@ struct CallTerms {
   uint32_t scan_state = 0;  // For HSCAN, SSCAN and ZSCAN, the value of ScanRequest::state.
   uint16_t slot = kNoSlot;
   Via via = Via::kShared;
-  bool last = true;     // the command has no further call
-  bool writes = false;  // The call must not be resent if it may have run (I6).
+  bool last = true;     // This is the last call of its command.
+  bool writes = false;  // The call must not be resent if it may have run (invariant I6).
   bool blocks = false;
   bool silent = false;     // The reply is dropped, as after CLIENT REPLY OFF.
   bool untracked = false;  // CLIENT CACHING NO is sent before the call (tracker.h).
   bool pinned = false;     // The call is sent once to `server`, and follows no redirect.
   bool keyless = false;    // The call may affect any slot of its shard.
-  bool publishes = false;  // The call goes to the home server, where subscribers are counted.
+  // The call is a PUBLISH. It goes to the home server, because clients subscribe there and the
+  // reply counts only that server's subscribers.
+  bool publishes = false;
   bool replica_may_answer = false;
   // The call has several keys. During a slot migration, a server may refuse the call but still
   // serve a later call for one of those keys.
@@ -90,7 +97,7 @@ struct CallProgress {
   // then.
   uint64_t answered_ns = 0;
   State state = State::kSent;
-  uint8_t stalls = 0;      // how many primaries it may have stalled (redis/disposition.h)
+  uint8_t stalls = 0;      // How many primaries this call may have stalled (redis/disposition.h).
   bool asking = false;     // ASKING is sent before the call.
   bool migrating = false;  // The call got ASK or TRYAGAIN, so its slot is migrating key by key.
   // The blocked call was woken because its stream was gone. The stream may only have migrated.
@@ -98,7 +105,8 @@ struct CallProgress {
   // The call is likely to be refused again, so it is retried without the later calls for its slot.
   bool probing = false;
   bool refused = false;  // No server has accepted the call.
-  bool lost = false;     // `reply` is azimuth's error about a loss (data/loss.h)
+  // `reply` is an error from azimuth, which has given up on the call (data/loss.h).
+  bool lost = false;
   // The call was rerouted from a replica to the primary, where it may be queued behind later calls.
   bool second_choice = false;
   bool unwanted = false;     // the replica's reply is dropped, and the primary asked
@@ -108,8 +116,9 @@ struct CallProgress {
 struct Call : CallTerms, CallProgress {
   std::string request;
   std::string reply;
-  // An error that looks like the server's refusal, but that the call's script may have returned.
-  // While this is set, the call is sent without its script to tell the two cases apart.
+  // An error reply that looks like the server's refusal (such as -MOVED), but could be the return
+  // value of the call's script. While this is set, the call is resent without its script. If the
+  // server refuses that request too, the error was the server's.
   std::string doubted;
   // The scripts that the call runs by SHA, which must be loaded at the server first.
   std::vector<ScriptCache::Body> scripts;
@@ -167,10 +176,10 @@ class CallList {
   size_t reply_bytes_ = 0;
 };
 
-// Finished calls keep their buffers, so that a request allocates nothing.
+// Reuses finished calls together with their buffers, so that a request allocates nothing.
 class CallPool {
  public:
-  // The call must come back through give().
+  // Returns a blank call, which the caller must later pass to give().
   Call& take() {
     if (free_.empty()) return *new Call;
     Call* const call = free_.back().release();

@@ -1,3 +1,7 @@
+// Routes each command to the shards of a Redis Cluster.
+//
+// A "call" is one request to one server, made for a client's command (call.h). The "home server" is
+// the primary that azimuth uses for logins and for commands without keys.
 #include "proxy/shards/commands.h"
 
 #include <algorithm>
@@ -15,7 +19,8 @@
 namespace azimuth::shards {
 namespace {
 
-// Each key of a split command takes about 200 bytes while it is outstanding.
+// The most keys of a command that is split by key. Each key takes about 200 bytes while its reply
+// is outstanding.
 constexpr size_t kSplitKeysMax = 250'000;
 // Limits the total size of one client's HIMPORT PREPARE requests.
 constexpr size_t kFieldsetBytesMax = kMiB;
@@ -25,9 +30,9 @@ void count_shared(const Command& command) {
       &command.row, repeatable(command.row) ? CommandRoute::kReads : CommandRoute::kWrites);
 }
 
-// Moves the cursor's mark, which identifies the server that issued it, from the request into
-// `scan_state`. Clients of shards must handle SCAN cursors above 32 bits anyway, so HSCAN, SSCAN
-// and ZSCAN also use the safer, long cursor format.
+// Azimuth tags each cursor with the server that issued it. This moves the tag from the request into
+// `scan_state`. HSCAN, SSCAN and ZSCAN use the longer, safer tag format here, because SCAN over
+// shards already requires clients to handle cursors above 32 bits.
 void take_mark(Call& call) {
   ScanRequest request = read_scan_request(call.request, true);
   call.scan_state = request.state != 0 ? request.state : kLongScanBegins;
@@ -75,8 +80,9 @@ Step run_on_own_connection(const Command& command, uint16_t slot, bool blocks) {
   return Step::kDone;
 }
 
-// PUBLISH stays in order with the client's commands at all shards. It uses a kPublish connection,
-// because the ordinary connection abandons its requests in flight when the home server changes.
+// Sends PUBLISH to the home server, in order with the client's commands at all shards. The call
+// uses a kPublish connection. The usual connection for keyless commands would abandon its requests
+// in flight when the home server changes.
 Step publish(const Command& command) {
   ClientContext& context = command.context;
   Pipeline& pipeline = context.pipeline;
@@ -97,8 +103,8 @@ bool reads_from_now(std::span<const std::string_view> ids) {
   return std::find(ids.begin(), ids.end(), "$") != ids.end();
 }
 
-// MAXCOUNT and MAXSIZE of XREAD and XREADGROUP count over all streams, so one server must read
-// them.
+// Whether an XREAD or XREADGROUP of several streams has MAXCOUNT or MAXSIZE. Those options limit
+// the total over all streams, so the command cannot be split.
 bool caps_all_streams(const Command& command) {
   if (command.row.handling != Handling::kBlockingIfAsked || command.keys.size() < 2) return false;
   const auto options = command.args.first(command.args.size() - 2 * command.keys.size());
@@ -107,7 +113,8 @@ bool caps_all_streams(const Command& command) {
   });
 }
 
-// Null for a command that cannot be split.
+// Returns the function that combines the replies if the command is split by key, or null if the
+// command cannot be split.
 Join join_of_split(const CommandRow& row) {
   using enum CommandId;
   if (is(row, kMget)) return join_values;
@@ -152,9 +159,9 @@ Step split_by_key(const Command& command, Join join) {
   return Step::kDone;
 }
 
-// For an unknown or malformed command in which no key was found. Its slot is learnt from a
-// redirect, if it has keys after all. Until it is answered, the client's commands with keys must
-// wait.
+// Sends an unknown or malformed command in which azimuth found no key. If the command has keys
+// after all, a redirect reveals their slot. The client's later commands with keys wait for the
+// reply.
 Step run_without_keys(const Command& command) {
   Pipeline& pipeline = command.context.pipeline;
   if (!pipeline.room_or_wait()) return Step::kWait;
@@ -221,8 +228,9 @@ std::optional<Step> run_command(const Command& command) {
   }
   const bool probes = is(command.row, CommandId::kWaitaof) && is_wait_probe(command.args);
   if (handling == Handling::kWait || probes) return context.copy_count.begin(command);
-  // The token can only refer to past writes, so replicas that have caught up with the present
-  // satisfy it.
+  // AZIMUTH TOKEN <token> demands that later reads see the writes that the token stands for. Those
+  // writes are all in the past, so it is enough to read only from replicas that have caught up with
+  // this moment.
   if (handling == Handling::kAzimuth && command.args.size() == 3 &&
       same_word(command.args[1], "token")) {
     context.shards.read_router().raise_all_floors();
@@ -237,7 +245,8 @@ std::optional<Step> run_command(const Command& command) {
     }
   }
   if (command.keys.empty() && !is_script(command.row)) {
-    // A server may redirect a malformed command, such as XREAD STREAMS a b 0, before it checks it.
+    // Even without valid keys, the command must be able to follow a redirect. A server may redirect
+    // a malformed command such as XREAD STREAMS a b 0 before checking the syntax.
     if (has_flag(command.row, kMovableKeys)) {
       const bool blocks =
           handling != Handling::kForward && asks_to_block(command.row, command.args);
@@ -281,7 +290,7 @@ void note_script(const Command& command, std::vector<ScriptCache::Body>& needed)
   }
 }
 
-// --- commands that the table lacks, and HIMPORT's fieldsets -------------------------------------
+// --- commands that the command table lacks, and HIMPORT -----------------------------------------
 
 std::optional<Step> admit_extra(ClientContext& context, const Request& request,
                                 const CommandRow*& row) {
@@ -301,7 +310,7 @@ std::optional<Step> admit_extra(ClientContext& context, const Request& request,
     row = &unlisted_row(!unnamed);
   } else if (!has_flag(*row, kExtra)) {
     // Forward an unknown subcommand. Without the server's reply to COMMAND, azimuth cannot tell
-    // whether it is new or misspelled.
+    // whether the subcommand is new or misspelled.
     const bool unknown = row->handling == Handling::kForward && request.frame.argc > 1;
     if (!unknown || worker.extra_commands() != nullptr) return std::nullopt;
     row = &unlisted_row(false);
@@ -311,9 +320,10 @@ std::optional<Step> admit_extra(ClientContext& context, const Request& request,
   return goes ? std::nullopt : std::optional(Step::kWait);
 }
 
-// The command is sent to one server only. If it succeeds, the client's other connections are
-// closed. Each new connection replays the current fieldsets, so they also reach a shard that is new
-// or has failed over.
+// Fieldsets are per-connection state that HIMPORT PREPARE defines. The command is sent to one
+// server only. If it succeeds, the client's connections to other servers are closed. Each new
+// connection replays the current fieldsets, so they also reach a shard that is new or has failed
+// over.
 Step change_fieldsets(const Command& command) {
   ClientContext& context = command.context;
   if (!alone_or_wait(context)) return Step::kWait;

@@ -1,5 +1,7 @@
-// Turns a command into calls. examples/manual/commands.md says the same for users. Called on the
-// thread that owns the client.
+// Turns a command into calls. examples/manual/commands.md describes the resulting behaviour for
+// users. Called on the thread that owns the client.
+//
+// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <optional>
@@ -22,7 +24,7 @@ struct Command {
   Worker& worker;
   const Request& request;
   const CommandRow& row;
-  std::span<const std::string_view> args;  // all of them, the name first
+  std::span<const std::string_view> args;  // All words of the command, starting with its name.
   std::span<const std::string_view> keys;
 };
 
@@ -36,15 +38,18 @@ std::optional<Step> run_everywhere(const Command& command);
 bool concerns_all_shards(const CommandRow& row);
 // Runs one step of a SCAN over all shards. Defined in scan.cpp.
 Step scan(const Command& command);
-// Sends a read such as KEYS to every server that holds keys now, which the map may not know yet.
+// Sends a read such as KEYS to every server that holds keys now, even if the slot map does not show
+// that yet.
 Step read_all_keys(const Command& command, Join join);
 
-// Call before run_command() if `row` is null, has subcommands, or is not in the built-in table.
-// Sets `row` to a generic row if an unknown command should go to a shard. Returns nullopt if the
-// caller should continue with the command.
+// Prepares a command that azimuth's built-in command table may lack. Call before run_command() if
+// the table row `row` is null, has subcommands, or is not built in. Sets `row` to a generic row if
+// an unknown command should go to a shard. Returns nullopt if the caller should continue with the
+// command.
 std::optional<Step> admit_extra(ClientContext& context, const Request& request,
                                 const CommandRow*& row);
-// HIMPORT PREPARE, DISCARD and DISCARDALL.
+// Runs HIMPORT PREPARE, DISCARD or DISCARDALL, which change a connection's named lists of hash
+// fields (fieldsets).
 Step change_fieldsets(const Command& command);
 
 // --- steps that commands share
@@ -56,7 +61,8 @@ Step refuse_command(ClientContext& context, std::string_view reply);
 // Like refuse_command(), for a reply that is not an error.
 Step answer_command(const Command& command, std::string_view reply);
 std::string too_many_keys(size_t most);
-// Remembers the script of an EVAL. For an EVALSHA, adds its script to `needed` if that is known.
+// Remembers the script of an EVAL. For an EVALSHA, adds its script to `needed` if azimuth knows the
+// script.
 void note_script(const Command& command, std::vector<ScriptCache::Body>& needed);
 // What EXEC and blocking commands answer when there is no result.
 inline std::string_view nil_array(const Client& client) {

@@ -1,3 +1,7 @@
+// Opens, lends and closes the connections to the shards.
+//
+// A "call" is one request to one server, made for a client's command (call.h). An "account" holds
+// the connections of one login.
 #include "proxy/shards/connection_pool.h"
 
 #include <utility>
@@ -15,8 +19,8 @@ ShardConnection** sharing(const ShardConnection& connection) {
   return place == &connection ? &place : nullptr;
 }
 
-// Whether the connection can be closed. A shared connection lives as long as its identity, because
-// a new one could not log in after a password change.
+// Whether the connection can be closed. A shared connection lives as long as its login (Identity),
+// because a new connection could not log in after a password change.
 bool is_needless(ShardConnection& connection, size_t idle_max, uint64_t now_ms) {
   if (connection.outstanding() != 0 || connection.borrower != nullptr || connection.is_feed())
     return false;
@@ -128,13 +132,15 @@ void ConnectionPool::on_tick(uint64_t now_ms) {
   const size_t idle_max =
       shards_.worker().settings().redis->tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax;
   for (ShardConnection* each : open_.snapshot()) {
-    // Only these two kinds are retired by age. The others carry only calls that can be resent.
+    // Only kShared and kPublish connections are replaced when they get old. The other shared kinds
+    // carry only calls that can be resent if the connection ends.
     const bool writes = each->via() == Via::kShared || each->via() == Via::kPublish;
     if ((writes && each->is_old()) || each->is_at_former_address()) stop_sharing(*each);
     if (!each->closed())
       is_needless(*each, idle_max, now_ms) ? each->close() : each->on_tick(now_ms);
   }
-  // The ordinary Pool has just set these gauges for the home server, so add to them.
+  // Pool has just set these gauges to the numbers for its own connections. Add the connections to
+  // the shards.
   WorkerMetrics& metrics = shards_.worker().metrics();
   metrics.upstream_connections.add(static_cast<int64_t>(open_.size()));
   for (const auto& each : open_) {

@@ -1,6 +1,8 @@
-// A worker's connections to the shards. Each is made when a call first needs it, so a worker holds
-// one connection to each primary for each account in use, however many clients it has. Owned by one
-// worker.
+// A worker's connections to the shards, each opened when a call first needs it. Clients with the
+// same login share an Account. A worker holds one connection to each primary for each account in
+// use, regardless of the number of clients. Owned by one worker.
+//
+// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <algorithm>
@@ -24,7 +26,7 @@ namespace azimuth::shards {
 
 class Tracker;
 
-// The connections of one Identity (a login). Two users never share a connection (I9).
+// The connections of one Identity (a login). Two users never share a connection (invariant I9).
 struct Account : std::enable_shared_from_this<Account> {
   explicit Account(Identity& owner) : identity(owner.shared_from_this()), user(owner.user) {}
   // The identity's account, which is made when it is first needed.
@@ -33,19 +35,20 @@ struct Account : std::enable_shared_from_this<Account> {
   static Account& own(Worker& worker);
 
   struct AtServer {
-    std::array<ShardConnection*, static_cast<size_t>(Via::kOwn)> shared{};  // by Via
-    std::vector<ShardConnection*> idle;                                     // ready to be lent
+    std::array<ShardConnection*, static_cast<size_t>(Via::kOwn)> shared{};  // indexed by Via
+    std::vector<ShardConnection*> idle;            // Dedicated connections that no client is using.
     std::unique_ptr<ShardReplicaProgress> copies;  // For a primary, the progress of its replicas.
     uint64_t lost_ns = 0;    // when the primary was last found gone or replaced
     uint64_t failed_ms = 0;  // when the replica was last lost or silent
-    // The login state of the last connection that had to wait for a listener's secret.
+    // Applies if the listener's settings supply the login. This is the login state of the last
+    // connection that had to wait for a usable password.
     LoginState login;
   };
   AtServer& at(const Server& server) {
     if (server.index >= connections.size()) connections.resize(server.index + 1);
     return connections[server.index];
   }
-  // The connection of that kind which new calls take; null if there is none.
+  // Returns the shared connection of kind `via` that new calls take, or null if there is none.
   ShardConnection*& shared(const Server& server, Via via) {
     return at(server).shared[static_cast<size_t>(via)];
   }
@@ -60,7 +63,8 @@ struct Account : std::enable_shared_from_this<Account> {
     return suspect_ns(primary) >= moment_ns;
   }
 
-  // Identity::account is cleared when the identity leaves the pool.
+  // The identity points back to this account through Identity::account. That pointer is cleared
+  // when the identity leaves the Pool, which breaks the ownership cycle.
   const std::shared_ptr<Identity> identity;
   const std::string& user;
   std::vector<AtServer> connections;  // by Server::index
@@ -81,7 +85,7 @@ class ConnectionPool {
   }
   ShardConnection* lend(Account& account, Server& server, ClientConnections& borrower);
   ShardConnection* open_feed(Account& account, Server& server, ConnectionListener& listener);
-  // The connection must have no state left in Redis.
+  // Returns a connection from lend() to the pool. The connection must have no state left in Redis.
   void take_back(ShardConnection& connection);
   bool any_to(const Server& server) const;
 
@@ -91,8 +95,9 @@ class ConnectionPool {
     connection.dirty = true;
   }
   ConnectQueue& connects(const Server& server) { return connects_[&server]; }
-  // Stops sharing the connection with further clients. Its check_pause() is called in each loop
-  // iteration until the pause ends.
+  // Call when a connection stops reading because a client is slow. The pool stops sharing that
+  // connection with further clients, and calls its check_pause() in each loop iteration until the
+  // pause ends.
   void on_paused(ShardConnection& connection);
   void bury(ShardConnection& connection);
 
@@ -147,14 +152,15 @@ class ClientConnections {
   // Returns how many of the client's own connections have closed so far.
   uint32_t lost() const { return lost_; }
 
-  // --- reasons to have them
-  // While a tracker is set, all calls use own connections, and the client keeps them. The client
-  // must have no own connection when this is called.
+  // --- reasons for a client to have own connections
+  // While a tracker (for CLIENT TRACKING) is set, all calls use own connections, and the client
+  // keeps them. The client must have no own connection when this is called.
   void set_tracker(Tracker* tracker) { tracker_ = tracker; }
   const Tracker* tracker() const { return tracker_; }
   // While `keep` is true, the client keeps its own connections, for example for watched keys.
   void keep_own(bool keep) { keeps_ = keep; }
-  // Moves later calls to own connections, because the client reads too slowly to share any.
+  // Moves later calls to own connections, because the client reads too slowly to share a
+  // connection.
   void go_alone();
   // Moves later calls to own connections that the client keeps, and that no other client ever
   // reuses. For a REST client, this ends when its calls have finished. No call may be outstanding

@@ -1,3 +1,7 @@
+// Tracks how far the replicas of each shard have caught up, and answers WAIT.
+//
+// An "account" holds the connections of one login. The "home server" is the primary that azimuth
+// uses for logins and for commands without keys.
 #include "proxy/shards/copies.h"
 
 #include <algorithm>
@@ -20,7 +24,8 @@ constexpr uint64_t kCopiesUnusedMsMax = 2000;
 constexpr uint64_t kAskAgainMs = 50;
 // Replicas acknowledge once a second, so asking the primary more often would show nothing new.
 constexpr uint64_t kAskForWritesEveryMs = 1000;
-// How long WAIT gives a former primary to show that its successor has all its writes.
+// After a failover, how long WAIT waits for evidence that the new primary has all of the former
+// primary's writes.
 constexpr uint64_t kOpenVerdictMsMax = 3000;
 
 constexpr std::string_view kWriteUncopied =
@@ -64,8 +69,8 @@ size_t ShardReplicaProgress::count(uint64_t moment_ns) const {
   }));
 }
 
-// The number of replicas required is capped at the number in the cluster's map, because the
-// primary's own count may include a tool such as redis-cli --replica.
+// The number of replicas required is capped at the number in the slot map, because the primary's
+// own count may include a tool such as redis-cli --replica.
 bool ShardReplicaProgress::all_have(uint64_t moment_ns) const {
   const size_t connected = std::min(latest_.replicas, primary_.replicas.size());
   return count(moment_ns) >= std::max<size_t>(connected, 1);
@@ -162,7 +167,8 @@ void ShardReplicaProgress::on_primary(std::string_view info, uint64_t asked_ns, 
   }
   failed_ns_ = now_ns;
   if (refused) {
-    account_.lacks_info = false;  // the user may have been given the right by the next try
+    // Try the client's user first next time, since it may have been granted INFO by then.
+    account_.lacks_info = false;
     denied_until_ms_ = shards_.worker().now_ms() + kRoleDeniedMs;
     note_denied(account_, kInfoAdvice);
   } else if (!info.starts_with('-')) {  // The primary is gone, or has become a replica.
@@ -209,9 +215,9 @@ void ShardReplicaProgress::ask_replica(ShardConnection& connection) {
   });
 }
 
-// Sends INFO under azimuth's own login, on a second connection. The user's connection has already
-// answered. So either both reach the same process, or the user's connection is dead and can serve
-// no read.
+// Sends INFO to the replica on a second connection, under azimuth's own login. The result also
+// holds for `connection`, the user's connection, which has had a reply before. If the replica has
+// restarted since that reply, `connection` is dead and cannot serve a stale read.
 void ShardReplicaProgress::ask_replica_as_azimuth(ShardConnection& connection) {
   Server& replica = connection.server();
   ShardConnection* const own = shards_.connections().shared(asker(), replica, Via::kQuestions);
@@ -251,7 +257,7 @@ void ShardReplicaProgress::tell_waiting() {
   }
 }
 
-// --- all that are in use -----------------------------------------------------------------------
+// --- ReplicaProgressInUse ----------------------------------------------------------------------
 
 ReplicaProgressInUse::ReplicaProgressInUse(Shards& shards) : shards_(shards) {
   timer_.open(shards.worker().loop(), [this] { on_timer(); });
@@ -381,7 +387,8 @@ bool CopyCount::is_suspect(const Written& written) const {
          context_.pipeline.account().lost_since(*written.server, written.span.first_ns);
 }
 
-// Returns the worst verdict on the unconfirmed writes. Queries each server whose verdict is kOpen.
+// Checks whether the client's unconfirmed writes have survived, and returns the worst result over
+// all servers. Queries each server for which the result is still unknown (kOpen).
 WriteFate::Verdict CopyCount::judge_writes() {
   using enum WriteFate::Verdict;
   WriteFate::Verdict worst = kKept;
@@ -399,7 +406,7 @@ WriteFate::Verdict CopyCount::judge_writes() {
 }
 
 // Returns the primaries whose replicas WAIT counts. A server with an unconfirmed write is included
-// even without slots, since it may be importing its first one. A replaced server is represented by
+// even without slots, since it may be importing its first slot. A replaced server is represented by
 // its successor. Without any write, returns the home server.
 std::vector<Server*> CopyCount::primaries() const {
   Servers& servers = context_.shards.servers();
@@ -454,7 +461,9 @@ void CopyCount::check() {
   }
   const bool lost = verdict != WriteFate::Verdict::kKept;
   if (!lost && !denied && fewest < question.copies && now_ms < question.deadline_ms) {
-    if (question.deadline_ms - now_ms > kAlarmAheadMs) return;  // the next tick comes first
+    // A distant deadline needs no timer, because the worker's periodic tick checks the WAIT before
+    // then.
+    if (question.deadline_ms - now_ms > kAlarmAheadMs) return;
     return check_at(question.deadline_ms);
   }
   question_.reset();
@@ -463,7 +472,7 @@ void CopyCount::check() {
                                 : ":" + std::to_string(fewest) + "\r\n");
 }
 
-// --- proofs -------------------------------------------------------------------------------------
+// --- PrimaryOffset and Proof --------------------------------------------------------------------
 
 std::optional<PrimaryOffset> PrimaryOffset::of(std::string_view info, uint64_t asked_ns,
                                                uint64_t answered_ns) {

@@ -1,10 +1,14 @@
-// Tracks the replication progress of one primary's replicas. Reads at replicas, `quorum` and WAIT
-// all ask the same thing: which replicas have everything that the primary had at some moment?
+// Tracks the replication progress of one primary's replicas. Reads at replicas, writes with
+// `quorum` durability, and WAIT all ask the same thing: which replicas have everything that the
+// primary had at some moment?
 //
 // ShardReplicaProgress sends INFO replication to the primary and then to the replicas, but only
 // while clients need the answer. It does so as its account's user, or with azimuth's own login if
 // that user may not run INFO. Times are nanoseconds on the clock of monotonic_ns(). Owned by one
 // worker, through an Account.
+//
+// A "call" is one request to one server, made for a client's command (call.h). An "account" holds
+// the connections of one login.
 #pragma once
 
 #include <cstddef>
@@ -47,16 +51,19 @@ struct PrimaryOffset {
 // may reach another process.
 class Proof {
  public:
-  // The replica has all that its primary had at this time; 0: nothing is known.
+  // Returns the latest time T for which the replica is known to have all that its primary had at T,
+  // or 0 if nothing is known.
   uint64_t proved_ns() const { return proved_ns_; }
   // Whether the replica last reached the primary's offset within `patience_ns` (see take()). If so,
   // it is worthwhile for a read to wait for the replica.
   bool prompt() const { return prompt_; }
-  // Whether to ask the replica now. The pauses grow with the time for which it has been behind.
+  // Whether to poll the replica now. The longer the replica has been behind, the longer the pause
+  // between polls.
   bool is_due(const PrimaryOffset& latest, uint64_t now_ns) const {
     return proved_ns_ < latest.asked_ns && now_ns >= due_ns_;
   }
-  // `info` is the replica's reply to INFO replication. Returns whether proved_ns() has advanced.
+  // Updates the proof from `info`, the replica's reply to INFO replication. Returns whether
+  // proved_ns() has advanced.
   bool take(std::string_view info, const PrimaryOffset& latest, uint64_t now_ns,
             uint64_t patience_ns);
 
@@ -74,7 +81,7 @@ class Proof {
 // missing, instead of redirecting the read.
 bool shows_a_key(std::string_view reply);
 
-// --- copies -------------------------------------------------------------------------------------
+// --- the progress of a shard's replicas ---------------------------------------------------------
 
 class ShardConnection;
 class Shards;
@@ -91,7 +98,8 @@ class ShardReplicaProgress {
   size_t count(uint64_t moment_ns) const;
   // Whether all connected replicas have the primary's data of `moment_ns`. False without replicas.
   bool all_have(uint64_t moment_ns) const;
-  // Neither the user nor azimuth's own login may ask INFO. It is tried again after a while.
+  // Whether INFO was recently refused to both the client's user and azimuth's own login. The state
+  // expires after a while, so that INFO is retried.
   bool denied() const;
 
   // --- asking
@@ -103,8 +111,8 @@ class ShardReplicaProgress {
   void want(uint64_t moment_ns);
   // Like want(), but rate-limited, so that every read may call it.
   void want_soon(uint64_t moment_ns);
-  // Like want(), and calls the client's ClientContext::on_copies() once, at the next change or
-  // tick.
+  // Like want(), and calls the client's ClientContext::on_copies() once, when the replicas'
+  // progress changes or at the worker's next periodic tick.
   void await(uint64_t moment_ns, ClientRef client);
 
  private:
@@ -133,21 +141,24 @@ class ShardReplicaProgress {
   std::vector<ClientRef> waiting_;
 };
 
-// The ShardReplicaProgress that a worker's clients have lately used. Their proofs are kept fresh.
+// Lists the ShardReplicaProgress objects that a worker's clients have recently used, and keeps
+// their proofs fresh.
 class ReplicaProgressInUse {
  public:
   explicit ReplicaProgressInUse(Shards& shards);
   void close();
 
   ShardReplicaProgress& of(Account& account, Server& primary);
-  // Call when a primary has answered a `held` call. Starts checking the replicas.
+  // Starts checking the replicas for a call whose reply must wait for replication (Call::held). Use
+  // when the primary has answered that call.
   void hold(Account& account, Call& call);
   // Returns false while the call's reply must wait for replicas. If the wait has failed, replaces
   // the reply with an error and returns true.
   bool release(Account& account, ClientRef client, CallList& calls, Call& call);
-  // Replicas that are behind are polled until no client waits for them.
+  // Starts a fast timer that polls lagging replicas until no client waits for them.
   void hurry();
-  // Asks the server what has become of this worker's writes, unless it was asked within `pause_ms`.
+  // Sends INFO replication to learn whether this worker's writes at `server` have been replicated.
+  // Does nothing if the server was asked within the last `pause_ms`.
   void ask_for_writes(Server& server, uint64_t pause_ms);
   void on_tick();
 
@@ -156,7 +167,8 @@ class ReplicaProgressInUse {
   void follow_writes(Server& server);
 
   Shards& shards_;
-  std::vector<std::shared_ptr<ShardReplicaProgress>> used_;  // each keeps its account alive
+  // Each pointer also keeps the owning Account alive.
+  std::vector<std::shared_ptr<ShardReplicaProgress>> used_;
   Timer timer_;
 };
 
@@ -173,7 +185,7 @@ class CopyCount {
     server.writes.on_write(now_ns);
     last_write_ns_ = now_ns;
   }
-  // Takes a WAIT, or a WAITAOF that is a probe (client_wait.h).
+  // Starts a WAIT. Also handles a WAITAOF for which is_wait_probe() is true (client_wait.h).
   Step begin(const Command& command);
   // Answers the pending WAIT, if any, once it has succeeded, failed or timed out.
   void check();

@@ -1,4 +1,6 @@
 // Commands without a key that concern every shard.
+//
+// A "call" is one request to one server, made for a client's command (call.h).
 #include <algorithm>
 #include <array>
 #include <string>
@@ -14,20 +16,22 @@
 namespace azimuth::shards {
 namespace {
 
-// Asking every primary for CLUSTER NODES costs time quadratic in the number of primaries. DBSIZE is
-// cheap and often polled, so it goes by the map in a cluster with more shards than this.
+// With up to this many shards, DBSIZE first asks every primary for CLUSTER NODES to find all
+// servers with keys. That cost is quadratic in the number of primaries, and DBSIZE is often polled.
+// So a larger cluster relies on the cached slot map instead.
 constexpr size_t kExactDbsizeShardsMax = 16;
 
 // The servers that a command goes to.
 enum class Reach : uint8_t {
-  kOwners,  // The primaries that own slots according to the map.
-  // Like kOwners, without lost primaries. Those get a script later, when a call needs it.
+  kOwners,  // The primaries that own slots according to the slot map.
+  // Like kOwners, but without unreachable primaries. A primary that misses SCRIPT LOAD gets the
+  // script later, when a call needs it.
   kLivingOwners,
   kKeyHolders,  // The servers that hold keys according to a fresh CLUSTER NODES.
-  kPrimaries,   // Includes primaries without slots, which may get slots at any time.
+  kPrimaries,   // All primaries, even those without slots, since they may get slots at any time.
   kLivingPrimaries,
-  // Includes replicas. Users and settings are not replicated, but a replica needs them once it is
-  // promoted.
+  // All primaries and replicas. Users and settings are not replicated, but a replica needs them
+  // once it is promoted.
   kAllServers,
 };
 

@@ -1,3 +1,8 @@
+// Keeps one client subscribed at the right servers of a Redis Cluster.
+//
+// An "interest" is a channel, a pattern, a shard channel or MONITOR. A "feed" is a RESP3 connection
+// on which one client's push messages arrive. The "home server" is the primary that azimuth uses
+// for logins and for commands without keys.
 #include "proxy/shards/feeds.h"
 
 #include <vector>
@@ -23,8 +28,8 @@ bool hears_events(const Interest& interest) {
 }
 
 // Whether the interest is subscribed at every primary. Keyspace events and MONITOR lines arise at
-// each server separately. Celery's control channel is included so that a Celery worker notices the
-// loss of whichever primary has its queues.
+// each server separately. The control channel of the job queue Celery is included, so that a Celery
+// worker notices the loss of whichever primary has its queues.
 bool needs_all_primaries(const Interest& interest) {
   return hears_events(interest) || is_celery_control(interest) ||
          interest.kind == Interest::Kind::kMonitor;
@@ -35,7 +40,7 @@ bool is_published(const Interest& interest) {
 }
 
 // Whether the interest's messages come from the home server. The invalidation channel is excluded,
-// because the Tracker supplies its messages and handles gaps in them itself.
+// because Tracker supplies the invalidations and handles missed ones itself.
 bool needs_home(const Interest& interest) {
   return is_published(interest) && interest.name != "__redis__:invalidate";
 }
@@ -80,8 +85,8 @@ void Feeds::follow_login() {
   const bool other_user = account_ && account_->user != account.user;
   account_ = account.shared_from_this();
   if (!other_user) return;
-  // Later subscriptions are checked against the new user's rights (I9). As in Redis, existing
-  // subscriptions stay.
+  // Later subscriptions are checked against the new user's rights (invariant I9). As in Redis,
+  // existing subscriptions stay.
   for (auto next = feeds_.begin(); next != feeds_.end();) {
     auto& [server, feed] = *next++;
     if (!log_in(feed)) drop(server);
@@ -123,6 +128,7 @@ void Feeds::remove(std::span<const Interest> interests) {
   check_change();
 }
 
+// Ends the pending subscribe or unsubscribe command (`change_`) once it has succeeded or failed.
 // May disconnect the client.
 void Feeds::check_change() {
   if (!change_ || change_->awaited != 0) return;
@@ -157,8 +163,8 @@ bool Feeds::belongs(const Interest& interest, Server& server) const {
           context_.shards.push_clients().primaries().contains(&server));
 }
 
-// Only the subscription at the main server is required, because another primary that is down
-// produces no events.
+// Whether the interest is subscribed at its main_server(). Other primaries are not required: a
+// primary that is down produces no events to miss.
 bool Feeds::is_placed(const Interest& interest) const {
   const auto found = feeds_.find(main_server(interest));
   return found != feeds_.end() && found->second.interests.contains(interest);
@@ -192,8 +198,9 @@ void Feeds::withdraw(const Interest& interest) {
   }
 }
 
-// A server also sends `sunsubscribe` unasked, so confirmations cannot be counted. The reply to
-// HELLO, which every user may send at any time, marks the end of each answer instead.
+// Sends a subscribe or unsubscribe request, followed by HELLO. Counting confirmations would not
+// show when the request is done, because a server also sends `sunsubscribe` unasked. HELLO's reply
+// shows that instead, and every user may send HELLO at any time.
 void Feeds::ask(Feed& feed, const Interest& interest, bool subscribes) {
   const bool monitors = interest.kind == Interest::Kind::kMonitor;
   if (monitors && !subscribes) return;  // MONITOR ends only when its feed is closed.
@@ -226,7 +233,8 @@ void Feeds::arrange() {
     }
   }
   for (const Interest& each : wanted_) place(each);
-  // The feeds that the pending change waited for are gone, so the alarm must finish the change.
+  // The pending command (`change_`) awaits no more replies, because its feeds were closed. Schedule
+  // on_alarm() to finish the command.
   if (change_ && change_->awaited == 0) arrange_later();
 }
 
@@ -244,13 +252,15 @@ void Feeds::on_alarm() {
   if (alarm_ms_ == 0 || context_.worker.now_ms() < alarm_ms_) return;
   alarm_ms_ = 0;
   ++tries_;
-  // Check first, because arrange() sends new requests that the change would wait for.
+  // Try to finish the pending command first, because arrange() sends new requests that the command
+  // would have to wait for.
   check_change();
   if (context_.shards.find(context_.client) == &context_) arrange();
 }
 
 void Feeds::on_moved(Server* former_home, bool other_primaries) {
-  // A new primary emits keyspace events before the map lists it, so some may have been missed.
+  // A new primary emits keyspace events before the slot map lists that primary, so some events may
+  // have been missed.
   if (other_primaries && std::ranges::any_of(wanted_, hears_events)) on_gap();
   if (former_home != context_.shards.push_clients().home()) on_new_home(former_home);
   tries_ = 0;
@@ -376,8 +386,8 @@ void Feeds::on_server_lost() {
   if (std::ranges::any_of(wanted_, is_celery_control)) context_.inbox->disconnect();
 }
 
-// Whether some of the interest's messages come only from that server. Gaps at `source_` are
-// detected by leave_source() instead.
+// Whether some of the interest's messages come only from that server. Messages missed at a former
+// home server (`source_`) are detected by leave_source() instead.
 bool Feeds::relies_on(Server& server, const Interest& interest) const {
   if (!needs_home(interest)) return interest.kind == Interest::Kind::kShard;
   const PushClients& push_clients = context_.shards.push_clients();
@@ -425,8 +435,8 @@ void Feeds::close() {
 // --- a change of the home server ---------------------------------------------------------------
 // Every server receives every PUBLISH, but at different times, so switching servers could lose or
 // repeat messages. The former home server therefore stays the source of messages. The client also
-// subscribes at the new home server, so that PUBLISH counts it. The new server takes over when the
-// source is silent or lost.
+// subscribes at the new home server, so that the reply to PUBLISH counts this subscriber. The new
+// server takes over when the source is silent or lost.
 
 void Feeds::on_new_home(Server* former) {
   if (source_ == nullptr && feeds_.contains(former) && feeds_.at(former).worked) source_ = former;
@@ -455,8 +465,9 @@ bool Feeds::passes_published(Server& server, const Interest& interest, std::stri
   const uint64_t now_ms = context_.worker.now_ms();
   const bool fresh = overlap_->is_fresh(interest);
   overlap_->on_copy(interest, frame, now_ms >= sure_ms && !fresh);
-  // The new home server's copy of this message was not stored. So the source must answer another
-  // probe, to show that it has delivered the message, before it can be dropped without a gap.
+  // The new home server's copy of this message was not stored, so only the former home server
+  // (`source_`) can deliver the message. Require a new probe of that server. Until the probe is
+  // answered, dropping the server could lose the message.
   if (fresh) overlap_ms_ = std::max(overlap_ms_, now_ms);
   if (overlap_->copied_bytes() > kCopiedBytesMax) leave_source();
   return false;
@@ -491,7 +502,8 @@ void Feeds::watch_source() {
   if (!source_->online) return leave_source();
   overlap_->expire_fresh(now_ms);
   const auto home = feeds_.find(context_.shards.push_clients().home());
-  if (overlap_->unmatched() > kUnmatchedMax) {  // the home server is far behind
+  // Too many unmatched messages mean that the new home server is far behind the former one.
+  if (overlap_->unmatched() > kUnmatchedMax) {
     if (home != feeds_.end()) drop(home->first);
     match_anew();
     return arrange_later();

@@ -1,6 +1,8 @@
-// Keeps one client's interests subscribed at the right servers, each on a *feed*: a RESP3
-// connection that carries no calls. Feeds are not shared, so Redis counts subscribers and judges
-// their rights.
+// Keeps one client subscribed at the right servers of a Redis Cluster. An *interest* is one thing
+// that the client listens to. A *feed* is a RESP3 connection that carries only subscriptions.
+// Clients do not share feeds, so Redis itself counts subscribers and checks their rights. The *home
+// server* is the primary that azimuth uses for commands without keys. Interests are placed as
+// follows:
 //
 //   channels and patterns       at the home server, where every azimuth sends PUBLISH
 //   keyspace events, MONITOR    there and at every primary
@@ -9,8 +11,8 @@
 // If the home server changes and the former one stays up, subscribers of channels and patterns miss
 // no message. When any other kind of interest moves, azimuth ignores its old feed before it
 // subscribes on the new one, so no message arrives twice. A client that may have missed a message
-// is disconnected, unless it has asked for errors instead of disconnects (I16). Owned by one
-// worker.
+// is disconnected, unless it has asked for errors instead of disconnects (invariant I16). Owned by
+// one worker.
 #pragma once
 
 #include <algorithm>
@@ -51,7 +53,8 @@ struct Interest {
   friend auto operator<=>(const Interest&, const Interest&) = default;
 };
 
-// "subscribe", "punsubscribe" and so on: a command, and the first word of its confirmations.
+// Returns a command name such as "subscribe" or "punsubscribe". Redis's confirmations of the
+// command start with the same word.
 inline std::string verb_of(Interest::Kind kind, bool subscribes) {
   const char* const prefix = kind == Interest::Kind::kPattern ? "p"
                              : kind == Interest::Kind::kShard ? "s"
@@ -62,7 +65,8 @@ inline std::string verb_of(Interest::Kind kind, bool subscribes) {
 inline constexpr std::string_view kKeyspacePrefix = "__keyspace@";
 inline constexpr std::string_view kKeyeventPrefix = "__keyevent@";
 
-// Keyspace events stay at the key's server, whereas PUBLISH reaches all servers.
+// Whether the channel carries keyspace events. Those appear only at the key's server, whereas
+// PUBLISH reaches all servers.
 inline bool is_event_channel(std::string_view channel) {
   return channel.starts_with(kKeyspacePrefix) || channel.starts_with(kKeyeventPrefix);
 }
@@ -117,7 +121,8 @@ class Overlap {
   // Returns the size of the stored copies, whose messages the source has not delivered.
   size_t copied_bytes() const { return bytes_; }
   size_t unmatched() const { return lead_.size(); }
-  // The source has passed a message whose copy has not come.
+  // Whether the source has delivered a message whose copy has not yet arrived from the other
+  // server.
   bool source_leads() const {
     return std::ranges::any_of(lead_, [](const auto& each) { return each.second > 0; });
   }
@@ -158,7 +163,8 @@ class Feeds final : private ConnectionListener {
 
   // Subscribe and unsubscribe. Only one change may run at a time. It ends with
   // Subscriber::on_changed(), possibly before these methods return. If one interest is refused,
-  // none is added. `verb` is the command's name, which may have been renamed.
+  // none is added. `verb` is the command's name as the client sent it, in case rename-command has
+  // changed the name.
   void add(std::span<const Interest> interests, std::string_view verb);
   void remove(std::span<const Interest> interests);
   // Switches the feeds to the client's current login.
@@ -180,16 +186,17 @@ class Feeds final : private ConnectionListener {
   struct Ask {
     Interest interest;
     bool subscribes = false;
-    bool awaited = false;    // `change_` waits for this request's reply.
-    bool logs_in = false;    // The request is an AUTH that the server has not yet accepted.
-    uint64_t proves_ms = 0;  // see `proved_ms_`
+    bool awaited = false;  // `change_` waits for this request's reply.
+    bool logs_in = false;  // The request is an AUTH that the server has not yet accepted.
+    // If this request probes `source_`, the value that `proved_ms_` takes when the reply arrives.
+    uint64_t proves_ms = 0;
   };
   struct Feed {
     ShardConnection* connection = nullptr;
     std::map<Interest, Stage> interests;
-    std::list<Ask> asks;  // unanswered, the oldest first
+    std::list<Ask> asks;  // The unanswered requests, oldest first.
     size_t bytes = 0;     // The memory that `interests` takes.
-    bool worked = false;  // its server has answered
+    bool worked = false;  // The server has answered at least once on this feed.
 
     bool erase(const Interest& interest);
   };
@@ -242,7 +249,8 @@ class Feeds final : private ConnectionListener {
   std::array<std::string, Interest::kKinds> verbs_;
   std::map<Server*, Feed, ServerOrder> feeds_;
   std::unique_ptr<Change> change_;
-  Server* source_ = nullptr;  // a former home server, whose feed still passes messages on
+  // A former home server whose messages are still passed to the client, or null.
+  Server* source_ = nullptr;
   // While `source_` is set, copies are stored from the time `overlap_ms_` on. After the source is
   // dropped, duplicates are discarded until `overlap_ms_`.
   std::unique_ptr<Overlap> overlap_;

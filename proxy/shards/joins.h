@@ -9,12 +9,12 @@
 
 namespace azimuth::shards {
 
-// Whole RESP2 or RESP3 replies, in the order of the request; at least one.
+// The complete RESP2 or RESP3 replies to the parts, in request order. There is at least one.
 using Parts = std::span<const std::string_view>;
 // Appends the result to `out`, which is empty.
 using Join = void (*)(Parts parts, std::string& out);
 
-// Arrays of one element each become one array: MGET.
+// Combines arrays of one element each into a single array, for MGET.
 void join_values(Parts parts, std::string& out);
 // Concatenates arrays or maps, for KEYS and XREAD. Gives nil if all parts are nil.
 void join_lists(Parts parts, std::string& out);
@@ -24,7 +24,7 @@ void join_taken(Parts parts, std::string& out);
 void join_sum(Parts parts, std::string& out);
 // Adds up the counts in arrays of name-count pairs, for PUBSUB SHARDNUMSUB.
 void join_named_sums(Parts parts, std::string& out);
-// The first reply, for commands that every server answers alike.
+// Gives the first reply, for commands that every server answers alike.
 void join_first(Parts parts, std::string& out);
 // Gives the first reply, as for ACL DELUSER. Gives -UNCERTAIN if only some parts failed, since the
 // successful parts are not undone.
@@ -37,9 +37,9 @@ void join_writes(Parts parts, std::string& out);
 void join_replicated(Parts parts, std::string& out);
 // Combines arrays of 0 and 1 by logical AND, for SCRIPT EXISTS.
 void join_all_true(Parts parts, std::string& out);
-// The first reply that is not nil: RANDOMKEY.
+// Gives the first reply that is not nil, for RANDOMKEY.
 void join_any_value(Parts parts, std::string& out);
-// The first reply other than -NOTBUSY: SCRIPT KILL.
+// Gives the first reply other than -NOTBUSY, for SCRIPT KILL.
 void join_kill(Parts parts, std::string& out);
 // Concatenates the replies, including errors, for azimuth to parse itself.
 void join_raw(Parts parts, std::string& out);

@@ -63,7 +63,8 @@ void LostShards::ping(Server& server) {
       shards_.connections().shared(Account::own(shards_.worker()), server, Via::kQuestions);
   if (connection == nullptr || connection->outstanding() != 0) return;
   const auto on_reply = [connection, &server](std::string_view reply) {
-    // A server that refuses azimuth's own login may still accept the clients'.
+    // A refused login also shows that the server is back. It may accept the clients' logins even
+    // though it refuses azimuth's own.
     if (reply.empty() && connection->refusal().empty()) return;
     server.retry_at_ms = 0;
     if (server.online && transient_of(reply, false) != Transient::kLoading) server.lost_ms = 0;

@@ -1,6 +1,7 @@
-// Records when each primary was lost, so that hold_timeout_ms counts from the loss instead of
-// restarting for each command (I14). A lost primary is pinged until it serves again, even without
-// client traffic. Owned by one worker.
+// Records when each primary of a Redis Cluster was lost (failed or unreachable). Commands wait for
+// a lost primary for at most hold_timeout_ms, which counts from the loss instead of restarting for
+// each command (invariant I14). A lost primary is pinged until it serves again, even without client
+// traffic. Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -20,10 +21,11 @@ class LostShards {
   // Whether past_hold() is true of any primary. With cluster-require-full-coverage, all other
   // primaries then refuse commands.
   bool any_past_hold() const;
-  // Whether a primary is lost, or was replaced so recently that others may still answer
+  // Whether a primary is lost, or was replaced so recently that other servers may still answer
   // CLUSTERDOWN.
   bool any_lately() const;
-  // Servers::first_slots() without those of lost primaries, unless all are lost.
+  // Returns one slot for each primary that is not lost. If all primaries are lost, returns one slot
+  // for each of them.
   std::vector<uint16_t> living_slots() const;
   void on_tick();
 

@@ -1,3 +1,6 @@
+// Sends one client's calls to the shards, and delivers the replies in order.
+//
+// A "call" is one request to one server, made for a client's command (call.h).
 #include "proxy/shards/pipeline.h"
 
 #include "proxy/command/forwarding.h"
@@ -24,7 +27,7 @@ bool needs_copies(const Session& session, const Call& call) {
   return changes_a_shard(call) || (strong && call.shows_data());
 }
 
-// Publishing a message counts as a write, since it must not be repeated either (I6).
+// Publishing a message counts as a write, since it must not be repeated either (invariant I6).
 bool has_effect(const Call& call) {
   return call.changes_data() || (call.writes && has_flag(*call.row, kMayReplicate));
 }
@@ -40,8 +43,8 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
   worker.record_slow(client, entry, took_us);
 }
 
-// Adds the server's mark to the cursor in a reply to HSCAN, SSCAN or ZSCAN, before the client gets
-// the first byte. SCAN has its own cursor format (scan.h).
+// Tags the cursor in a reply to HSCAN, SSCAN or ZSCAN with the server that issued it. Must run
+// before the client gets the reply's first byte. SCAN has its own cursor format (scan.h).
 void mark_cursor(CallList& calls, Call& call) {
   if (call.row == nullptr || call.row->handling != Handling::kScan || !call.plain()) return;
   const ScanHead head = read_scan_head(call.reply);
@@ -87,7 +90,7 @@ bool Pipeline::room_or_wait() {
     const bool same_routes = !retries_.redirected() && version_ == shards_.servers().version();
     return (same_routes && calls_.request_bytes() < kPipelinedBytesMax) || drained_or_wait(client_);
   }
-  // The client may still be owed replies from the home server.
+  // The client may still await replies to keyless commands, which bypass this pipeline.
   if (!drained_or_wait(client_)) return false;
   version_ = shards_.servers().version();
   connections_.follow_login();
@@ -273,7 +276,8 @@ void Pipeline::on_lost(Call& call, bool may_have_run) {
 bool Pipeline::has_room_for(const Call& call) const {
   Worker& worker = shards_.worker();
   const uint64_t most = worker.settings().limits.client_output_bytes_max / 4;
-  // Pausing frees no memory if the reply must be buffered whole, or if a retry waits for it.
+  // Keep reading while little is buffered. Also keep reading while a retry is pending, because the
+  // retry waits for all outstanding replies, and pausing would free no memory.
   if (gone_ || calls_.reply_bytes() + client_.unread < most || retries_.any()) return true;
   const Call* const open = calls_.open();
   if (open != nullptr && open != &call && open->second_choice) return true;

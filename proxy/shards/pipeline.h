@@ -1,8 +1,12 @@
 // One client's outstanding calls, in the order of its requests. They travel on several connections
-// at once, and each reply waits here until those in front of it have left (I7).
+// at once, and each reply waits here until all earlier replies have gone to the client (invariant
+// I7).
 //
-// Connections only record what has happened. All that reaches the client happens in advance(), at
-// the end of the turn, and leaves through the worker's one Output. Owned by one worker.
+// Callbacks from connections only record what has happened. Replies are written to the client in
+// advance(), at the end of the event loop's iteration, through the worker's Output. Owned by one
+// worker.
+//
+// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <cstddef>
@@ -27,9 +31,9 @@ namespace azimuth::shards {
 
 // Keeps one client's calls for a slot from overtaking each other. Owned by its Pipeline.
 //
-// While a slot moves, a call with several keys may be told to try again although later ones
-// succeed. So such a call sets a fence: later calls for its slot wait, unless both calls only read.
-// A read at a replica also makes later calls wait, except reads that a replica may answer.
+// While a slot moves, a call with several keys may get TRYAGAIN although later calls succeed. So
+// such a call sets a fence: later calls for its slot wait, unless both calls only read. A read at a
+// replica also makes later calls wait, except reads that a replica may answer.
 class SlotFences {
  public:
   SlotFences(ReadRouter& router, const Client& client) : router_(router), client_(client) {}
@@ -51,8 +55,8 @@ class SlotFences {
   // Causes the slot's outstanding replica reads to be repeated at the primary.
   void spoil(uint16_t slot) { underway(slot).spoiled = true; }
   bool spoiled(uint16_t slot) const { return underway(slot).spoiled; }
-  // Count the outstanding calls of each slot. A replica's call counts until its reply arrives. A
-  // primary's call counts until the client has the reply.
+  // Count the outstanding calls of each slot. A call to a replica counts until its reply arrives. A
+  // call to a primary counts until the client has the reply.
   void enter(const Call& call) {
     if (!router_.on()) return;
     if (call.via != Via::kReplica) return void(++underway(call.slot).at_primary);
@@ -77,7 +81,8 @@ class SlotFences {
 
   ReadRouter& router_;
   const Client& client_;
-  uint64_t reads_ = 0;  // a bit for each slot, modulo 64
+  // The slots that reads have fenced, as one bit for each slot number modulo 64.
+  uint64_t reads_ = 0;
   uint64_t writes_ = 0;
   uint32_t at_replicas_ = 0;
 };
@@ -104,18 +109,20 @@ class Pipeline {
   // Whether any call has had to wait for replication since the pipeline was last empty.
   bool awaits_copies() const { return awaits_copies_; }
 
-  // --- a command: each `_or_wait` returns true if it may go on, and else makes the client wait
-  // Must precede a command's first call.
+  // --- running a command
+  // Each `_or_wait` method returns true if the command may go on, and otherwise makes the client
+  // wait. Use room_or_wait() before a command's first call.
   bool room_or_wait();
-  // Must precede a call with keys (SlotFences).
+  // Waits if SlotFences holds back calls for `slot`. Use before making a call with keys.
   bool unfenced_or_wait(uint16_t slot, bool writes, bool replica_may_answer = false);
-  // Must precede a call whose CommandRow is from `rows` (may be null). Keeps `rows` alive, because
-  // a server's restart replaces the set.
+  // Keeps `rows` alive while calls point into it. `rows` describes the commands learnt from the
+  // server, and is replaced when the server restarts. It may be null. Use before making a call for
+  // such a command.
   bool keeps_rows_or_wait(const ExtraCommands* rows);
-  // The caller fills the call in, and passes it to send().
+  // Returns a new call, which the caller completes and passes to send().
   Call& make(const CommandRow& row, uint16_t slot, std::string_view request);
   void send(Call& call);
-  // Hands a call of this pipeline to a connection: at first by send(), and again if it bounces.
+  // Hands a call of this pipeline to a connection. Used by send(), and for each retry.
   void launch(Call& call);
   // Queues a locally generated reply behind the replies to earlier commands.
   void answer(std::string_view reply);
@@ -126,19 +133,22 @@ class Pipeline {
 
   // --- called by connections
   void on_piece(Call& call, std::string_view bytes);
-  // `queue_error`: why a transaction's command was not queued; else empty.
+  // Reports that the call's reply is complete. For a transaction, `queue_error` is the first error
+  // that Redis gave while queuing the commands. Otherwise it is empty.
   void on_reply(Call& call, std::string_view queue_error);
   void on_lost(Call& call, bool may_have_run);
-  // The connection's server has refused the login.
+  // Reports that the call has failed because the server refused the connection's login.
   void on_shut_out(Call& call, const ShardConnection& connection);
-  // Whether more of this call's reply should be read now (I8).
+  // Whether more of this call's reply should be read now (invariant I8).
   bool has_room_for(const Call& call) const;
 
-  // Passes on the replies whose turn has come, and sends bounced calls again if they are due.
+  // Delivers the replies that are next in order, and resends refused or lost calls whose retry is
+  // due.
   void advance();
   // Schedules advance() for the end of this loop iteration.
   void mark_dirty();
-  // The client has gone. Its calls are given up when the object is destroyed.
+  // Reports that the client has gone. The outstanding calls are dropped when the pipeline is
+  // destroyed.
   void abandon();
 
  private:
@@ -156,7 +166,7 @@ class Pipeline {
   SlotFences fences_;
   Retries retries_;
   std::shared_ptr<const ExtraCommands> rows_;
-  uint32_t sent_ = 0;     // calls that are at a server
+  uint32_t sent_ = 0;     // The number of calls that await a server's reply.
   uint32_t version_ = 0;  // Servers::version() when the first outstanding call was sent.
   // How much of the front call's reply the client has, while `torn_` is set.
   size_t passed_bytes_ = 0;
@@ -166,8 +176,8 @@ class Pipeline {
   bool gone_ = false;
 };
 
-// Collects the replies that one client gets in a turn, so that they leave in one write and without
-// an allocation. All pipelines of a worker use it in turn. Owned by that worker.
+// Collects the replies that one client gets in a loop iteration, so that they leave in one write
+// and without an allocation. All pipelines of a worker share one Output, which that worker owns.
 class Output {
  public:
   explicit Output(Clients& clients) : clients_(clients) {}
@@ -187,8 +197,8 @@ class Output {
     clients_.flush();
   }
 
-  // The reply of a split command, whose calls run from `first` to `last`. Valid until the next
-  // join().
+  // Returns the combined reply of a split command whose calls run from `first` to `last`. The
+  // result is valid until the next join().
   std::string_view join(const Call& first, const Call& last) {
     parts_.clear();
     for (const Call* each = &first; each != &last; each = each->next)
@@ -198,7 +208,7 @@ class Output {
     last.join(parts_, joined_);
     return joined_;
   }
-  // Frees what a large join has left.
+  // Frees the buffers of join(), which may have grown large.
   void trim() {
     std::string().swap(joined_);
     std::vector<std::string_view>().swap(parts_);

@@ -1,3 +1,6 @@
+// Delivers push messages to the clients of a Redis Cluster.
+//
+// The "home server" is the primary that azimuth uses for logins and for commands without keys.
 #include "proxy/shards/push_clients.h"
 
 #include <memory>
@@ -8,8 +11,8 @@
 namespace azimuth::shards {
 namespace {
 
-// Time for the former home server's last messages to spread, and for subscribers to be counted at
-// the new one.
+// How long PUBLISH waits after the home server has changed. The pause lets the former home server's
+// last messages spread through the cluster, and lets subscribers subscribe at the new home server.
 constexpr uint64_t kPublishPauseMs = 100;
 
 }  // namespace
@@ -31,7 +34,8 @@ std::optional<Step> PushClients::take(const Command& command) {
 std::optional<Step> PushClients::catch_up(ClientContext& context) {
   const bool settled = !context.tracker || context.tracker->settle();
   const bool delivered = context.inbox->deliver();
-  if (shards_.find(context.client) == nullptr) return Step::kDone;  // it was disconnected
+  // deliver() may have disconnected the client.
+  if (shards_.find(context.client) == nullptr) return Step::kDone;
   if ((settled && delivered) || drained_or_wait(context.client)) return std::nullopt;
   return Step::kWait;
 }

@@ -1,5 +1,8 @@
-// The clients of a worker that subscribe, monitor or track keys. It takes their commands, empties
-// their inboxes, and tells them when slots or servers have moved. Owned by one worker.
+// Manages the clients of a worker that subscribe, monitor or track keys. PushClients runs those
+// commands, delivers the clients' push frames, and updates their subscriptions and tracking when
+// slots or servers have moved. Owned by one worker.
+//
+// The "home server" is the primary that azimuth uses for logins and for commands without keys.
 #pragma once
 
 #include <cstddef>
@@ -28,7 +31,7 @@ class Inbox {
   explicit Inbox(ClientContext& context) : context_(context) {}
 
   size_t bytes_held() const { return frames_.size() + overdue_.size(); }
-  // These two take effect only in deliver(), so connections may call them at any time.
+  // add() and disconnect() take effect only in deliver(), so connections may call them at any time.
   void add(std::string_view frames);
   void disconnect();
 
@@ -61,12 +64,12 @@ class PushClients {
   Inbox& enter(ClientContext& context);
   void leave(ClientContext& context);
 
-  // Where PUBLISH goes; null while there is no such server.
+  // Returns the home server, to which PUBLISH is sent, or null while there is none.
   Server* home() const { return home_; }
   // The servers that own slots.
   const std::set<Server*, ServerOrder>& primaries() const { return primaries_; }
 
-  // Tries to deliver the client's inbox after each loop iteration, until it is empty.
+  // Tries to deliver the client's inbox after each loop iteration, until the inbox is empty.
   void mark_due(const ClientContext& context);
   void deliver();
   void follow_map();
@@ -76,7 +79,7 @@ class PushClients {
   Server* find_home() const;
 
   Shards& shards_;
-  std::map<uint64_t, ClientContext*> members_;  // by client id
+  std::map<uint64_t, ClientContext*> members_;  // The clients that have an inbox, by client id.
   std::vector<ClientRef> due_;
   // The cluster's layout as last reported to the clients in `members_`.
   Server* home_ = nullptr;

@@ -8,10 +8,10 @@
 namespace azimuth::shards {
 namespace {
 
-// The primary does not see reads at replicas, and might evict their keys as unused. So a sample of
-// those reads is reported to it with TOUCH. This constant is the whole node's budget for each
-// primary, and costs a thousandth of the primary's time. Keys of different slots need separate
-// TOUCH commands, but pipelining keeps the cost near ReadSample's estimate.
+// The primary does not see reads at replicas, and might evict their keys as unused. So azimuth
+// sends the primary TOUCH for a sample of those keys. This is the most keys per second that the
+// whole node reports to each primary, which costs about a thousandth of the primary's time. Keys of
+// different slots need separate TOUCH commands, but pipelining keeps those cheap.
 constexpr uint32_t kCountedReadsOfShard = 1000;
 
 // How long reads avoid a replica that was lost or silent.
@@ -28,14 +28,17 @@ bool ReadRouter::allows(const ClientContext& context, const CommandRow& row) {
   const Session& session = context.client.session;
   if (row.place != Place::kAnywhere || !repeatable(row)) return false;
   if (session.consistency == Consistency::kStrong || session.bound_in_writes) return false;
-  // A REST client's sync token may refer to any write up to now, so use the primary.
+  // A REST client may expect to see any write made up to now, even through another node (its sync
+  // token asks for that). So use the primary.
   if (context.client.stateless && minds_floor(session.consistency)) return false;
   return context.pipeline.connections().shares() && !context.watching();
 }
 
-// --- the three checks --------------------------------------------------------------------------
+// --- whether a replica may answer --------------------------------------------------------------
 
-// Caps the floor at a waiting read's arrival time, since the read need not see later data.
+// Returns the slot's floor: a replica must have the primary's data as of this time to answer. For a
+// read that is already waiting, the floor is capped at the read's arrival time, since the read need
+// not see later data.
 uint64_t ReadRouter::floor_of(const ClientContext& context, uint16_t slot) const {
   const uint64_t floor_ns =
       std::max(floors_->last(slot).ns, shards_.worker().process().floor.time_ms() * kNsPerMs);
@@ -58,8 +61,9 @@ ReadRouter::Verdict ReadRouter::judge(ClientContext& context, uint16_t slot) {
   const bool in_flight =
       !context.pipeline.empty() && (underway(context.client, slot).at_primary != 0 ||
                                     underway(context.client, kSlotCount).at_primary != 0);
-  // Avoid the replica while writes wait for replication. A write that follows a replica read of its
-  // slot waits for all earlier replies, so the pipeline would stall once for each such write.
+  // Avoid the replica while this client's writes wait for replication. After a replica read, a
+  // write to the same slot must wait for all earlier replies. Those replies are slow now, so each
+  // such write would stall the pipeline.
   if (in_flight || context.pipeline.awaits_copies()) return {connection, Reason::kWriteInFlight};
 
   const Session& session = context.client.session;
@@ -130,8 +134,8 @@ void ReadRouter::route(ClientContext& context, Call& call) {
       primary->sample.add(context.client.identity->shared_from_this(), call.request);
   } else if (verdict.connection != nullptr &&
              context.pipeline.fences().reads_at_replica(call.slot)) {
-    // This read needs the primary, but must not overtake earlier reads at the replica. So it
-    // follows them, and all are repeated at the primary.
+    // This read needs the primary, but must not overtake earlier reads at the replica. So it is
+    // sent to the replica too, and then all these reads are repeated at the primary.
     context.pipeline.fences().spoil(call.slot);
   } else {
     return shards_.worker().metrics().count_read(verdict.reason);
@@ -140,7 +144,7 @@ void ReadRouter::route(ClientContext& context, Call& call) {
   call.server = &verdict.connection->server();
 }
 
-// --- the primary evicts ------------------------------------------------------------------------
+// --- reporting replica reads to the primary, for eviction --------------------------------------
 
 void ReadRouter::count_at_primary(Server& primary, const ReadSample::Touch& touch) {
   Worker& worker = shards_.worker();

@@ -1,5 +1,7 @@
-// Reads at a shard's replica in this node's zone. README.md, "Reads at replicas", has the rules.
-// Owned by one worker.
+// Decides whether a read goes to a shard's primary, or to its replica in this node's availability
+// zone. README.md, "Reads at replicas", has the rules. Owned by one worker.
+//
+// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <algorithm>
@@ -26,20 +28,20 @@ class Shards;
 struct ClientContext;
 
 // A slot's floor is the last time that a primary answered a client of this node for that slot. A
-// replica may answer for the slot once it is known to have all that its primary had at that time
-// (copies.h).
+// replica may answer for the slot once the replica is known to have all that its primary had at
+// that time (copies.h).
 //
 // Invariant (I4): the floor is raised before a reply is written to the client, and is checked only
-// after a read request has arrived. Times are nanoseconds of monotonic_ns(). All workers share it,
-// without a lock.
+// after a read request has arrived. Times are nanoseconds of monotonic_ns(). All workers share one
+// SlotFloors, without a lock.
 class SlotFloors {
  public:
   struct Moment {
     uint64_t ns = 0;
-    bool by_read = false;  // the reply was one that a replica could have given
+    bool by_read = false;  // The floor was raised by a read that a replica could have answered.
   };
 
-  // `slot` is at most kSlotCount, which stands for all slots.
+  // Raises the floor of `slot` to `moment`. The value kSlotCount stands for all slots.
   void note(uint16_t slot, Moment moment) {
     const uint64_t packed = moment.ns * 2 + (moment.by_read ? 1 : 0);
     uint64_t before = moments_[slot].load();
@@ -55,7 +57,7 @@ class SlotFloors {
   std::array<std::atomic<uint64_t>, kSlotCount + 1> moments_{};
 };
 
-// Where one client's outstanding calls for one slot are.
+// Counts one client's outstanding calls for one slot, at the primary and at the replica.
 struct Underway {
   uint32_t at_primary = 0;
   uint32_t at_replica : 31 = 0;
@@ -73,16 +75,16 @@ class ReadRouter {
     return on() && allows(context, row);
   }
 
-  // --- a read that may_serve(), after Pipeline::room_or_wait()
+  // --- for reads that pass may_serve(); use after Pipeline::room_or_wait()
   // Returns false, and makes the client wait, if the replica is expected to catch up shortly.
   bool proved_or_wait(ClientContext& context, std::span<const std::string_view> keys);
   // Addresses the call to the replica, or leaves it for the primary.
   void route(ClientContext& context, Call& call);
-  // What route() would choose now.
+  // Returns the server that route() would choose now, without sending the read.
   ShardPath::ReadRoute foresee(ClientContext& context, uint16_t slot);
 
   // Raises the floor of the call's slot. Call after the reply has arrived, before the client sees
-  // it.
+  // the reply.
   void raise_floor(const Call& call);
 
   // --- only while on()
@@ -92,20 +94,22 @@ class ReadRouter {
     return underway_[(client.self.index * kClientStride + slot) % kUnderwayEntries];
   }
 
-  // No replica is read until it has caught up with the present.
+  // Raises every slot's floor to the current time, so that replicas must catch up before they
+  // answer reads that respect floors.
   void raise_all_floors();
   void on_tick();
 
  private:
   static constexpr size_t kUnderwayEntries = 1 << 15;
-  // The stride is odd and close to the table's size divided by the golden ratio.
+  // The distance between consecutive clients' entries in `underway_`. To spread the entries evenly,
+  // it is odd and close to kUnderwayEntries divided by the golden ratio.
   static constexpr size_t kClientStride = 20251;
 
   struct Verdict {
     ShardConnection* connection = nullptr;  // The connection to the replica.
     Reason reason = Reason::kNotReady;
-    // The time up to which the replica must be shown to be current, now or soon; 0 if no check is
-    // needed.
+    // Azimuth should check that the replica has the primary's data as of this time. 0 means that no
+    // check is needed.
     uint64_t needs_ns = 0;
 
     bool passes() const { return reason == Reason::kReadRegion; }

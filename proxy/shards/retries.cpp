@@ -1,3 +1,7 @@
+// Retries one client's calls in a Redis Cluster.
+//
+// A "call" is one request to one server, made for a client's command (call.h). A call has "bounced"
+// if it was refused or lost, and waits to be resent.
 #include "proxy/shards/retries.h"
 
 #include <algorithm>
@@ -18,11 +22,13 @@ namespace {
 // retries wait for a growing time.
 constexpr uint32_t kPromptTries = 2;
 constexpr uint64_t kRetryDelayMsMax = 100;
-// During a failover, a server may learn of the demotion before the promotion, and briefly see slots
-// without an owner. So slots count as unserved only after hold_timeout_ms divided by this number.
+// During a failover, a server may learn of the old primary's demotion before the replica's
+// promotion, and briefly see slots without an owner. So slots count as unserved only after
+// hold_timeout_ms divided by this number.
 constexpr uint64_t kGapsPerHold = 10;
-// A read is not resent once it may have stalled this many primaries. One stall proves nothing,
-// because an ordinary failover also begins with a long silence.
+// A read is not resent once it may have stalled this many primaries. A read is suspected if the
+// primary fell silent while the read was outstanding. One such case proves nothing, because an
+// ordinary failover also begins with a long silence.
 constexpr uint8_t kStallsMax = 2;
 constexpr std::string_view kOwnRefusal = "-CLUSTERDOWN azimuth: ";
 constexpr std::string_view kSlotsDifferReply =
@@ -47,9 +53,10 @@ bool is_refusal(std::string_view reply) {
          (transient != Transient::kNone && transient != Transient::kNoReplicas);
 }
 
-// Whether `refusal`, the reply to the call without its script, shows that the earlier error
-// `doubted` came from the server. A redirect must be identical, except that ASK may have become
-// MOVED. Other errors are confirmed by any refusal.
+// A script's call got the error `doubted`, and was resent without the script, which got `refusal`.
+// Returns whether that shows that the first error came from the server rather than from the script.
+// A redirect must be identical, except that ASK may have become MOVED. Other errors are confirmed
+// by any refusal.
 bool confirms(std::string_view refusal, std::string_view doubted) {
   const Redirect first = redirect_of(doubted), second = redirect_of(refusal);
   if (first.kind == Redirect::Kind::kNone || refusal == doubted) return true;
@@ -61,8 +68,9 @@ std::string slot_name(const Call& call) { return "slot " + std::to_string(call.s
 
 }  // namespace
 
-// Takes the call's slot from a redirect. Returns false for a pinned call, and on a second attempt,
-// which means that the keys span two slots.
+// Takes the call's slot from a redirect. Returns false if the call is tied to one server
+// (`pinned`). Also returns false if an earlier redirect named another slot, which means that the
+// keys span two slots.
 bool Retries::learn_slot(Call& call, uint16_t slot) {
   if (call.pinned || std::exchange(call.slot_learnt, true)) return false;
   pipeline_.fences().leave(call);
@@ -71,10 +79,11 @@ bool Retries::learn_slot(Call& call, uint16_t slot) {
   return true;
 }
 
-// A refusal such as -CLUSTERDOWN is attributed to the server, and not to the script, if azimuth
-// knows a reason for it. Verifying it could mislead, since the server may have recovered by then. A
-// redirect is always verified, because azimuth's map may differ from the cluster's state when the
-// script ran.
+// A script can return an error that looks like the server's refusal. Resending the call without the
+// script verifies where the error came from. That check is skipped for an error such as
+// -CLUSTERDOWN if azimuth knows of an outage: the server might recover before the check, and the
+// script would be blamed. A redirect is always verified, because azimuth's slot map may differ from
+// the cluster's state when the script ran.
 bool Retries::doubts(Call& call) {
   if (!call.writes || !is_script(*call.row) || !is_refusal(call.reply)) return false;
   const Transient refusal = transient_of(call.reply, true);
@@ -104,15 +113,16 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   using Kind = Redirect::Kind;
   Servers& servers = shards_.servers();
   const std::string error(queue_error.empty() ? call.reply : queue_error);
-  // Redis 7.0 also gives this error for a stream that has migrated. So retry: a deleted stream then
-  // gives NOGROUP.
+  // Redis 7.0 gives this error both for a deleted stream and for one that has migrated. A retry
+  // tells them apart, because only a deleted stream then gives NOGROUP.
   constexpr std::string_view kStreamGone = "-UNBLOCKED the stream key no longer exists\r\n";
   if (call.unblocked && error.starts_with("-NOGROUP")) return calls_.set_reply(call, kStreamGone);
   if (call.blocks && error == kStreamGone) {
     call.unblocked = true;
     return bounce(call);
   }
-  // The reply tells join_replicated() that a primary without slots has become a replica.
+  // A command for all primaries has reached a server that has become a replica. Keep the error as
+  // the reply, since join_replicated() knows to ignore it.
   if (call.pinned && call.keyless && error.starts_with("-READONLY")) return;
   const Redirect redirect = redirect_of(error);
   const bool names_server = redirect.kind != Kind::kNone;
@@ -128,8 +138,9 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   const bool waits = transient != Transient::kNone && transient != Transient::kNoReplicas;
   if (names_server ? redirect.slot != call.slot : !waits) {
     shards_.worker().metrics().count_error(ErrorKind::kRedis);
-    // Azimuth has already answered +QUEUED, so EXEC's reply must name the cause. If MULTI itself
-    // failed, no transaction was discarded.
+    // Azimuth itself has already answered +QUEUED for each command. So if Redis refused to queue
+    // one, EXEC's reply must carry that error. The exception is a refused MULTI, after which there
+    // was no transaction to discard.
     const bool aborted = !queue_error.empty() && call.reply.starts_with("-EXECABORT") &&
                          call.queued > 1 && !error.starts_with("-UNCERTAIN");
     return calls_.set_reply(
@@ -161,8 +172,8 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   call.asking = asked && !call.awaits_move;
   call.migrating = (call.migrating && !refuses_slot) || redirect.kind == Kind::kAsk ||
                    transient == Transient::kTryAgain;
-  // A target that has yet to begin importing could refuse one call and accept the next. So the
-  // first call goes there alone.
+  // The server that ASK names may not have begun importing the slot. It could then refuse one call
+  // and accept the next, which would reorder them. So the first call is resent alone.
   call.probing = to == nullptr || asked;
   if (call.asking) call.server = to;
   if (redirect.kind == Kind::kMoved && to != nullptr) servers.move(call.slot, *to);
@@ -179,15 +190,17 @@ bool Retries::refuses_past_hold(Server& server, Transient refusal) {
          (refusal == Transient::kClusterDown && shards_.lost().any_past_hold());
 }
 
-// Whether the call gets a plain error instead of being treated as lost. A blocking command does
-// not, because job queue workers exit on errors but recover from a disconnect. Nor does any call
-// when no shard is left, because the client should then try another node.
+// Whether a failed call gets a plain error, instead of counting as lost, which may disconnect the
+// client. Returns false for a blocking command, because job queue workers exit on errors but
+// recover from a disconnect. Also returns false when no shard is left, because the client should
+// then try another azimuth node.
 bool Retries::fails_at_once(const Call& call) const {
   return client_.wait != Wait::kBlocked && !call.pinned &&
          !shards_.worker().backend().topology().vacant();
 }
 
-// Answers a call that did not run with an error. The client's other calls are unaffected (I14).
+// Answers a call that did not run with an error. The client's other calls are unaffected (invariant
+// I14).
 void Retries::fail(Call& call, const std::string& why) {
   if (call.state == Call::State::kBounced) count_down(bounced_);
   call.state = Call::State::kAnswered;
@@ -219,7 +232,8 @@ void Retries::on_lost(Call& call, bool may_have_run, bool torn) {
                    ", has been out of reach for longer than hold_timeout_ms");
   } else {
     call.asking = false;
-    call.migrating = false;  // unlike a redirect, a loss lets later calls for its key overtake it
+    // Unlike a redirect, a lost connection lets later calls for the same key overtake this call.
+    call.migrating = false;
     call.probing = true;
     bounce(call);
   }
@@ -253,8 +267,8 @@ void Retries::retry() {
   if (now_ms < trouble_.due_ms) return;
   if (trouble_.since_ms == 0) trouble_.since_ms = now_ms;
   const uint64_t held_ms = now_ms - trouble_.since_ms;
-  // Stop retrying for a client that has hung up. It may repeat its writes on a new connection, and
-  // they would then run twice.
+  // Stop retrying for a client that has hung up. The client may repeat its writes on a new
+  // connection, and the writes would then run twice.
   if (client_.hung_up && trouble_.tries > kPromptTries) {
     return worker.clients().cut(client_, CutReason::kClosed);
   }
@@ -307,11 +321,12 @@ void Retries::give_up_overtaken() {
 }
 
 // If read B has overtaken the bounced read A of the same slot, B could return older data than A. So
-// B is repeated, unless it would then show a later write. Only an ASK for a single key needs none
-// of this, because later reads of that key are turned away too. An ASK for several keys may be
-// about just one of them, as when a transaction's commands are queued.
+// B is repeated, unless B would then see a write that the client sent after B. No repeat is needed
+// if A has one key and got ASK, because later reads of that key get ASK too. If A has several keys,
+// as in a transaction, the ASK may concern just one of them.
 void Retries::repeat_overtaking_reads() {
-  std::unordered_map<uint16_t, std::vector<Call*>> behind_bounced;  // by slot
+  // For each slot, the reads that have overtaken a bounced read.
+  std::unordered_map<uint16_t, std::vector<Call*>> behind_bounced;
   for (Call* call = calls_.open(); call != nullptr; call = call->next) {
     if (call->state == Call::State::kBounced) {
       if (!call->writes && (!call->asking || call->several_keys))

@@ -1,8 +1,11 @@
 // Retries one client's calls that a server redirects or refuses, or whose connection ends.
 //
-// Such a call has *bounced*. Until it is answered the client sends nothing new, and it is sent
-// again only when all other calls are back, so that a slot's calls run in order. A write that may
-// have run is never sent again (I6). Owned by its Pipeline.
+// Such a call has *bounced*. To keep a slot's calls in order, the client's new commands wait until
+// the bounced call is answered. The bounced call is resent only when no other call awaits a
+// server's reply. A write that may have run is never sent again (invariant I6). Owned by its
+// Pipeline.
+//
+// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <string>
@@ -23,7 +26,7 @@ class Retries {
       : shards_(shards), client_(client), pipeline_(pipeline), calls_(calls) {}
 
   bool any() const { return bounced_ != 0; }
-  // A call has bounced or was lost since on_drained().
+  // Whether a call has bounced or was lost since the last on_drained().
   bool redirected() const { return redirected_; }
 
   // Returns true if the call's error looks like a server's refusal, but may be the return value of
@@ -34,7 +37,8 @@ class Retries {
   // Pipeline::on_reply().
   void on_error(Call& call, std::string_view queue_error);
   void on_answer(Call& call);
-  // `torn`: the client has part of the reply.
+  // Handles a call whose connection has ended. `torn` means that the client already has part of the
+  // reply.
   void on_lost(Call& call, bool may_have_run, bool torn);
   void on_shut_out(Call& call, std::string_view refusal);
   void on_behind_loss(Call& call) { give_up(call, kBehindLossReply, ErrorKind::kClusterDown); }

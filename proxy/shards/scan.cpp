@@ -1,3 +1,7 @@
+// Runs SCAN over all primaries of a Redis Cluster.
+//
+// The "route" is the order in which SCAN visits the primaries, and a "stop" is one such visit. A
+// "call" is one request to one server, made for a client's command (call.h).
 #include "proxy/shards/scan.h"
 
 #include <algorithm>
@@ -33,7 +37,7 @@ uint64_t take_number(uint64_t& number) {
   return digit < kDigitBase ? digit : digit - kDigitBase + kDigitBase * take_number(number);
 }
 
-// False if the number overflows.
+// Appends `digit` to `number` in the given base. Returns false if the number would overflow.
 bool put_digit(uint64_t& number, uint64_t base, uint64_t digit) {
   if (number > UINT64_MAX / base) return false;
   number = number * base + digit;
@@ -74,7 +78,8 @@ void add_listed(const NodesLine& line, Listing& listing) {
 // Returns the slot owners, sorted by epoch and id. Omits a replaced primary that others still list
 // with its former slots.
 std::vector<std::pair<uint64_t, std::string_view>> slot_owners(const Listing& listing) {
-  std::map<uint64_t, uint64_t> latest;  // The highest epoch that claims each first slot.
+  // Maps an owner's lowest slot to the highest epoch among the servers that claim it.
+  std::map<uint64_t, uint64_t> latest;
   for (const auto& [id, node] : listing) {
     if (node.first_slot) latest[*node.first_slot] = std::max(latest[*node.first_slot], node.epoch);
   }
@@ -150,7 +155,8 @@ std::set<std::string> ScanRoute::servers() const {
 }
 
 std::optional<ScanStop> ScanRoute::after(const ScanStop& stop) const {
-  if (stop.epoch > highest()) return first();  // the cursor is not of this cluster
+  // An epoch above the highest one means that the cursor is from another cluster.
+  if (stop.epoch > highest()) return first();
   // If `stop` is gone, the other stops of its epoch may be renumbered, so visit them all again.
   const auto next = stops_.contains(stop) ? stops_.upper_bound(stop)
                                           : stops_.lower_bound({stop.epoch, stop.imports, 0});
@@ -168,8 +174,8 @@ bool ScanRoute::has_outrun(uint64_t began) const {
 
 namespace {
 
-// How long a route is cached. A stale route may name dead servers. It misses no key, because the
-// route is refreshed before a scan ends.
+// A route is cached for this long, times the number of shards. A stale route may name dead servers.
+// It misses no key, because the route is refreshed before a scan ends.
 constexpr uint64_t kRouteKeptMsPerShard = 250;
 constexpr std::string_view kNoKeys = "*0\r\n";
 constexpr std::string_view kOutrunReply =
@@ -181,9 +187,9 @@ constexpr std::string_view kWideCursorReply =
 constexpr std::string_view kUnknownShardReply =
     "-CLUSTERDOWN azimuth: a shard has only just joined; the command did not run\r\n";
 
-// Asks all primaries for CLUSTER NODES, because the map may be a second old and does not show
-// migrating slots. If there is no route, the client's command ends with an error, and `then` is not
-// called.
+// Asks all primaries for CLUSTER NODES, because the cached slot map may be a second old and does
+// not show migrating slots. If there is no route, the client's command ends with an error, and
+// `then` is not called.
 void ask_for_route(ClientContext& context, const CommandRow& row,
                    const std::function<void(ScanRoute)>& then) {
   const std::string request = own_request({"CLUSTER", "NODES"});
@@ -208,7 +214,8 @@ Call& call_at_primary(ClientContext& context, const CommandRow& row, Server& ser
                       std::string_view request) {
   Servers& servers = context.shards.servers();
   Call& call = context.pipeline.make(row, Call::kNoSlot, request);
-  // Address the call by slot if possible, because a pinned call would not wait for a failover.
+  // Address the call by slot if possible, because a call that is pinned to one server would not
+  // wait for a failover.
   for (const uint16_t slot : servers.first_slots()) {
     if (servers.owner(slot) == &server) call.slot = slot;
   }
@@ -218,7 +225,7 @@ Call& call_at_primary(ClientContext& context, const CommandRow& row, Server& ser
   return call;
 }
 
-// One SCAN command. Its calls keep it alive.
+// The state of one SCAN command. The callbacks of its outstanding calls keep the object alive.
 class Scan : public std::enable_shared_from_this<Scan> {
  public:
   Scan(const Command& command, uint64_t number)
@@ -272,7 +279,8 @@ class Scan : public std::enable_shared_from_this<Scan> {
     context_.pipeline.send(call);
   }
 
-  // The server was away, or another one has answered for its slot.
+  // Handles a SCAN that missed the stop's server, because that server was unavailable or the call
+  // was redirected to another server.
   void on_server_missed() {
     if (route_->server(cursor_.stop) == nullptr) return leave_stop();
     refusal_.empty() ? answer() : context_.pipeline.finish(refusal_);

@@ -1,4 +1,5 @@
-// The order in which SCAN walks a cluster's primaries, and the cursor that names a place in it.
+// The order in which SCAN walks a cluster's primaries (the "route"), and the cursor that names a
+// position on the route. A "stop" is one visit to one primary.
 //
 // A primary that gains a slot, by resharding or failover, takes the highest configuration epoch. So
 // in a walk by ascending epoch a key can only move ahead, where the walk will meet it. The
@@ -20,7 +21,8 @@ struct ScanStop {
   uint64_t epoch = 0;
   // This stop is the final visit to an importing primary. `epoch` is then the cluster's highest.
   bool imports = false;
-  // Distinguishes stops with equal `epoch` and `imports`, counting from 1. Otherwise 0.
+  // Numbers the stops that share the same `epoch` and `imports`, from 1. It is 0 for a stop that
+  // needs no such number.
   uint64_t place = 0;
 
   // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
@@ -28,15 +30,15 @@ struct ScanStop {
 };
 
 struct ScanCursor {
-  uint64_t began = 0;  // ScanRoute::age() at the start
+  uint64_t began = 0;  // The value of ScanRoute::age() when the scan began.
   ScanStop stop;
-  uint64_t own = 0;  // the server's cursor
+  uint64_t own = 0;  // The cursor that the current stop's server has returned.
 
   // Never fails, because every number decodes to some cursor.
   static ScanCursor decode(uint64_t number);
-  // Returns the client's cursor, which is never 0, or nullopt if it exceeds 64 bits. The other
-  // fields take at most 20 bits if epochs are distinct and below 16,383 and no slot is migrating.
-  // That leaves 33 bits for `own` below JavaScript's limit of 2^53.
+  // Returns the client's cursor, which is never 0, or nullopt if the fields exceed 64 bits. `began`
+  // and `stop` take at most 20 bits if epochs are distinct and below 16,383 and no slot is
+  // migrating. That leaves 33 bits for `own` below JavaScript's limit of 2^53.
   std::optional<uint64_t> encode() const;
 };
 
@@ -46,7 +48,7 @@ class ScanRoute {
   // they name no primary.
   static std::optional<ScanRoute> read(std::string_view replies);
 
-  // The server's id. Null if there is no such stop (any more).
+  // Returns the node id of the stop's server, or null if the route has no such stop.
   const std::string* server(const ScanStop& stop) const;
   // The ids of all servers that may hold keys.
   std::set<std::string> servers() const;

@@ -116,7 +116,7 @@ Server* Servers::named_by(const Redirect& redirect, const Server& asked) {
   Server* found = nullptr;
   for (auto& [id, server] : servers_) {
     const bool matches = server.endpoint == named || server.address == address;
-    // A new server may have the address of one that has failed.
+    // Prefer an online server, because a new server may have taken the address of a failed one.
     if (server.shard != nullptr && matches && (found == nullptr || server.online)) found = &server;
   }
   return found;

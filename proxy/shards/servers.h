@@ -1,8 +1,9 @@
-// The cluster's servers as one worker knows them, and the owner of each slot: the control thread's
-// map, corrected by the redirects that this worker has seen since.
+// The cluster's servers as one worker knows them, and the owner of each slot: the slot map from the
+// control thread, corrected by the redirects that this worker has seen since.
 //
-// Invariant: a Server is never moved or freed, so it may be kept as a pointer. One that has long
-// left the cluster is forgotten, and its object and index go to the next new server. Without I/O.
+// Invariant: a Server is never moved or freed, so it may be kept as a pointer. A server that has
+// long left the cluster is forgotten, and its object and index go to the next new server. This code
+// does no I/O.
 #pragma once
 
 #include <cstddef>
@@ -24,31 +25,32 @@
 
 namespace azimuth::shards {
 
-// Times are milliseconds of the worker's clock.
+// One worker's state for one server. Times are milliseconds of the worker's clock.
 struct Server : ShardServer {
-  size_t index = 0;  // dense, from 0
+  size_t index = 0;  // Servers are numbered from 0 without gaps, so this can index arrays.
   // The server's shard in the current map; null if the server has left the cluster.
   const Shard* shard = nullptr;
   bool has_slots = false;
   bool full = false;  // The server refused the last connection because of `maxclients`.
-  // For a primary, its replicas that are online and have not diverged.
+  // For a primary, its replicas that are online and have not failed to apply a write.
   std::vector<Server*> replicas;
   Server* read_replica = nullptr;  // The replica that serves this node's reads, or null.
-  uint64_t deposed_ms = 0;         // when it last failed, moved, or lost all its slots
-  uint64_t moved_ms = 0;           // when it last changed its address
+  // When the server last failed, changed its address, or lost all its slots.
+  uint64_t deposed_ms = 0;
+  uint64_t moved_ms = 0;     // When the server last changed its address.
   uint64_t retry_at_ms = 0;  // The earliest time to connect again; 0 if the last attempt succeeded.
   uint64_t lost_ms = 0;      // When this slot owner stopped serving (lost_shards.h); otherwise 0.
   Outage refusing;
-  ShardCounts::Counts counts;  // since the last tick
+  ShardCounts::Counts counts;  // The metrics counted since the worker's last periodic tick.
   // For a primary, a sample of the reads that its replica has served.
   ReadSample sample{std::random_device()()};
   WriteFate writes;
-  uint64_t writes_asked_ms = 0;  // when INFO was last asked for `writes`
+  uint64_t writes_asked_ms = 0;  // When INFO was last sent to update `writes`.
   bool asking_for_writes = false;
 
   bool unreachable() const { return retry_at_ms != 0; }
-  // Returns the time up to which connections to this server may be dead. If the server serves slots
-  // again, only connections to its former address are suspect.
+  // Connections to this server that were opened up to the returned time may be dead. If the server
+  // currently serves slots, only connections to its former address are suspect.
   uint64_t given_up_ms() const { return has_slots && online ? moved_ms : deposed_ms; }
 };
 
@@ -65,11 +67,13 @@ class Servers {
   explicit Servers(std::string zone = {}, size_t salt = 0) : zone_(std::move(zone)), salt_(salt) {}
 
   void set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms);
-  // Forgets the servers that have left the map kGoneMs ago, except those that are still `in_use`.
+  // forget_gone() forgets the servers that left the slot map at least this long ago, except those
+  // that are still `in_use`.
   static constexpr uint64_t kGoneMs = 600'000;
   void forget_gone(uint64_t now_ms, const std::function<bool(const Server&)>& in_use);
-  // Null while no server has any slot. A slot without an owner is given to some primary, whose
-  // view may be newer. kSlotCount stands for no slot, and gives the home server.
+  // Returns the primary that owns `slot`, or null while no server has any slot. For a slot without
+  // an owner, returns an arbitrary primary, which may know of a newer owner. For kSlotCount (no
+  // slot), returns the home server (see set_home()).
   Server* owner(uint16_t slot) const { return owners_[slot < kSlotCount ? slot : home_slot_]; }
   const std::vector<Server*>& owners() const { return owners_; }
   // Sets the home server, which answers commands without keys, to the owner of `slot`.
@@ -95,8 +99,8 @@ class Servers {
   // Discards the slot owners learnt from redirects, and restores those of the map.
   void forget_moves();
 
-  // Changes whenever a slot's calls begin to take another connection. A client must then wait for
-  // its outstanding calls, or later ones could overtake them.
+  // Returns a number that changes whenever a slot's calls begin to take another connection. A
+  // client must then wait for its outstanding calls, or later ones could overtake them.
   uint32_t version() const { return version_; }
   void note_new_route() { ++version_; }
 

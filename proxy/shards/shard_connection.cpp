@@ -1,3 +1,8 @@
+// One connection to one server of a Redis Cluster.
+//
+// A "call" is one request to one server, made for a client's command (call.h). A "feed" is a RESP3
+// connection on which one client's push messages arrive. The "home server" is the primary that
+// azimuth uses for logins and for commands without keys.
 #include "proxy/shards/shard_connection.h"
 
 #include <algorithm>
@@ -100,8 +105,8 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
 }
 
 // Finds out why the login was refused. If the home server refuses it too, the password has expired.
-// Otherwise this server, perhaps a new one, lacks the user. Runs once a tick, which also limits the
-// rate of failed logins.
+// Otherwise this server, perhaps a new one, lacks the user. Runs once per on_tick(), which also
+// limits the rate of failed logins.
 void ShardConnection::settle_refusal() {
   const std::optional<bool> accepted =
       worker_.backend().pool().still_accepts(*identity_, refused_ms_);
@@ -116,7 +121,8 @@ void ShardConnection::settle_refusal() {
   close();
 }
 
-// The connection ends without a refusal, so its calls are held and tried again.
+// Called when a login from the listener's settings has no usable password yet. The connection is
+// closed without recording a refusal, so that its calls are retried instead of failing.
 void ShardConnection::await_secret(const std::string&) {
   worker_.metrics().upstream_connect_failures.add();
   account_->at(server_).login = login_;
@@ -138,7 +144,8 @@ bool ShardConnection::takes_login_reply(std::string_view frame) {
   if (said_.login != said_.answered + 1 || frame.starts_with('>') || sent_.front() != nullptr) {
     return false;
   }
-  if (frame.starts_with('+') && !frame.starts_with("+OK")) {  // a line of MONITOR's
+  // A status line other than +OK is MONITOR output.
+  if (frame.starts_with('+') && !frame.starts_with("+OK")) {
     if (listener != nullptr) listener->on_frame(*this, frame);
     return true;
   }
@@ -203,7 +210,8 @@ void ShardConnection::flush() {
   }
 }
 
-// Clients that give up on a silent server and reconnect must not pile up calls here.
+// Frees the unsent calls of clients that have gone. Otherwise, clients that keep timing out and
+// reconnecting would pile up calls for a silent server.
 void ShardConnection::drop_abandoned() {
   for (size_t left = unsent_.size(); left != 0; --left) {
     Call* const call = unsent_.front();
@@ -250,7 +258,8 @@ const char* ShardConnection::consume(const char* p, const char* end) {
   if (call != nullptr && call->pipeline != nullptr) {
     call->pipeline->on_piece(*call, {p, size});
   } else if (call != nullptr && call->reply.size() < kUnknownCommand.size()) {
-    call->reply.append(p, std::min(size, kUnknownCommand.size()));  // for stays_in_multi()
+    // The client has gone, but stays_in_multi() still needs the start of the reply.
+    call->reply.append(p, std::min(size, kUnknownCommand.size()));
   }
   if (whole) finish_front();
   return p + size;
@@ -308,8 +317,9 @@ void ShardConnection::finish_front() {
   if (in_multi) fail("it knows MULTI, but not EXEC");
 }
 
-// Replies that a client has no room for stay in Redis. Other clients' replies wait behind them for
-// at most kHeldUpMsMax; then the connection reads on, and the slow client meets its output limit.
+// Stops reading while the next reply's client has no buffer space, so that the reply stays in
+// Redis. Other clients' replies wait behind it for at most kHeldUpMsMax. After that, reading
+// resumes, even if the slow client then exceeds its output limit.
 void ShardConnection::check_pause() {
   const Call* const front = sent_.empty() ? nullptr : sent_.front();
   Pipeline* const slow = front != nullptr ? front->pipeline : nullptr;
@@ -352,8 +362,8 @@ void ShardConnection::on_tick(uint64_t now_ms) {
     account_->at(server_).failed_ms = now_ms;
     return close();
   }
-  // All clients publish through the home server, so do not wait until the cluster declares a frozen
-  // server failed (I14).
+  // Give up quickly on a silent former home server. Every client's PUBLISH went there, so waiting
+  // for the cluster to declare the server failed would stall all publishers (invariant I14).
   if (via_ == Via::kPublish && &server_ != shards_.push_clients().home() && outstanding() != 0 &&
       now_ms - heard_ms_ > kDeposedSilenceMsMax) {
     return fail("it is silent, and no longer the home server");
@@ -378,7 +388,8 @@ void ShardConnection::fail(std::string_view why) {
     shards_.servers().forget_moves();
   }
   if (has_written_) account_->at(server_).lost_ns = monotonic_ns();
-  // A broken kQuestions connection may also mean a restart, although it carried no write.
+  // The server may have restarted and lost writes. A broken connection for azimuth's own queries
+  // (kQuestions) suggests that too, although it carried no write.
   if (has_written_ || via_ == Via::kQuestions) server_.writes.on_break(monotonic_ns());
   ++server_.counts.losses;
   shards_.doubt_map();

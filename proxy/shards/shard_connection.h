@@ -1,8 +1,11 @@
-// One connection to one server of the cluster, for one account. It writes calls in the
+// One connection to one server of the cluster, for one login (Account). It writes calls in the
 // order in which they were queued, and hands each reply to the call's pipeline.
 //
-// It never reconnects: when it ends, its calls return to their pipelines, which know where the
-// slots are by then. Owned by one worker, through ConnectionPool.
+// The connection never reconnects. When it ends, each call returns to its client's Pipeline, which
+// can route the call anew. Owned by one worker, through ConnectionPool.
+//
+// A "call" is one request to one server, made for a client's command (call.h). The "home server" is
+// the primary that azimuth uses for logins and for commands without keys.
 #pragma once
 
 #include <cstddef>
@@ -26,7 +29,8 @@ class ShardConnection;
 class Shards;
 struct Account;
 
-// A request that no server refuses, and whose reply is a map.
+// HELLO 3, used as a probe or to delimit replies. No server refuses it, and its reply is easy to
+// recognise as a RESP3 map.
 inline constexpr std::string_view kFeedHello = "*2\r\n$5\r\nhellO\r\n$1\r\n3\r\n";
 
 // Receives the events of a connection that belongs to one client. A callback may close the
@@ -34,7 +38,7 @@ inline constexpr std::string_view kFeedHello = "*2\r\n$5\r\nhellO\r\n$1\r\n3\r\n
 class ConnectionListener {
  public:
   // Receives each complete frame that is not a call's reply: a push, a reply to say(), or any frame
-  // on a feed.
+  // if is_feed() is true.
   virtual void on_frame(ShardConnection& connection, std::string_view frame) = 0;
   virtual void on_closed(ShardConnection& connection) = 0;
   // A frame exceeds limits.client_output_bytes_max, so the connection is about to close.
@@ -54,14 +58,15 @@ class ShardConnection final : public ServerConnection {
   Account& account() const { return *account_; }
   Server& server() const { return server_; }
   Via via() const { return via_; }
-  // Redis's id for the connection; 0 unless it is ready.
+  // Returns Redis's client id for the connection, or 0 if the connection is not ready.
   uint64_t client_id() const { return connector_.client_id(); }
   // The reply with which the server has refused the login; else empty.
   std::string_view refusal() const { return connector_.refusal(); }
   // Whether both this server and the home server refuse the login, so that clients must log in
   // again.
   bool login_expired() const { return !refusal().empty() && !refused_only_here_; }
-  // A feed speaks RESP3, carries no calls, and stays until its listener closes it.
+  // Whether this is a feed: a RESP3 connection that receives pushes, carries no calls, and stays
+  // open until its listener closes it.
   bool is_feed() const { return listener != nullptr && borrower == nullptr; }
   size_t outstanding() const { return unsent_.size() + sent_.size(); }
   size_t bytes_held() const { return sizeof *this + out_.bytes_held() + aside_.capacity(); }
@@ -71,22 +76,25 @@ class ShardConnection final : public ServerConnection {
   // Whether the server has changed its address since this connection was made. The peer may then be
   // another server.
   bool is_at_former_address() const { return made_ms_ < server_.moved_ms; }
-  // The server has owed a reply for longer than a healthy one does.
+  // Whether a reply has been outstanding for longer than a healthy server would take.
   bool is_late(uint64_t now_ms) const;
 
   // Queues a call. send() and say() never write or fail immediately. That happens in flush(), at
   // the end of the loop iteration.
   void send(Call& call);
-  // A request of azimuth's own with one reply. It goes in front of the calls that are not written
-  // yet. `then` gets the reply, or an empty text if the connection ends first.
+  // Queues a request of azimuth's own, which must have one reply. The request goes in front of the
+  // calls that are not written yet. `then` gets the reply, or an empty text if the connection ends
+  // first.
   using OnReply = std::function<void(std::string_view reply)>;
   void say(std::string_view request, OnReply then = nullptr);
   void flush() override;
   // Transfers a feed to `account`. The caller must then send AUTH. Returns false if the connection
-  // is not ready, if `account` has not logged in, or if either account uses a listener's login.
+  // is not ready, if `account` has not logged in, or if either account uses a login from the
+  // settings of a listening port (ListenerLogin).
   bool pass_to(const std::shared_ptr<Account>& account);
 
-  // Pauses or resumes reading, depending on whether the next reply's client has room for it.
+  // Pauses or resumes reading, depending on whether the client that gets the next reply has buffer
+  // space for that reply.
   void check_pause();
   void on_tick(uint64_t now_ms);
   // Closes the connection. The object stays valid until the end of the loop iteration.
@@ -97,7 +105,8 @@ class ShardConnection final : public ServerConnection {
     const Server* primary = nullptr;  // The primary that the replica is compared with.
     uint64_t since_ns = 0;            // When `primary` was set.
     Proof proof;
-    // Keeps the comparison of the user's rights at both servers alive (data/judge.h).
+    // Keeps alive a running check that the user has the same ACL rights at the replica as at the
+    // primary (data/judge.h).
     std::shared_ptr<void> comparison;
     uint64_t compare_at_ms = 0;
     // READONLY has succeeded, and the user has the same rights as at the primary.
@@ -106,7 +115,7 @@ class ShardConnection final : public ServerConnection {
     bool asking = false;
   };
   std::unique_ptr<Replica> replica;
-  std::function<void(std::string_view frame)> on_push;  // gets whole RESP3 pushes
+  std::function<void(std::string_view frame)> on_push;  // Called with each complete RESP3 push.
   // The client that uses this kOwn connection; null while idle.
   ClientConnections* borrower = nullptr;
   ConnectionListener* listener = nullptr;
@@ -140,9 +149,10 @@ class ShardConnection final : public ServerConnection {
   Server& server_;
   const Via via_;
   const uint64_t made_ms_;
-  bool has_written_ = false;  // it has carried a write
-  uint64_t paused_ms_ = 0;    // when it first paused for a slow client
-  // When the login was refused, and the wait for the home server's verdict began.
+  bool has_written_ = false;  // The connection has carried a write.
+  uint64_t paused_ms_ = 0;  // When the connection first stopped reading because a client was slow.
+  // When this server refused the login. From then on, the connection waits to learn whether the
+  // home server refuses the login too.
   uint64_t refused_ms_ = 0;
   bool refused_only_here_ = false;
 
@@ -152,17 +162,19 @@ class ShardConnection final : public ServerConnection {
   Ring<Call*> sent_;
   struct Said {
     uint64_t asked = 0, answered = 0;
-    uint64_t login = 0;  // `asked` at the last renew_login()
+    uint64_t login = 0;  // The value of `asked` at the last renew_login().
     // The callbacks of say(), each with its request's value of `asked`.
     std::list<std::pair<uint64_t, OnReply>> hearers;
   } said_;
   OutQueue out_{OutQueue::kLongTailBytes};
   std::set<std::weak_ptr<const std::string>, std::owner_less<>>
-      scripts_;  // loaded by this connection
+      scripts_;  // The scripts that this connection has loaded.
 
   ReplyCursor cursor_;
-  std::string aside_;        // a partial frame that is not the front call's own reply
-  uint32_t queued_ = 0;      // How many replies before EXEC's have arrived for the front call.
+  // Buffers an incomplete frame that is not a call's final reply, such as a push.
+  std::string aside_;
+  // If the oldest sent call is a transaction, how many of the replies before EXEC's have arrived.
+  uint32_t queued_ = 0;
   std::string queue_error_;  // The first error among the replies that `queued_` counts.
 };
 

@@ -10,17 +10,18 @@
 namespace azimuth::shards {
 namespace {
 
-// A newer server may take more arguments than the table knows of, so extra arguments are left for
-// the server to check.
+// A newer server may take more arguments than azimuth's command table lists, so extra arguments are
+// left for the server to check.
 bool has_arguments_for(const CommandRow& row, size_t argc) {
   const bool plain = row.handling == Handling::kForward && row.first_key > 0;
   return arity_ok(row, argc) || has_flag(row, kExtra) ||
          (plain && row.arity > 0 && argc > static_cast<size_t>(row.arity));
 }
 
-// Calls Losses::on_new_primary() for each server that gets its first slots in the new `map`. A
-// connection that was open when the client first changed a user or setting shows that the server
-// has not restarted since.
+// Calls Losses::on_new_primary() for each server that gets its first slots in the new `map`. That
+// disconnects clients whose ACL or CONFIG changes the server may lack. A client is spared if a
+// connection to the server has been open since the client's first change, because the server cannot
+// have restarted in that time.
 void note_new_primaries(Shards& shards, const ShardMap& map) {
   auto& servers = shards.servers().all();
   for (const Shard& shard : map.shards) {
@@ -148,7 +149,7 @@ size_t Shards::bytes_held(const Client& client) const {
 void Shards::pass_replies() {
   while (!dirty_.empty()) {
     advancing_.swap(dirty_);
-    // Flush pending output first, because Output reuses the spans in Clients.
+    // Flush pending output first, because advance() writes through the same buffers of Clients.
     worker_.clients().flush();
     for (Pipeline* each : advancing_) each->advance();
     advancing_.clear();
@@ -159,7 +160,8 @@ void Shards::pass_replies() {
 
 void Shards::end_turn() {
   do {
-    // This comes before the flush, so that disconnected clients' unsent calls are dropped.
+    // pass_replies() may disconnect clients. Run it before the flush, so that their unsent requests
+    // are dropped.
     pass_replies();
     connections_.flush();
   } while (!dirty_.empty());
@@ -243,8 +245,8 @@ std::string Shards::begin_unblock(Client& blocked, bool with_error) {
   return lines;
 }
 
-// Sends CLIENT UNBLOCK to the server, which alone knows whether it has already popped an element.
-// Uses the login of `asker`, whose rights apply.
+// Sends CLIENT UNBLOCK to the server, which alone knows whether the blocked command has already
+// popped an element. Uses the login of `asker`, whose rights apply.
 void Shards::finish_unblock(Client& asker, std::span<const std::string_view> command,
                             std::string_view lines) {
   Pipeline& pipeline = context_of(asker).pipeline;

@@ -1,5 +1,5 @@
-// A Redis Cluster as one worker reaches it: the parts of this folder, and the order in which they
-// act in a turn of the loop. Owned by one worker.
+// One worker's access to a Redis Cluster. Shards owns the components in this folder, and runs them
+// in order in each iteration of the event loop. Owned by one worker.
 #pragma once
 
 #include <cstddef>
@@ -26,8 +26,8 @@
 namespace azimuth::shards {
 
 // One client's state in Redis Cluster mode. It lives from the client's first command until the
-// client leaves or sends RESET, and stays in memory to the end of that turn. Owned by one worker,
-// through Shards.
+// client leaves or sends RESET, and stays in memory to the end of that loop iteration. Owned by one
+// worker, through Shards.
 struct ClientContext {
   ClientContext(Shards& all, Worker& home, Client& one)
       : shards(all), worker(home), client(one), pipeline(all, one) {}
@@ -53,15 +53,16 @@ struct ClientContext {
   std::unique_ptr<Tracker> tracker;
 };
 
-// Timers are set at most this far ahead for a client that waits for replicas, since each tick wakes
-// it anyway.
+// Timers are set at most this far ahead for a client that waits for replicas, since on_tick() wakes
+// such a client regularly anyway.
 inline constexpr uint64_t kAlarmAheadMs = 100;
 
 class ScanRoute;
 
 class Shards final : public ShardPath {
  public:
-  // `floors` is the same for all workers, or null if the node has no zone.
+  // `floors` records how current a replica must be to answer for each slot. All workers share it.
+  // It is null if the node has no availability zone.
   Shards(Worker& worker, std::shared_ptr<SlotFloors> floors);
 
   std::optional<Step> take(Client& client, const Request& request, const CommandRow* row) override;
@@ -90,16 +91,16 @@ class Shards final : public ShardPath {
   PushClients& push_clients() { return push_clients_; }
   ReplicaProgressInUse& copies() { return copies_; }
   ReadRouter& read_router() { return read_router_; }
-  // The cached route of the latest SCAN, and its expiry time.
+  // The cached order in which SCAN visits the primaries, and the cache's expiry time.
   struct KeptRoute {
     std::shared_ptr<const ScanRoute> route;
     uint64_t until_ms = 0;
   };
   KeptRoute& scan_route() { return scan_route_; }
   ClientContext& context_of(Client& client);
-  // Null for a client that has sent no command.
+  // Returns the client's context, or null if the client has sent no command.
   ClientContext* find(const Client& client) const;
-  // Also returns null if the client has disconnected.
+  // Like the overload above, but also returns null if the client has disconnected.
   ClientContext* find(ClientRef ref) const {
     return worker_.client(ref) != nullptr ? find(*worker_.client(ref)) : nullptr;
   }
@@ -108,12 +109,12 @@ class Shards final : public ShardPath {
   // monotonic_ns(), by which all commands answered so far had run.
   void note_heard() { heard_ns_ = monotonic_ns(); }
   uint64_t heard_ns() const { return heard_ns_; }
-  // Asks the control thread to refresh the cluster's map.
+  // Asks the control thread to refresh the slot map.
   void doubt_map() { doubts_map_ = true; }
-  // The pipeline advances at the end of this turn.
+  // Schedules the pipeline's advance() for the end of this loop iteration.
   void mark_dirty(Pipeline& pipeline) { dirty_.push_back(&pipeline); }
-  // Calls `wake` at that time of the worker's clock, if the client is still there. It cannot be
-  // cancelled, so `wake` must check that there is still something to do.
+  // Calls `wake` at `when_ms` on the worker's clock, if the client is still connected. The timer
+  // cannot be cancelled, so `wake` must check that there is still something to do.
   void wake_at(uint64_t when_ms, const Client& client, void (*wake)(ClientContext&));
 
  private:

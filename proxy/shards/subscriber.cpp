@@ -88,8 +88,8 @@ std::optional<Step> Subscriber::intercept(const Command& command) {
 void Subscriber::on_message(const Interest& interest, std::string_view frame) {
   const bool as_array = frame.starts_with('>') && context_.client.session.protocol == 2;
   const std::string_view type = as_array ? "*" : frame.substr(0, 1);
-  // The message may announce a write at any shard, so later reads must avoid replicas that are
-  // behind this moment.
+  // The message may announce a write at any shard, so later reads must avoid replicas that have not
+  // caught up with the current time.
   if (interest.kind != Interest::Kind::kMonitor)
     context_.worker.process().floor.raise_to_time(monotonic_next_ms());
   if (confirmed_.contains(interest)) {
@@ -121,7 +121,8 @@ void Subscriber::on_changed(std::string_view error) {
   context_.worker.parking().finish_command(context_.client);
 }
 
-// An interest's memory counts twice, because Feeds also stores its name.
+// Records a confirmed subscribe or unsubscribe. A subscription's memory counts twice, because Feeds
+// also stores the channel's name.
 void Subscriber::record(const Interest& interest) {
   int& count = counts_[static_cast<size_t>(interest.kind)];
   if (pending_.subscribes && confirmed_.insert(interest).second) {
@@ -133,7 +134,8 @@ void Subscriber::record(const Interest& interest) {
   }
 }
 
-// `interest` is null if there was nothing to unsubscribe from.
+// Returns the confirmation of the pending command for one channel or pattern. `interest` is null if
+// there was nothing to unsubscribe from.
 std::string Subscriber::confirmation(const Interest* interest) const {
   using Kind = Interest::Kind;
   if (pending_.kind == Kind::kMonitor) return std::string(kOkReply);

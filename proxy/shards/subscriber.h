@@ -1,5 +1,6 @@
 // A client's subscriptions and its MONITOR, as the client sees them. Each server knows only some of
-// them (feeds.h), so azimuth writes the confirmations and their counts. Owned by one worker.
+// the subscriptions (feeds.h), so azimuth writes the confirmations and their counts. Owned by one
+// worker.
 #pragma once
 
 #include <array>
@@ -32,8 +33,8 @@ class Subscriber {
   size_t bytes_held() const { return bytes_ + pending_.early.size() + feeds_.bytes_held(); }
   Feeds& feeds() { return feeds_; }
 
-  // --- called by feeds
-  // `frame` is in RESP3.
+  // --- called by Feeds
+  // Passes a message to the client. `frame` is in RESP3.
   void on_message(const Interest& interest, std::string_view frame);
   // Ends the pending command. `error` is a complete error reply, or empty on success.
   void on_changed(std::string_view error);

@@ -16,7 +16,7 @@ namespace {
 constexpr std::string_view kInvalidateHead = ">2\r\n$10\r\ninvalidate\r\n";
 constexpr std::string_view kInvalidateAll = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
-// Null if the client has gone.
+// Returns the client's context, or null if the client has gone.
 ClientContext* context_at(Worker& worker, ClientRef ref) {
   Client* const client = worker.client(ref);
   return client != nullptr ? &static_cast<Shards*>(worker.shards())->context_of(*client) : nullptr;
@@ -86,8 +86,9 @@ void Tracker::find_recipient(const std::vector<std::string>& words) {
   gather_from_workers(worker, look, go_on);
 }
 
-// Changed options need new connections. Those do not track the keys read so far, so the client's
-// whole cache is invalidated.
+// Applies the tracking options `wanted`. If they have changed, the client's connections are
+// replaced. The new connections do not track the keys read so far, so the client's whole cache is
+// invalidated.
 void Tracker::apply(const TrackingState& wanted, Recipient recipient) {
   Pipeline& pipeline = context_.pipeline;
   const TrackingState before = std::exchange(state_, wanted);
@@ -103,7 +104,8 @@ void Tracker::apply(const TrackingState& wanted, Recipient recipient) {
     context_.pipeline.finish(kOkReply);
   };
   if (!state_.bcast) return finish();
-  // Every change after the +OK must be reported, so each primary has to answer first.
+  // With BCAST, every key change after the +OK must be reported. So first PING each primary, which
+  // opens a tracking connection to it.
   const std::vector<uint16_t> slots = context_.shards.servers().first_slots();
   for (const uint16_t slot : slots) {
     Call& call = pipeline.make(command_row(CommandId::kPing), slot, "*1\r\n$4\r\npinG\r\n");
@@ -120,8 +122,9 @@ Step Tracker::set_caching(const Command& command) {
   return answer_command(command, kOkReply);
 }
 
-// Writes are never tracked. CLIENT commands get no CLIENT CACHING NO either, because it would carry
-// over to the next command.
+// If this returns true, CLIENT CACHING NO is sent before the command. A write does not need that,
+// because Redis never tracks writes. A CLIENT command must not get it, because the effect would
+// carry over to the next command.
 bool Tracker::skips(const CommandRow& row) const {
   if (has_flag(row, kWrite) || row.handling == Handling::kClient) return false;
   return caching_ ? state_.optout : state_.optin;
@@ -151,8 +154,9 @@ bool Tracker::holds_calls(const ShardConnection& connection) const {
   return !tracked_.at(&connection.server()).asked;
 }
 
-// OPTIN is emulated by OPTOUT, with CLIENT CACHING inverted. ASKING cancels a preceding CLIENT
-// CACHING, which under OPTIN would leave a cached key untracked.
+// Sends CLIENT TRACKING ON. OPTIN is emulated by OPTOUT, with CLIENT CACHING NO before each read
+// that the client has not opted in. Real OPTIN is unsafe here: ASKING cancels a preceding CLIENT
+// CACHING YES, which would leave a cached key untracked.
 void Tracker::turn_on(Tracked& tracked) {
   std::vector<std::string_view> words = {verb_, "TRACKING", "ON"};
   if (state_.bcast) words.emplace_back("BCAST");
@@ -177,7 +181,8 @@ void Tracker::on_frame(ShardConnection& connection, std::string_view frame) {
     context_.inbox->disconnect();
     return connection.close();
   }
-  // With BCAST, the client may have read elsewhere while this connection was missing.
+  // With BCAST, the client may cache keys that it read on other connections. Changes at this server
+  // went unreported until now, so invalidate everything.
   if (state_.bcast && !starting_) invalidate(kInvalidateAll);
 }
 
@@ -224,7 +229,8 @@ bool Tracker::settle() {
 
 void Tracker::invalidate(std::string_view frame) {
   if (!state_.on || broken_) return;
-  // The client may read the key again on another connection, which must avoid older replicas.
+  // The client may re-read the invalidated key on another connection. So keep this node's reads
+  // away from replicas that have not caught up with the current time.
   if (state_.bcast || state_.redirect != 0) {
     context_.worker.process().floor.raise_to_time(monotonic_next_ms());
   }

@@ -1,6 +1,6 @@
-// A client's CLIENT TRACKING. While it is on, the client's calls take connections of its own, and
-// each of those tracks at its server. If a connection is lost or a slot moves, changes may go
-// unreported, so the client is told to drop its whole cache, as after FLUSHALL.
+// A client's CLIENT TRACKING. While tracking is on, the client has a dedicated connection to each
+// server that it uses, with tracking enabled there. If a connection is lost or a slot moves,
+// changes may go unreported, so the client is told to drop its whole cache, as after FLUSHALL.
 //
 // A RESP2 connection cannot carry invalidations: with REDIRECT, they arrive on a second, RESP3
 // connection to the same server (a feed). Owned by one worker.
@@ -26,7 +26,7 @@ class Tracker final : private ConnectionListener {
 
   const TrackingState& state() const { return state_; }
   // Runs CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. Returns nullopt for other commands,
-  // and if the home server can answer because tracking is off.
+  // and for the last three while tracking is off, since Redis can then answer them.
   std::optional<Step> take(const Command& command);
   // Call after each request. `row` is null for an unknown command.
   void end_request(const CommandRow* row);
@@ -38,8 +38,9 @@ class Tracker final : private ConnectionListener {
   bool skips(const CommandRow& row) const;
 
   void on_slots_moved();
-  // After a slot has moved, invalidates the cache again once all earlier replies are delivered.
-  // Returns false until then, and the client's next command must wait.
+  // A slot's move invalidates the client's cache at once, but replies still in flight may refill
+  // the cache. So this invalidates it a second time, once those replies are delivered. Returns
+  // false until then, and the client's next command must wait.
   bool settle();
   void on_tick();
 
@@ -75,8 +76,8 @@ class Tracker final : private ConnectionListener {
   std::map<const Server*, Tracked, ServerOrder> tracked_;
   bool caching_ = false;    // CLIENT CACHING applies to the next command
   bool starting_ = false;   // CLIENT TRACKING has not been answered
-  bool unsettled_ = false;  // see settle()
-  bool broken_ = false;     // the recipient has gone
+  bool unsettled_ = false;  // The second invalidation of settle() is still due.
+  bool broken_ = false;     // The client that REDIRECT names has disconnected.
 };
 
 }  // namespace azimuth::shards

@@ -10,8 +10,8 @@
 namespace azimuth::shards {
 namespace {
 
-// The transaction runs on a shared connection, so each command must leave no state and have exactly
-// one reply.
+// Whether the command may be part of a transaction. The transaction runs on a shared connection, so
+// each command must leave no state and have exactly one reply.
 bool may_queue(const Command& command) {
   using enum Handling;
   const CommandRow& row = command.row;
@@ -19,7 +19,8 @@ bool may_queue(const Command& command) {
     return command.args[1] == std::to_string(command.context.client.session.db);
   if (!is_handled_as(row, kForward, kScan, kPing, kEcho, kInfo, kUnwatch, kWait, kBlocking,
                      kBlockingIfAsked, kEval, kEvalsha)) {
-    // An unfamiliar command is safe, because admit_extra() gave its client dedicated connections.
+    // A command flagged kUnfamiliar may leave state on its connection. It is still allowed, because
+    // admit_extra() has given its client dedicated connections.
     return has_flag(row, kUnfamiliar);
   }
   return !needs_look(row, command.args) && !concerns_all_shards(row) &&
@@ -81,7 +82,8 @@ Step Transaction::begin(const Command& command) {
                         // Avoid the client's own connection, where this EXEC would end the WATCH.
                         : Via::kShared;
   call.then = [this, &account, changes](const Call& last, std::string_view reply) {
-    // Disconnect, so that commands pipelined after MULTI do not run outside a transaction.
+    // If the check was lost or refused, disconnect the client, so that commands pipelined after
+    // MULTI do not run outside a transaction.
     if (last.lost) return context_.worker.backend().losses().end(context_.client);
     if (last.refused) context_.worker.clients().close_when_flushed(context_.client);
     if (reply.starts_with('-') && !reply.starts_with("-EXECABORT")) {
@@ -95,7 +97,8 @@ Step Transaction::begin(const Command& command) {
   return Step::kDone;
 }
 
-// The error for a command with a key outside the transaction's slot; else empty.
+// Returns an error reply if the command has a key outside the transaction's slot, and otherwise an
+// empty string.
 std::string Transaction::check_slot(const Command& command) const {
   for (const std::string_view key : command.keys) {
     const std::string_view first = first_key_ ? *first_key_ : command.keys[0];
@@ -151,7 +154,8 @@ Step Transaction::watch(const Command& command) {
   call.then = [this, key = std::string(command.keys[0]),
                connections_lost = pipeline.connections().lost()](const Call& last,
                                                                  std::string_view reply) {
-    // A transaction that the client has pipelined behind WATCH must not run without it.
+    // If WATCH was lost or refused, disconnect the client, so that a transaction pipelined behind
+    // WATCH does not run unguarded.
     if (last.lost) return context_.worker.backend().losses().end(context_.client);
     if (last.refused) context_.worker.clients().close_when_flushed(context_.client);
     if (!reply.starts_with('-')) {
@@ -192,7 +196,9 @@ Step Transaction::execute(const Command& command) {
   const uint16_t slot = first_key_ ? slot_of(*first_key_) : Call::kNoSlot;
   const bool may_go = watching() ? alone_or_wait(context_) : pipeline.room_or_wait();
   if (!may_go || !pipeline.unfenced_or_wait(slot, queue_.writes)) return Step::kWait;
-  // After ASKING, the importing server could create a duplicate of a key that has not migrated yet.
+  // If WATCH followed an ASK redirect, EXEC would run at the server that imports the slot. With
+  // several keys, it could create a duplicate there of a key that has not migrated yet. So the
+  // transaction is aborted.
   const bool astray = watch_.asking && queue_.several_keys;
   if (watching() && (!watch_holds() || astray)) return end_with(nil_array(context_.client));
   command.worker.record_command(&command.row, CommandRoute::kWrites);
@@ -208,10 +214,13 @@ Step Transaction::execute(const Command& command) {
   } else {
     call.several_keys = queue_.several_keys;
     // During a slot migration, an ASK for one queued command does not show that the other keys have
-    // moved too. The target normally checks all keys at EXEC, but newer servers skip those after a
-    // command such as PUBLISH. Such a transaction therefore waits until the whole slot has moved.
+    // moved too. The importing server normally checks all keys at EXEC, but newer releases skip the
+    // keys that come after a command such as PUBLISH. Such a transaction therefore waits until the
+    // whole slot has moved.
     call.awaits_move = queue_.several_keys && queue_.has_pubsub;
-    if (!first_key_) pipeline.fences().fence_all();  // a redirect may yet show that it has keys
+    // Make later commands for every slot wait, because a redirect may yet show that the transaction
+    // has keys.
+    if (!first_key_) pipeline.fences().fence_all();
     pipeline.send(call);
   }
   clear();

@@ -1,7 +1,7 @@
 // A client's WATCH and MULTI. The shard is not known before the first key, so azimuth answers MULTI
-// and +QUEUED itself, and sends the whole transaction as one call at EXEC. That call shares a
-// connection and follows redirects like any other. Only watched keys take a connection of the
-// client's own; if it is lost or the slot moves, EXEC answers nil. Owned by one worker.
+// and +QUEUED itself, and sends the whole transaction at EXEC. The transaction uses a shared
+// connection, and follows redirects like any other request. Only WATCH needs a dedicated
+// connection. If that connection is lost or the slot moves, EXEC answers nil. Owned by one worker.
 #pragma once
 
 #include <cstddef>
@@ -28,7 +28,8 @@ class Transaction {
 
   // Handles the command, or returns nullopt if it does not concern the transaction.
   std::optional<Step> take(const Command& command);
-  // Refuses a request inside MULTI that is unknown (`row` is null), malformed or not offered.
+  // Refuses a request inside MULTI that is unknown (`row` is null), malformed or not supported over
+  // REST.
   Step reject(const CommandRow* row, const Request& request);
 
  private:
@@ -45,7 +46,8 @@ class Transaction {
     Server* server = nullptr;
     uint32_t connections_lost = 0;  // ClientConnections::lost() at the first WATCH.
     bool asking = false;
-    bool scattered = false;  // its keys are on two servers, because their slot is moving
+    // The watched keys are on two servers, because their slot is migrating.
+    bool scattered = false;
   };
 
   Step begin(const Command& command);

@@ -38,7 +38,8 @@ Result<Search> with_timeout(Search search, std::string_view text) {
   return search;
 }
 
-// `options` end with STREAMS. All but BLOCK are kept.
+// Parses the options of XREAD or XREADGROUP, up to and including the word STREAMS. BLOCK becomes
+// the timeout, and the other options are copied to `search.before`.
 Result<Search> with_stream_options(Search search, Words options) {
   for (size_t i = 0; i < options.size(); ++i) {
     if (same_word(options[i], "block") && i + 1 < options.size()) {

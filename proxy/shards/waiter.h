@@ -1,8 +1,8 @@
 // Runs a command such as BLPOP (a "search", see below) whose keys are in several slots. Blocking at
 // two servers could take an element from both, so the waiter blocks at none: it looks at all keys,
-// takes from one at a time, and sleeps until KeyNotifier wakes it. It also looks twice a second,
-// because no notification comes if its connection was lost or the user may not turn tracking on.
-// Owned by one worker.
+// takes from one at a time, and sleeps until KeyNotifier wakes it. The waiter also polls twice a
+// second, because no notification comes if KeyNotifier's connection was lost or the user may not
+// run CLIENT TRACKING. Owned by one worker.
 #pragma once
 
 #include <cstddef>
@@ -32,21 +32,23 @@ namespace azimuth::shards {
 bool is_search(const CommandRow& row);
 
 struct Search {
-  // `row` must be a search, and `keys` what find_keys() gives. The error is a whole reply.
+  // Parses a command for which is_search(row) is true. `keys` comes from find_keys(). On failure,
+  // the error's message is the complete reply for the client.
   static Result<Search> parse(const CommandRow& row, std::span<const std::string_view> args,
                               std::span<const std::string_view> keys);
 
   bool reads_streams() const { return !ids.empty(); }
-  // The request for keys[index] alone.
+  // Returns the non-blocking request for keys[index] alone.
   std::string request(size_t index) const;
   // Converts the reply to request(index) into the original command's reply. Returns nullopt if the
   // key has no element. Streams use join_lists() instead.
   std::optional<std::string> result(size_t index, std::string_view reply) const;
 
   std::vector<std::string> keys;
-  std::vector<std::string> ids;            // For streams, the entry id for each key.
-  std::vector<std::string> before, after;  // the words around the key
-  // 0 blocks for ever. Nullopt means that the command does not block.
+  std::vector<std::string> ids;  // For streams, the entry id for each key.
+  // The arguments that request() puts before and after the key.
+  std::vector<std::string> before, after;
+  // How long the command blocks. 0 means for ever, and nullopt means that it does not block.
   std::optional<uint64_t> timeout_ms;
   bool names_key = true;  // The reply to request() already contains the key's name.
 };
@@ -64,8 +66,8 @@ class Waiter {
   bool reads_streams() const { return search_.reads_streams(); }
   // Wakes the waiter, because one of its keys may have changed.
   void ring();
-  // Implements CLIENT UNBLOCK. A check in progress may still find an element. Returns false if the
-  // wait has already ended.
+  // Implements CLIENT UNBLOCK. A check of the keys that is already in progress may still find an
+  // element. Returns false if the wait has already ended.
   bool unblock(bool with_error);
   // Unregisters from the KeyNotifier without answering the client.
   void stop();
@@ -111,7 +113,7 @@ class KeyNotifier {
   void leave(const Account& account, const std::string& key, Waiter& waiter);
 
  private:
-  using Line = std::list<Waiter*>;  // the longest waiting first
+  using Line = std::list<Waiter*>;  // The waiters for one key, oldest first.
 
   void on_invalidation(const Account& account, std::string_view frame);
 

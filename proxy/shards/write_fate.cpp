@@ -19,9 +19,9 @@ void WriteFate::on_info(std::string_view info, size_t replicas, uint64_t asked_n
   const std::optional<uint64_t> offset = written_offset(info);
   if (!offset) return;
   if (const std::string_view replid = info_value(info, "master_replid"); replid != replid_) {
-    // After a restart, the replicas resync to the data that the primary has loaded, so even
-    // replicated writes may be lost. If no interruption was noticed, the restart may have happened
-    // just now.
+    // A new replication id may mean that the primary has restarted. The replicas then resync to the
+    // data that the primary has loaded, so even replicated writes may be lost. If no interruption
+    // was noticed, the restart may have happened just now.
     const bool noticed = interrupted_ns() > led_ns_;
     if (noticed || !replid_.empty()) add_doubt(closed_ns_, noticed ? interrupted_ns() : now_ns);
     replid_ = replid;
@@ -34,15 +34,17 @@ void WriteFate::on_info(std::string_view info, size_t replicas, uint64_t asked_n
            std::ranges::min(acknowledged) >= goal;
   };
   // Replicas acknowledge only once a second, so under load they never show the primary's current
-  // offset. So compare them with the offset saved from an earlier reply, until they reach it.
+  // offset. Instead, wait until they reach an offset that was saved from an earlier INFO
+  // (`awaited_`).
   if (awaited_ && !all_have(awaited_->offset)) return;
   if (awaited_) copied_ns_ = awaited_->asked_ns;
   if (all_have(*offset)) copied_ns_ = asked_ns;
   awaited_ = {asked_ns, *offset};
 }
 
-// A former primary keeps its old replication id as master_replid2 only after a partial resync. That
-// proves that its successor had all its writes (Redis, replication.c).
+// A former primary keeps its old replication id as master_replid2 only after a partial resync. A
+// partial resync proves that the new primary had all of the former primary's writes (Redis,
+// replication.c).
 void WriteFate::on_replica_info(std::string_view info, uint64_t now_ns) {
   demoted_ns_ = now_ns;
   if (info_value(info, "master_link_status") != "up") return;

@@ -29,15 +29,16 @@ class WriteFate {
   // restarted.
   void on_break(uint64_t now_ns) { broken_ns_ = now_ns; }
   // Takes the reply to an INFO sent at `asked_ns`. `replicas` is the shard's replica count in the
-  // map.
+  // slot map.
   void on_info(std::string_view info, size_t replicas, uint64_t asked_ns, uint64_t now_ns);
   // Makes the verdict on all writes so far final. Unreplicated writes count as possibly lost.
   void close(uint64_t now_ns);
 
-  // Whether another reply to INFO could change a verdict. `leads`: the server has slots in the map.
+  // Whether another reply to INFO could change a verdict. `leads` means that the server owns slots.
   bool wants_info(bool leads) const;
-  // Returns kOpen while the outcome is unknown. If the server still has slots (`leads`), it must
-  // have answered as a primary after `suspect_ns`, when the writes came into doubt.
+  // Returns whether `writes` have survived, or kOpen while that is unknown. `suspect_ns` is when
+  // the writes came into doubt. If the server still owns slots (`leads`), kKept requires that it
+  // has answered as a primary since then.
   Verdict judge(WriteSpan writes, bool leads, uint64_t suspect_ns) const;
 
  private:
@@ -50,7 +51,7 @@ class WriteFate {
   void add_doubt(uint64_t after_ns, uint64_t last_ns);
   uint64_t interrupted_ns() const;
 
-  uint64_t written_ns_ = 0;  // the latest write
+  uint64_t written_ns_ = 0;  // The time of the latest write.
   uint64_t broken_ns_ = 0;
   uint64_t demoted_ns_ = 0;  // when the server last answered as a replica
   uint64_t led_ns_ = 0;     // The send time of the last INFO that the server answered as a primary.
