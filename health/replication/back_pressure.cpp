@@ -1,3 +1,5 @@
+// Turns the replicas' lag into a "pressure" from 0 to 1, and that pressure into a delay for each
+// write. A replica that fails to keep up for too long is "hopeless", and stops delaying writes.
 #include "health/replication/back_pressure.h"
 
 #include <algorithm>
@@ -15,10 +17,12 @@ namespace {
 // The scale of the delay curve, in microseconds: delays grow exponentially from about this value.
 // It is the shortest delay that a writer notices, a little less than a round trip over loopback.
 constexpr double kLeastUs = 100;
-// A lag of fewer bytes is ignored however long it lasts. It shows a pause, not a slow replica.
+// A lag below this many bytes never delays writes, however long the lag lasts. So small a lag comes
+// from a pause, not from a slow replica.
 constexpr std::uint64_t kLagBytesLeast = 64 * kKiB;
 
-// The longest delays if back_pressure.delay_ms_max is not set.
+// The longest write delays if back_pressure.delay_ms_max is not set. kNeededMsMax applies when a
+// replica lags, and kSuccessorMsMax while a switchover waits for the next primary to catch up.
 constexpr std::uint32_t kNeededMsMax = 100, kSuccessorMsMax = 500;
 // The highest pressure from a replica that `quorum` writes do not need. With the default settings,
 // this pressure gives a delay of just under 10 ms.
@@ -41,9 +45,9 @@ constexpr Duration kStandsStill = seconds(1);
 constexpr Duration kCurrentFor = seconds(1);
 constexpr double kPressurePerMs = 2.0 / 1000;
 constexpr double kWeightPerMs = 1.0 / 1000;
-// The time constants of the recent write rate, and of the decay of the usual rate. If the usual
-// rate fell quickly when writers are slowed, the lag in time would grow, and the delay would
-// oscillate.
+// The time constants of the recent write rate, and of the decay of the usual rate. A replica's lag
+// in time is its lag in bytes divided by the usual rate. If that rate fell quickly when writers are
+// slowed, the lag would seem to grow, and the delay would oscillate.
 constexpr double kRateMs = 500;
 constexpr double kRateForgottenMs = 60'000;
 constexpr Duration kRateKnown = seconds(1);
@@ -110,8 +114,8 @@ void BackPressure::on_progress(Instant now, std::uint64_t own_offset,
 
 double BackPressure::wanted_pressure() const {
   if (ramp_.delay_ms_max == 0U) return 0;
-  // Sort the replicas by lag. A `quorum` write waits only for the best `needed_` of them, so the
-  // others are stragglers.
+  // Sort the replicas by lag. A `quorum` write waits only for the best `needed_` of them. The other
+  // replicas ("stragglers") cause a pressure of at most `straggler_max`.
   std::vector<const Replica*> best_first;
   for (const auto& [id, replica] : replicas_)
     if (replica.standing != ReplicaStanding::kAway) best_first.push_back(&replica);
@@ -145,7 +149,7 @@ void BackPressure::on_rest(Instant now) {
   *this = std::move(rested);
 }
 
-// --- what is known -------------------------------------------------------------------------------
+// --- measuring the write rate and the replicas' lag ----------------------------------------------
 
 void BackPressure::sample(Instant now, std::uint64_t own_offset) {
   if (const Sample* last = own_.last()) {
@@ -197,7 +201,8 @@ void BackPressure::judge(Instant now, Duration passed, std::string_view id, Repl
   replica.position = ramp_position(ramp_, replica.lag_bytes, replica.behind);
   const bool up_to_date = replica.position <= 0;
   if (!up_to_date) replica.current_since = now;
-  // A lagging replica that becomes a voter must catch up before it counts, as after a full copy.
+  // A lagging replica that becomes a voter must catch up before it may delay writes, as after a
+  // full copy.
   replica.current = up_to_date || (replica.current && replica.votes);
   if (!replica.current || !replica.votes) {
     replica.standing = replica.votes ? ReplicaStanding::kCatchingUp : ReplicaStanding::kNoVote;
@@ -233,7 +238,7 @@ void BackPressure::give_up_or_take_back(Instant now, std::string_view id, Replic
   if (replica.hopeless) replica.strain = Duration{};
 }
 
-// --- what others are told ------------------------------------------------------------------------
+// --- polling replicas, and log events ------------------------------------------------------------
 
 std::vector<std::string> BackPressure::to_ask(Instant now) {
   std::vector<std::string> ids;

@@ -3,20 +3,21 @@
 //   lag of each replica -> its pressure, 0 to 1 -> the largest, by weight -> delay
 //
 // Only the replicas that a `quorum` write needs may cause the whole delay. Any other is a
-// straggler: it adds at most 10 ms unless `delay_ms_max` is set, and nothing if it is impaired
-// (I17).
+// straggler: it adds at most 10 ms unless `delay_ms_max` is set, and nothing if its network is slow
+// or lossy ("impaired") (I17).
 //
 // The *ramp* is the range of lag from the threshold at which delays begin to the lag with the
 // longest delay. The delay grows exponentially along the ramp. That keeps the control loop (delay
 // -> write rate -> lag -> delay) equally stable at 0.1 ms and at 50 ms. README.md has the curve.
 //
 // Invariants: the delay is at most `delay_ms_max`. It is 0 unless a replica that counts is on the
-// ramp, or a switchover waits for its successor. A replica counts if it votes, is in sync, answers,
-// and has caught up since its last full copy. A replica becomes *hopeless* after `give_up_ms` in
-// the last tenth of the ramp, or on the ramp without progress. That timer pauses while the replica
-// is away. A hopeless replica is ignored until it has been up to date for a second. A replica is
-// *drowned*, and ignored, while it lags by four times `full_bytes`, since no delay would help. The
-// pressure changes by at most 2 per second. Pure; owned by the control thread.
+// ramp, or a switchover waits for the next primary to catch up. A replica counts if it votes, is in
+// sync, answers, and has caught up since its last full copy. A replica becomes *hopeless* after
+// `give_up_ms` in the last tenth of the ramp, or on the ramp without progress. That timer pauses
+// while the replica is silent or out of sync. A hopeless replica is ignored until it has been up to
+// date for a second. A replica is *drowned* while it lags by four times `full_bytes`. A drowned
+// replica is ignored, since no delay would help. The pressure changes by at most 2 per second.
+// Pure; owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -34,10 +35,11 @@
 
 namespace azimuth {
 
-// A replica's report in this epoch. It answers a request that was sent at the time `asked`.
+// The replication progress that a replica has reported to the primary in this epoch. `asked` is the
+// time at which the primary requested the report.
 struct ReplicaProgress {
   std::string_view id;
-  bool in_sync = false;  // follows this epoch's primary, and its link is up
+  bool in_sync = false;  // the replica follows this epoch's primary, and its link is up
   bool whole = false;    // the replica has caught up at least once since its last full copy
   std::uint64_t offset = 0;
   Instant asked{};
@@ -52,12 +54,12 @@ std::uint32_t delay_us_at(const BackPressureSettings& ramp, double pressure);
 
 // A replica's part in back-pressure. Only a replica in kCounts keeps delaying writes.
 enum class ReplicaStanding : std::uint8_t {
-  kAway,        // is out of sync, in its first copy, or silent
-  kCatchingUp,  // has not been up to date since its last full copy
-  kNoVote,      // does not vote, so no election relies on its data
+  kAway,        // the replica is out of sync, in its first copy, or silent
+  kCatchingUp,  // the replica has not been up to date since its last full copy
+  kNoVote,      // the replica does not vote, so no election relies on its data
   kCounts,
-  kDrowned,   // currently lags so far that no delay would help
-  kHopeless,  // has failed to keep up for too long
+  kDrowned,   // the replica currently lags so far that no delay would help
+  kHopeless,  // the replica has failed to keep up for too long
 };
 std::string_view to_string(ReplicaStanding standing);
 
@@ -80,7 +82,8 @@ class BackPressure {
     bool votes = true;
     bool impaired = false;
     bool hopeless = false;
-    // The primary's offsets at earlier requests that the replica has not reached yet, oldest first.
+    // The primary's offsets that the replica has not reached yet, oldest first. Each offset was
+    // sampled when the primary requested a report.
     std::vector<Sample> lacks;
     std::uint64_t offset = 0;
     Instant moved{};  // when the replica's offset last changed
@@ -92,7 +95,8 @@ class BackPressure {
   };
   explicit BackPressure(const BackPressureSettings& ramp) : ramp_(ramp) {}
   void set_ramp(const BackPressureSettings& ramp) { ramp_ = ramp; }
-  // Sets how many replicas a `quorum` write needs. Before the first call, all count as needed.
+  // Sets how many replicas a `quorum` write needs. Before the first call, all replicas count as
+  // needed.
   void set_needed(std::size_t replicas) { needed_ = replicas; }
   // Sets whether a switchover is waiting for the next primary to catch up. During that wait, the
   // delay starts at 1 ms and doubles every 200 ms, up to `delay_ms_max` (500 ms if unset). The
@@ -101,12 +105,13 @@ class BackPressure {
     awaits_successor_since_ = awaits ? earlier_of(awaits_successor_since_, now) : kNever;
   }
 
-  // While this node leads, call on_progress() with the primary's offset and all replicas' reports,
-  // whenever they may have changed and due() is true.
+  // While this node is the primary, call on_progress() whenever its offset or a replica's report
+  // may have changed. on_progress() does nothing unless due() is true.
   bool due(Instant now) const;
   void on_progress(Instant now, std::uint64_t own_offset,
                    std::span<const ReplicaProgress> replicas);
-  // Call when this node does not lead, or hands over. Ends the delay and forgets all measurements.
+  // Call when this node is not the primary, or is handing that role over. Ends the delay and
+  // forgets all measurements.
   void on_rest(Instant now);
 
   std::uint32_t delay_us() const { return delay_us_; }

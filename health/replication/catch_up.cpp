@@ -129,7 +129,8 @@ void CatchUp::on_note(Instant now, std::uint64_t connection, const SyncNote& not
 
 void CatchUp::on_partial(Instant now, std::uint64_t connection) {
   if (!is(connection)) return;
-  if (choice_.how != SyncHow::kPartial) choice_ = {};  // Discard a wrong prediction.
+  // Discard the source's prediction if it was for a full resync.
+  if (choice_.how != SyncHow::kPartial) choice_ = {};
   choice_.how = SyncHow::kPartial;
   reason_ = explain(choice_);
   progress_.begin(now, choice_.missing_bytes);

@@ -1,5 +1,7 @@
-// Tracks the progress of a replica's sync, for status and logs at both the replica and its source.
-// Pure; owned by the control thread.
+// Tracks the progress of a replica's sync, for status and logs at both the replica and its source
+// (the node that it replicates from). Redis replicates through a tunnel, which is a connection that
+// azimuth carries between the two nodes. The tunnel's gate (SyncGate) refuses unsafe syncs. Pure;
+// owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +16,8 @@
 
 namespace azimuth {
 
-// How far a transfer is: bytes, share, rate and the time that it will still take.
+// Measures a transfer's progress: the bytes so far, the completed fraction, the rate and the time
+// left.
 //
 // Invariants: percent() is known only if the total size is known, or the source has reported a
 // completed fraction, which may be an estimate. The rate covers the last few seconds, and falls
@@ -26,7 +29,8 @@ class CopyProgress {
   // `bytes` is the total received so far. Call this even if nothing has arrived, so that the rate
   // falls.
   void on_bytes(Instant now, std::uint64_t bytes, std::uint64_t total_bytes);
-  // Sets the completed fraction (0 to 1) of a transfer of unknown size. `about` means an estimate.
+  // Sets the completed fraction (0 to 1) of a transfer of unknown size. Set `about` if that
+  // fraction is an estimate.
   void on_share(double share, bool about = false) {
     share_ = share;
     about_ = about;
@@ -65,7 +69,8 @@ struct SyncEvent {
   Duration took{};  // the time since the sync began
 };
 
-// Counts the syncs that have ended. A source counts a partial sync as soon as it begins.
+// Counts finished and broken syncs. As an exception, the sending node counts a partial sync as soon
+// as that sync begins.
 struct SyncCounts {
   std::uint64_t partial = 0, full = 0, broken = 0;
 };
@@ -84,8 +89,8 @@ enum class CatchUpState : std::uint8_t {
 std::string_view to_string(CatchUpState state);
 
 // Tracks how this node's Redis syncs as a replica: the kind of sync, the reason and the progress.
-// This is for display. Only waits() affects a decision: a queued replica is left to wait for its
-// turn.
+// These facts are for display. Only waits() affects a decision: a queued replica is left to wait
+// for its turn.
 //
 //   kNone -> kAsking -> [kWaiting] -> kStreaming ---------------------> kDone
 //                                  -> kCopying -> kLoading ----------->
@@ -94,7 +99,8 @@ std::string_view to_string(CatchUpState state);
 // Invariants: only the newest connection that has sent PSYNC is tracked. A full copy is done when
 // Redis reports that it continues from the copy, as a replica or after a promotion. A partial sync
 // is done at the latest when Redis is close to its primary's offset. Progress events are a few
-// seconds apart. Every event for a wait or a start is followed by an event for the end.
+// seconds apart. Every SyncEvent that reports a wait or a start is later followed by one that
+// reports the end.
 class CatchUp {
  public:
   // Call when Redis has sent PSYNC. `connection` numbers the tunnel's connections in rising order.

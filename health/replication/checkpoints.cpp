@@ -1,3 +1,5 @@
+// A checkpoint is a replication position that the primary stores inside Redis's data, as a function
+// library or as a key.
 #include "health/replication/checkpoints.h"
 
 #include <algorithm>
@@ -13,8 +15,8 @@
 namespace azimuth {
 namespace {
 
-// While hurry() is in effect, a checkpoint is written at once only if at most this many are in
-// `written_`, where they wait to be replicated. A higher limit would hardly speed up `quorum`
+// While hurry() is in effect, a checkpoint is written at once only if at most this many earlier
+// checkpoints wait in `written_` to be replicated. A higher limit would hardly speed up `quorum`
 // writes, and would slow other writes.
 constexpr std::size_t kHurriedUncopiedMax = 2;
 constexpr std::size_t kCheckpointsKeptMax = 256;

@@ -2,9 +2,9 @@
 // stores the replication position in the data, in one of two *forms*: a function library or a key.
 // The owner sends the commands over a dedicated connection. checkpoints.md has the design.
 //
-// Invariants: a checkpoint is written only to the process that was promoted, and names no offset
-// that its stream has not reached. One is in flight at a time. Nothing is written while the stream
-// has only pings and checkpoints. Pure.
+// Invariants: a checkpoint is written only to the Redis process that was promoted, and only names
+// an offset that this process has reached. One checkpoint is in flight at a time. Nothing is
+// written while the stream has only pings and checkpoints. Pure.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,8 @@
 
 namespace azimuth {
 
-// Whether any member's Redis needs checkpoints, and the form that all members can store.
+// Whether any member's Redis needs checkpoints, and the form of checkpoint (function library or
+// key) that all members can store.
 struct CheckpointNeeds {
   bool wanted = false;
   // False if a member runs Redis 6, or may have failed to load the function library.
@@ -31,8 +32,8 @@ struct CheckpointNeeds {
   friend bool operator==(const CheckpointNeeds&, const CheckpointNeeds&) = default;
 };
 // Combines the needs of all members. `nodes` holds this node and all others that gossip knows.
-// `written_so_far` says whether checkpoints have been written until now. If so, they stay wanted as
-// long as the needs of some voter are unknown.
+// `written_so_far` says whether checkpoints have been written until now. If so, checkpoints stay
+// wanted as long as the needs of some voter are unknown.
 CheckpointNeeds checkpoint_needs(const std::vector<const NodeRecord*>& nodes,
                                  const std::vector<std::string>& voters, bool written_so_far);
 
@@ -59,11 +60,13 @@ class Checkpoints {
  public:
   using Commands = std::vector<std::vector<std::string>>;
 
-  // The epoch that this node leads, and its Redis.
+  // Identifies the epoch in which this node is the primary, and the Redis process that was
+  // promoted.
   struct Lead {
     std::uint32_t founding = 0;
     std::uint64_t epoch = 0;
-    // During a split, checkpoints name this position instead of the current one.
+    // Set on the minority side of a network split, to the position at which the split began.
+    // Checkpoints then name this position instead of the current one.
     std::optional<Position> base;
     std::string replid, run_id;
 
@@ -89,12 +92,14 @@ class Checkpoints {
   void hurry(Instant until) { hurry_until_ = later_of(hurry_until_, until); }
   bool hurries(Instant now) const { return writes() && now < hurry_until_; }
 
-  // The time for the next take(), or kNever if there is nothing to send. While awaits_reply(), it
-  // is the reply's deadline instead, at which the caller closes the connection.
+  // Returns the time at which to call take(), or kNever if there is nothing to send. While
+  // awaits_reply() is true, returns the deadline for Redis's reply instead. The caller closes the
+  // connection at that deadline.
   Instant due_at(Instant now) const;
   bool awaits_reply() const { return unanswered_ != 0; }
   Commands take(Instant now);
-  // Returns false if the connection is of no use. The owner then closes it, and calls on_lost().
+  // Handles a reply from Redis. Returns false if the connection is unusable, for example because
+  // Redis has restarted. The owner then closes the connection, and calls on_lost().
   bool on_reply(Instant now, const RedisReply& reply);
   // Call when the connection to Redis has ended, or could not be made.
   void on_lost(Instant now, std::string_view reason);
@@ -134,9 +139,10 @@ class Checkpoints {
   std::string error_;  // the first error among the replies to the current batch
   std::string trouble_;
   unsigned losses_ = 0;  // connections lost in a row
-  int selected_ = 0;     // the database of the last kReadKey
-  // The forms of checkpoint that the data may hold. The unused form is deleted, because its stale
-  // position would be believed if the current form were lost.
+  int selected_ = 0;     // the database that the last kReadKey step selected
+  // The next two fields record which forms of checkpoint (function library or key) Redis may hold.
+  // The unused form is deleted. Otherwise azimuth would trust that form's stale position if the
+  // current form were lost.
   bool has_library_ = true;
   std::optional<int> key_in_ = kCheckpointDatabaseMax;
   Commands deletions_;  // commands that delete unused forms; kept until Redis answers

@@ -22,8 +22,8 @@ constexpr Duration kPatience = seconds(60);
 constexpr std::uint64_t kUsefulBytesPerMs = 64;
 // A voter waits this long before a non-voter's copy is aborted, so that a short copy can finish.
 constexpr Duration kVoterWaits = seconds(3);
-// Pauses for a replica that keeps falling out of the backlog, since each copy costs Redis a fork.
-// The first two copies have no pause. After that, the pause doubles each time.
+// A replica that keeps falling out of the backlog must pause between full copies, since each copy
+// costs Redis a fork. The first two copies have no pause. After that, the pause doubles each time.
 constexpr Duration kFallPauseLeast = seconds(30), kFallPauseMost = seconds(480);
 constexpr Duration kFallsForgotten = seconds(900);
 // Estimated progress stops at 99 %, because only the last byte shows that a copy is complete.
@@ -56,8 +56,8 @@ void CopyQueue::on_want(Instant now, CopyId id, const std::string& node, const S
 void CopyQueue::on_partial(Instant now, CopyId id, const std::string& node,
                            const SyncChoice& choice) {
   ++counts_.partial;
-  // The replica may have been admitted for a full copy that it did not need. Admit the next one
-  // then.
+  // The replica may have been admitted for a full copy that it did not need. In that case, admit
+  // the next waiting replica.
   if (std::erase_if(copies_, [&](const Copy& each) { return each.id == id; }) != 0) serve(now);
   CopyProgress progress;
   progress.begin(now, choice.missing_bytes);

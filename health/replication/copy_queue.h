@@ -2,13 +2,13 @@
 // copies share neither a fork nor the bandwidth. Partial syncs never wait. A *reader* is a member
 // without a vote.
 //
-// Invariants: a copy is admitted only while no other runs, including one that Redis began
+// Invariants: a copy is admitted only while no other runs, including a copy that Redis began
 // unexpectedly. A copy that has hardly moved for a minute is logged, and no longer blocks the
 // queue. Replicas are admitted in order of arrival, voters first. Waiting replicas get regular
-// notes, so that no Redis times out. A replica is skipped while it may get its copy from another
-// source, or while its Redis is too old to load the copy. A reader's copy is aborted once a voter
-// has waited a few seconds (I14). A replica that keeps falling out of the backlog waits longer for
-// each copy. Pure; owned by the control thread.
+// status messages (SyncNote), so that their Redis does not time out. A replica is skipped while it
+// may get its copy from another source, or while its Redis is too old to load the copy. A reader's
+// copy is aborted once a voter has waited a few seconds (I14). A replica that keeps falling out of
+// the backlog waits longer for each copy. Pure; owned by the control thread.
 #pragma once
 
 #include <compare>
@@ -26,7 +26,7 @@
 
 namespace azimuth {
 
-// Identifies a replica's connection at this node, the source.
+// Identifies a replica's replication connection to this node.
 struct CopyId {
   unsigned worker = 0;
   std::uint64_t relay = 0;
@@ -36,13 +36,13 @@ struct CopyId {
 enum class CopyState : std::uint8_t { kWaits, kPrepared, kCopies };
 std::string_view to_string(CopyState state);
 
-// One replica, for /status.
+// Describes one replica's queued or running full copy, for /status.
 struct CopyReport {
   std::string node;
   CopyState state = CopyState::kWaits;
-  std::string reason;  // why a full copy is needed, and why it waits, if it does
+  std::string reason;  // why a full copy is needed, and any reason for waiting
   CopyProgress progress;
-  double seconds = 0;  // since the request, or since the copy began once it runs
+  double seconds = 0;  // how long the copy has run, or has waited if it has not begun
 };
 
 class CopyQueue {
@@ -66,11 +66,11 @@ class CopyQueue {
   // Sets whether too few replicas are in sync for a `quorum` write. While that is so, even a
   // replica that keeps falling out of the backlog gets its copy without the usual pause.
   void set_short_of_replicas(bool is_short) { short_of_replicas_ = is_short; }
-  // A replica needs a full copy.
+  // Call when the replica `node` needs a full copy. The replica is admitted or queued.
   void on_want(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
-  // A partial sync has begun.
+  // Call when a partial sync to the replica `node` has begun.
   void on_partial(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
-  // Redis has answered +FULLRESYNC.
+  // Call when this node's Redis has answered the replica `node` with +FULLRESYNC.
   void on_full(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   void on_bytes(Instant now, CopyId id, std::uint64_t bytes, std::uint64_t total_bytes);
   // `share` is the fraction (0 to 1) of the running copy that Redis has written. If Redis reports
@@ -119,13 +119,15 @@ class CopyQueue {
   void tell_waiting(Instant now, Copy& copy);
   void emit(Instant now, SyncEvent::Kind kind, const Copy& copy, std::string reason);
 
-  std::vector<Copy> copies_;  // in the order in which they came
+  std::vector<Copy> copies_;  // the waiting and running copies, in order of arrival
   std::set<std::string> elsewhere_, too_old_, readers_;
   // Counts each node's failed copies in a row, except those that the queue has aborted.
   std::map<std::string, unsigned> failures_;
   struct Fall {
     Instant copied;
-    Duration pause;  // the wait after `copied` if the replica falls out of the backlog again
+    // If the replica falls out of the backlog again, its next copy waits until `copied` plus
+    // `pause`.
+    Duration pause;
   };
   // For each node, the last full copy that it needed because it had fallen out of the backlog.
   std::map<std::string, Fall> falls_;

@@ -1,9 +1,10 @@
-// Backs off a replica's requests after failed full copies, for example when its disk is too small,
-// it cannot read the format, or the connection keeps breaking. Redis itself would retry at once,
-// and each attempt costs the source a fork.
+// Backs off a replica's requests after failed full copies, for example when the replica's disk is
+// too small, its Redis cannot read the RDB format, or the connection keeps breaking. Redis itself
+// would retry at once, and each attempt costs the source a fork.
 //
 // Invariants: the first failure is retried at once, since its cause may have passed. Then the
-// pauses grow, up to a minute, until a copy succeeds. Pure; owned by the replica's end of a tunnel.
+// pauses grow, up to a minute, until a copy succeeds. Pure; owned by the replica's end of a tunnel
+// (the replication connection between two nodes).
 #pragma once
 
 #include <cstdint>
@@ -16,9 +17,9 @@ namespace azimuth {
 
 class CopyRetry {
  public:
-  // The source has answered +FULLRESYNC.
+  // Call when the replication source has answered +FULLRESYNC.
   void on_copy() { under_way_ = true; }
-  // The replica has synced successfully, so the backoff is reset.
+  // Call when the replica has synced successfully. Resets the backoff.
   void on_taken() {
     under_way_ = false;
     failures_ = 0;
@@ -30,7 +31,8 @@ class CopyRetry {
     if (!std::exchange(under_way_, false)) return;
     if (++failures_ > 1) next_at_ = now + pauses_.next(random);
   }
-  // This node has cancelled the copy itself, which does not count as a failure.
+  // Call when this node has cancelled the copy itself. A cancelled copy does not count as a
+  // failure.
   void on_called_off() { under_way_ = false; }
 
   Instant next_at() const { return next_at_; }

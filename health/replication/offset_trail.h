@@ -1,5 +1,6 @@
 // Records a primary's offsets of the last few seconds. A replica's reported offset is compared with
-// the primary's at the time of the request, so that the round trip does not count as lag. Pure.
+// the offset that the primary had when it requested the report, so that the round trip does not
+// count as lag. Pure.
 #pragma once
 
 #include <algorithm>
@@ -26,8 +27,8 @@ class OffsetTrail {
   void clear() { samples_.clear(); }
   // Returns the newest sample, or null if there is none.
   const Sample* last() const { return samples_.empty() ? nullptr : &samples_.back(); }
-  // Returns the last offset recorded up to `when`, or the oldest if all are later, or 0 if there is
-  // none.
+  // Returns the last offset recorded up to `when`. If all samples are later, returns the oldest
+  // sample's offset. Returns 0 if there are no samples.
   std::uint64_t at(Instant when) const {
     const auto later =
         std::ranges::find_if(samples_, [&](const Sample& each) { return each.at > when; });

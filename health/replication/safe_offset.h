@@ -27,9 +27,10 @@ class SafeOffset {
   // `copies` is how many members must hold a write, including the primary (at least 1). `counted`
   // lists the nodes whose copies count. A new `epoch` resets all state.
   void set_rules(std::uint64_t epoch, std::size_t copies, const std::vector<std::string>& counted);
-  // This node's Redis, the primary, has reached `offset`.
+  // Call when the primary's own Redis has reached `offset`.
   void on_written(std::uint64_t offset);
-  // The Redis of `node` has reached `applied`. A report from another epoch is ignored.
+  // Call when `node` reports that its Redis has reached `applied`. A report from another epoch is
+  // ignored.
   void on_applied(std::string_view node, Position applied);
   // Discards the reports of `node`, whose Redis may have lost data. The safe offset does not fall.
   void forget(std::string_view node);

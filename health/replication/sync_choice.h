@@ -18,8 +18,8 @@ std::string_view to_string(SyncHow how);
 
 // These numbers are sent between nodes, so they must not change.
 enum class SyncReason : std::uint8_t {
-  kUnknown = 0,        // the primary's side does not say (an older release; INFO was refused)
-  kInBacklog = 1,      // the backlog has all that is missing
+  kUnknown = 0,        // the primary's node runs an older release, or Redis refused INFO
+  kInBacklog = 1,      // the backlog has every byte that the replica lacks
   kFirstCopy = 2,      // the replica has no replication history
   kOtherHistory = 3,   // the replica's id is neither the primary's replid nor its replid2
   kBeyondFork = 4,     // the replica is past the offset at which the primary's replid2 ends
@@ -49,9 +49,9 @@ std::optional<SyncHistory> read_sync_history(std::string_view info);
 struct SyncChoice {
   SyncHow how = SyncHow::kFull;
   SyncReason reason = SyncReason::kUnknown;
-  std::uint64_t asked = 0;  // the first byte that the replica lacks; 0: it did not say
-  // The offset that `asked` was compared with: the backlog's start, or the end of replid2 or the
-  // stream.
+  std::uint64_t asked = 0;  // the first byte that the replica lacks; 0 if it sent no offset
+  // The offset that `asked` was compared with. Depending on `reason`, this is the start of the
+  // backlog, the end of replid2, or the end of the stream.
   std::uint64_t bound = 0;
   std::uint64_t missing_bytes = 0;  // how many bytes a partial sync has to send
 
@@ -62,12 +62,14 @@ SyncChoice judge_sync(const SyncAsk& ask, const SyncHistory& history);
 // backlog's first byte 5000".
 std::string explain(const SyncChoice& choice);
 
-// A status message from the primary's end of a tunnel to the replica's end, outside the stream.
+// A message about a sync's status, which the primary's node sends to the replica's node. The
+// message travels outside the replication stream.
 struct SyncNote {
   enum class Kind : std::uint8_t {
     kChosen = 1,  // the sync begins as `choice` says
     // The copy waits for `ahead` other copies. `busy` names the node that is getting a copy now. If
-    // `busy` is empty, no copy runs, and a nearer source is being looked for.
+    // `busy` is empty, no copy runs, and the primary's node is looking for a member near the
+    // replica to send the copy.
     kWaits = 2,
     kShare = 3,  // `permille` is the progress of a copy of unknown size
   };

@@ -18,8 +18,8 @@ constexpr std::string_view kFullSync = "+FULLRESYNC";
 constexpr std::string_view kPartialSync = "+CONTINUE";
 // The length of an RDB header, such as "REDIS0012".
 constexpr std::size_t kCopyHeadBytes = 9;
-// With these replies, Redis 8 and Valkey 8 begin a copy on a second connection, bypassing this
-// gate.
+// With these replies, Redis 8 and Valkey 8 begin a copy on a second connection, which SyncGate
+// could not inspect.
 constexpr std::string_view kRedisTwoChannels = "+RDBCHANNELSYNC";
 constexpr std::string_view kValkeyTwoChannels = "+DUALCHANNELSYNC";
 

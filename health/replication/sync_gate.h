@@ -1,12 +1,13 @@
-// Inspects a replica's handshake with its primary inside a tunnel, and blocks a full resync with an
-// unexpected replication id (I5).
+// Inspects a replica's handshake with its primary inside a tunnel (a replication connection that
+// azimuth carries between nodes). This "gate" blocks a full resync with an unexpected replication
+// id (I5).
 //
 // Invariants: until PSYNC is answered, only status lines, error lines and empty lines reach the
 // replica. So the copy that answers a bare SYNC is blocked. A line's end passes only after the line
 // is checked, which suffices because a replica acts on whole lines. Nothing passes after a refusal.
 // A full copy is held back until its header shows that the replica can load it. Otherwise an older
-// replica would discard its data, fail, and retry at once. All later bytes pass unread. Pure; one
-// for each tunnel connection. Sources: syncWithMaster, slaveTryPartialResynchronization and
+// replica would discard its data, fail, and retry at once. All later bytes pass unread. Pure. Each
+// tunnel connection has its own gate. Sources: syncWithMaster, slaveTryPartialResynchronization and
 // readSyncBulkPayload in Redis's replication.c.
 #pragma once
 
@@ -28,14 +29,15 @@ class SyncGate {
  public:
   // `replid` is the epoch's replication id, the only one accepted. `announced` is the "host port"
   // that the replica must announce, or empty to accept any replica. The address is checked because
-  // this loopback port may earlier have belonged to another node's tunnel on the same machine. That
-  // node's Redis may still connect to it.
+  // the tunnel's loopback port may earlier have belonged to another node's tunnel on the same
+  // machine. That node's Redis may still connect to the port.
   explicit SyncGate(std::string replid, std::string announced = {});
 
-  // Reads the replica's commands to learn the address that it announces. All of `bytes` may pass.
+  // Reads the replica's commands to learn the address that it announces. All of `bytes` may be
+  // forwarded to the primary.
   void on_replica(std::string_view bytes);
-  // Sets the newest RDB version that the replica loads (server_release.h), and its release's name
-  // for messages.
+  // Sets the newest RDB version that the replica loads (server_release.h), and the name of the
+  // replica's Redis release, for error messages.
   void set_release(unsigned copy_format, std::string name);
   // Makes the gate refuse a full copy that was taken before this replication offset. Such a copy
   // would erase writes that the replica has in its files.
@@ -62,11 +64,11 @@ class SyncGate {
   std::string line_;  // the unfinished line from the primary
   std::string why_;
   std::string login_error_;
-  bool pinged_ = false;  // the first reply, that to PING, has come
+  bool pinged_ = false;  // the primary has sent its first reply, which answers PING
   SyncVerdict verdict_ = SyncVerdict::kHandshake;
 
   enum class Copy : unsigned char { kAwaited, kBegins, kJudged };
-  Copy copy_ = Copy::kAwaited;  // used only after the verdict kFull
+  Copy copy_ = Copy::kAwaited;  // how far the check of the RDB header is, after kFull
   std::string kept_, released_;
   unsigned copy_format_ = 0;
   std::string release_;

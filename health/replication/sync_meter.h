@@ -2,8 +2,9 @@
 // of sync that follows, and its progress in bytes.
 //
 // Invariants: a reader buffers at most a few KiB beyond its current input, and changes no byte. A
-// malformed handshake is passed on for other code to reject. Pure; each tunnel connection has one
-// of each reader. Sources: syncWithMaster and readSyncBulkPayload in Redis's replication.c.
+// malformed handshake is passed on for other code to reject. Pure; each connection has one
+// SyncAskReader and one SyncMeter. Sources: syncWithMaster and readSyncBulkPayload in Redis's
+// replication.c.
 #pragma once
 
 #include <algorithm>
@@ -26,7 +27,8 @@ class EofDelimiter {
   static constexpr std::string_view kPrefix = "$EOF:";
   static constexpr std::size_t kBytes = 40;
 
-  // `line` must begin with kPrefix, and excludes the CRLF.
+  // Reads the delimiter from `line`. The line must begin with kPrefix, and must not include the
+  // CRLF.
   void begin(std::string_view line) {
     delimiter_ = line.substr(kPrefix.size(), kBytes);
     tail_.clear();
@@ -72,7 +74,7 @@ class SyncMeter {
   enum class Phase : std::uint8_t {
     kHandshake,
     kPartial,  // the primary has sent +CONTINUE; bytes() counts the stream since then
-    kFull,     // +FULLRESYNC; the copy has not begun
+    kFull,     // the primary has sent +FULLRESYNC, but the copy has not begun
     kCopying,  // the copy is arriving; total() is its size, or 0 if unknown
     kCopied,   // the whole copy has arrived
   };

@@ -1,3 +1,5 @@
+// Chooses each member's "source", the node that it replicates from. The leader (the primary's node)
+// "moves" a member by sending it an "order" that names a new source. A "copy" is a full resync.
 #include "health/replication/tunnel_tree.h"
 
 #include <algorithm>
@@ -110,8 +112,8 @@ void TunnelTree::watch(Instant now, const TreeNode& node) {
   else if (link.missing_since == kNever || hopeful)
     link.missing_since = now;
   if (!node.heard) return;
-  // Do not blame this source for copies that broke during the move, or before the member was last
-  // in sync.
+  // Reset the baseline for counting broken copies. A copy is not blamed on the current source if it
+  // broke while the member was changing sources, or before the member was last in sync.
   const bool fresh = there || !link.settled || now < link.since + times_.moving;
   if (fresh || node.copies_broken < link.broken_before.value_or(UINT64_MAX))
     link.broken_before = node.copies_broken;
@@ -284,7 +286,8 @@ void TunnelTree::keep_enough_direct(Wanted& want) const {
   };
   std::ranges::stable_sort(others, {}, rank);
   // Add voters to `direct` until there are enough. Prefer a voter whose addition alone is enough.
-  // Not every voter helps: one more in the same zone does not protect against losing that zone.
+  // Not every voter helps: for example, a second voter in zone B does not protect against losing
+  // zone B.
   while (!enough_direct(direct) && !others.empty()) {
     auto chosen = std::ranges::find_if(others, [&](const TreeNode* each) {
       Names with_it = direct;
@@ -298,18 +301,21 @@ void TunnelTree::keep_enough_direct(Wanted& want) const {
   }
 }
 
-// Whether the offsets of `node` and `source` are close enough for a move. After a full copy, a
-// member catches up at its current source, since another backlog may not reach back far enough.
+// Whether the offsets of `node` and `source` are close enough for `node` to change its source.
+// After a full copy, a member must first catch up at its current source, since another member's
+// backlog may not reach back far enough.
 bool TunnelTree::are_abreast(const TreeNode& node, const std::string& source) const {
   const TreeNode* const feeder = find(source);
   return feeder == nullptr || (feeder->offset + kTunnelMoveLagBytesMax >= node.offset &&
                                node.offset + kTunnelMoveLagBytesMax >= feeder->offset);
 }
 
-// Moves voters to the primary if `quorum` writes need them there. These moves are not rate-limited.
+// Orders more voters to replicate directly from the primary, if too few do so for `quorum` writes.
+// These orders are not rate-limited.
 void TunnelTree::lift(Instant now, const Wanted& want) {
   Names direct = fit_and_direct();
-  // A voter that was ordered to the primary but has not moved in time does not count.
+  // Do not count a voter that was ordered to replicate from the primary, but has not confirmed that
+  // order in time.
   std::erase_if(direct, [&](const std::string& id) {
     const Link& link = links_.at(id);
     return !link.settled && now >= link.since + times_.moving;
@@ -343,9 +349,9 @@ void TunnelTree::place_copies(Instant now, const Wanted& want) {
   for (const TreeNode& node : sight_.nodes) {
     Link& link = links_.at(node.id);
     if (!link.asks) continue;
-    // While a nearby member is receiving a copy, restart this member's wait, so that it can copy
-    // from that neighbour afterwards. This needs no timeout, since Redis itself aborts a stalled
-    // copy. Do not wait for a neighbour whose copy has broken before, as that may happen again.
+    // While a nearby member is receiving a copy, keep `node` waiting, so that `node` can copy from
+    // that neighbour afterwards. This wait needs no timeout, since Redis itself aborts a stalled
+    // copy. Do not wait for a neighbour whose copy has broken before, as its copy may break again.
     const auto is_copied = [&](const TreeNode& each) {
       const std::uint64_t broken = links_.at(each.id).broken_before.value_or(0);
       return each.copying && each.copies_broken <= broken && is_near(now, each, node);
@@ -362,7 +368,8 @@ void TunnelTree::place_copies(Instant now, const Wanted& want) {
     }
     if (may_have_nearer(now, node)) continue;
     link.asks = false;
-    // If another source has just failed this member, the primary sends even a large copy.
+    // A large copy normally comes from a replica. But if `node` has just left a source that sent no
+    // data, the primary sends the copy.
     const bool spares = link.large && now >= link.shunned_until;
     const std::string other = spares ? instead_of_primary(now, node) : std::string();
     if (can_copy(other)) order(now, node.id, other, other + " copies to it, to spare the primary");
@@ -370,8 +377,8 @@ void TunnelTree::place_copies(Instant now, const Wanted& want) {
 }
 
 // Returns a replica that can send `node` its copy and is no farther away than the primary, or an
-// empty id. Among the nearest, the one that feeds the fewest wins. After the copy, `node` moves to
-// its ideal source by a partial sync.
+// empty id. Among the nearest replicas, picks the one with the fewest replicas of its own. After
+// the copy, `node` moves to its ideal source by a partial sync.
 std::string TunnelTree::instead_of_primary(Instant now, const TreeNode& node) const {
   const auto distance = [&](const std::string& region, const std::string& zone) {
     return region != node.region ? 2 : zone != node.zone ? 1 : 0;
@@ -392,9 +399,9 @@ std::string TunnelTree::instead_of_primary(Instant now, const TreeNode& node) co
   return best;
 }
 
-// Whether a nearer source for `node` may be available soon. For example, nobody is in sync right
-// after an election. And if several members join in a new region, one gets a remote copy and then
-// serves the others.
+// Whether a nearer source for `node` may be available soon. For example, right after an election,
+// the nearby members need a moment to get in sync. And if several members join in a new region, the
+// first gets its copy from another region, and can then serve the others.
 bool TunnelTree::may_have_nearer(Instant now, const TreeNode& node) const {
   const Duration waited = now - links_.at(node.id).asked;
   return std::ranges::any_of(sight_.nodes, [&](const TreeNode& each) {
@@ -406,8 +413,9 @@ bool TunnelTree::may_have_nearer(Instant now, const TreeNode& node) const {
   });
 }
 
-// Whether `each` is nearer to `node` than the primary is, and could become its source. Members that
-// still wait for a source themselves are excluded, so that they do not all wait for each other.
+// Whether `each` is nearer to `node` than the primary is, and could become the source of `node`.
+// Members that still wait for a source themselves are excluded, so that they do not all wait for
+// each other.
 bool TunnelTree::is_near(Instant now, const TreeNode& each, const TreeNode& node) const {
   const bool far = node.region != sight_.region;
   if (!sight_.wanted || !node.able || (!far && node.zone == sight_.zone)) return false;
@@ -444,8 +452,9 @@ void TunnelTree::economize(Instant now, const Wanted& want) {
   }
 }
 
-// Whether `node` may replicate from `source`. Every member from `source` up to the primary must be
-// fit and have confirmed its order. The move must not create a ring or exceed kTunnelDepthMax.
+// Whether `node` may replicate from `source`. Every member from `source` up to the primary must
+// pass fit() and have confirmed its last order. The move must not create a ring or exceed
+// kTunnelDepthMax.
 bool TunnelTree::may_feed(Instant now, const std::string& source, const std::string& node) const {
   const Link& own = links_.at(node);
   if (own.shunned == source && now < own.shunned_until) return false;
@@ -461,7 +470,8 @@ bool TunnelTree::may_feed(Instant now, const std::string& source, const std::str
 }
 
 // Returns how many levels of replicas may be below `node`, counting every source in Link::maybe.
-// Orders create no ring, so the loop's bound only guards against false reports.
+// The leader's orders never create a cycle of sources. The loop is bounded only in case members
+// falsely report one.
 std::size_t TunnelTree::height_below(std::string_view node) const {
   std::set<std::string, std::less<>> above{std::string(node)};
   std::size_t height = 0;

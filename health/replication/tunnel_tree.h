@@ -6,21 +6,25 @@
 //   p --- all         p --- head --- the others      p --- head --- heads of zones --- the others
 //
 // Invariants:
-//   - No order can create a ring, whichever datagrams are late or lost. A member can be a source
-//     only if it, and every member between it and the primary, has reported its own last order as
-//     carried out, and if it does not itself hang below the member that is moved. Moving straight
-//     to the primary is always allowed.
+//   - No order can create a ring, whichever datagrams are late or lost. Member A can become the
+//     source of member B only if every member on the path from A to the primary has confirmed its
+//     last order. That path includes A, and must not include B. Moving straight to the primary is
+//     always allowed.
 //   - Moves that only save traffic happen one at a time, and only for members that are in sync.
-//   - A member leaves a lost source at once, and a source that sends nothing after a timeout.
+//   - A member leaves its source at once if the source is lost, or after a timeout if the source
+//     sends nothing.
 //   - A full copy comes from a nearby member if one has the data, or soon will. A large copy would
-//     slow the primary's writers, so it comes from a replica if one is as near as the primary.
+//     slow the primary's writers, so a replica sends the copy if that replica is as near as the
+//     primary.
 //   - Only voters that replicate directly from the primary count for `quorum` writes. If there are
-//     enough voters, those writes survive the loss of any one such voter, or of one other zone.
+//     enough voters, those writes survive the loss of any one such voter, or of one zone other than
+//     the primary's.
 //
-// Pure; used by the leader.
+// Pure; used by the leader (the primary's node).
 //
 // A member's *source* is the node that it replicates from. An *order* (TreeOrder) tells a member to
-// change its source. A *head* is the member that passes the stream on within its zone or region.
+// change its source. To *move* a member is to give it such an order. A *head* is the member that
+// passes the stream on within its zone or region.
 #pragma once
 
 #include <cstddef>
@@ -40,18 +44,18 @@ namespace azimuth {
 struct TreeNode {
   std::string id, zone, region;
   bool votes = true;
-  bool alive = false;               // gossip does not suspect the member
+  bool alive = false;               // gossip does not suspect the member of being down
   bool leaving = false;             // the member is shutting down
   bool heard = false;               // the member has reported the fields below in this epoch
-  bool in_sync = false;             // follows this epoch, and its link is up
-  bool intact = false;              // its Redis holds all that it ever acknowledged
+  bool in_sync = false;             // the member follows this epoch, and its link is up
+  bool intact = false;              // the member's Redis holds every write that it acknowledged
   bool able = true;                 // the member's release can replicate from another replica
   bool copying = false;             // the member is receiving a full copy
   bool waits = false;               // the member is queued for a full copy at its source
   std::uint64_t copies_broken = 0;  // counts the member's interrupted copies
   std::uint64_t offset = 0;
-  // The version of the last TreeOrder that the member has carried out, or 0 if none from this
-  // leader.
+  // The version of the last TreeOrder that the member has carried out, or 0 if the member has
+  // carried out no order from this leader.
   std::uint64_t version = 0;
   std::string source;     // the source that the member reports
   Duration round_trip{};  // the round-trip time between the leader and this member
@@ -59,7 +63,7 @@ struct TreeNode {
 
 struct TreeSight {
   std::string zone, region;     // where the leader is
-  std::vector<TreeNode> nodes;  // by id, each once
+  std::vector<TreeNode> nodes;  // the other members, sorted by id, without duplicates
   // How many voters must be in sync directly from the primary for `quorum` writes to succeed.
   std::size_t direct_needed = 0;
   // Whether members should replicate from each other at all. If false, each member is moved back to
@@ -70,7 +74,8 @@ struct TreeSight {
 };
 
 struct TreeOrder {
-  // 0 means that there is no order yet. The member keeps its source, which at first is the primary.
+  // Version 0 means that there is no order yet. The member then keeps its source, which at first is
+  // the primary.
   std::uint64_t version = 0;
   std::string source;
   friend bool operator==(const TreeOrder&, const TreeOrder&) = default;
@@ -110,13 +115,13 @@ class TunnelTree {
     std::string source;
     std::uint64_t version = 0;
     Instant since{};           // when the source last changed
-    bool was_in_sync = false;  // whether the member was in sync at that change
-    // Every source that the member may be using: the one it last reported, and all those ordered
-    // since.
+    bool was_in_sync = false;  // whether the member was in sync when its source last changed
+    // Every source that the member may be using: the source in its last report, and the source in
+    // each later order.
     std::set<std::string, std::less<>> maybe;
     bool settled = false;
     bool present = false;
-    bool placed = false;  // place() has handled the member since it appeared
+    bool placed = false;  // place() has handled the member since it joined or returned
     // The time of the member's first request for a full copy since it was last in sync, or kNever.
     Instant asked = kNever;
     bool asks = false;   // the member needs a full copy whose source is not chosen yet
@@ -148,8 +153,8 @@ class TunnelTree {
   bool is_near(Instant now, const TreeNode& each, const TreeNode& node) const;
   void lift(Instant now, const Wanted& want);
   void economize(Instant now, const Wanted& want);
-  // Returns why `source` can no longer serve replicas, or an empty text if it can. Pass `copies` if
-  // it is sending a full copy, during which it need not be in sync itself.
+  // Returns why `source` can no longer serve replicas, or an empty text if it can. Set `copies` if
+  // `source` is sending a full copy. During a copy, the source need not be in sync itself.
   std::string lost(Instant now, const std::string& source, bool copies) const;
   // Returns why `node` gets no data from its source, or an empty text if there is no such problem.
   std::string why_no_data(Instant now, const TreeNode& node) const;
@@ -162,7 +167,8 @@ class TunnelTree {
 
   const TreeNode* find(std::string_view node) const;
   bool fit(const TreeNode& node) const { return node.alive && node.in_sync && !node.leaving; }
-  Names fit_and_direct() const;  // returns the fit voters whose source is the primary
+  // Returns the voters that pass fit() and replicate directly from the primary.
+  Names fit_and_direct() const;
 
   TreeTimes times_;
   Instant began_;

@@ -11,7 +11,8 @@ constexpr Duration kSaveAgain = milliseconds(250);
 constexpr Duration kIdTakenFor = seconds(5);
 constexpr Duration kTryLasts = seconds(2);
 constexpr Duration kSlowSave = milliseconds(500);
-// An idle cluster saves nothing, so a slow disk is tested this often, to notice its recovery.
+// A slow disk gets a test write this often. An idle cluster saves nothing, so without the test this
+// node would not notice that the disk has recovered.
 constexpr Duration kTrySlowDiskEvery = seconds(30);
 constexpr Duration kSaveHangsMost = seconds(30);
 
@@ -46,9 +47,9 @@ void Participation::save(Instant now, Instant other_save) {
   // or waiting. A hanging test write (see can_save()) does no harm by itself.
   busy_since_ = earlier_of(is_saving() || queued_ ? disk_.since() : kNever, other_save);
   watch_hanging(now);
-  // While saves fail or hang, this node sends no votes anyway. So the barrier need not hold back
-  // Leadership's decisions until they are saved. Releasing them lets the node's clients learn of a
-  // new primary.
+  // While saves fail or hang, this node sends no votes anyway. So `barrier_` need not hold back
+  // Leadership's decisions until they are saved. Releasing those decisions lets the node's clients
+  // learn of a new primary.
   failing_ |= hangs_ && barrier_.holds();
   if (failing_) barrier_.end_save();
   if (std::optional<GroupState> state = barrier_.take_save()) queued_ = std::move(state);
@@ -108,14 +109,15 @@ Duration Participation::last_slow_save() const {
 }
 
 Duration Participation::slow_save(Instant now) const {
-  // Round a running save down to whole seconds, because each change is gossiped to all nodes.
+  // Round the running save's duration down to whole seconds, because each change of the result is
+  // gossiped to all nodes.
   const Duration running = seconds((now - earlier_of(now, busy_since_)).ms / 1000);
   return std::max(running, last_slow_save());
 }
 
-// Two nodes with one id could vote twice. Gossip reports the conflict to the one that must give
-// way, which may then neither vote nor lead. The ban outlasts the conflict by kIdTakenFor, to cover
-// the moments when gossip checks whether the other node is still there.
+// Two nodes with one id could vote twice. Gossip reports the conflict to the node that must give
+// way. That node may then neither vote nor lead. The ban outlasts the conflict by kIdTakenFor, to
+// cover the moments when gossip checks whether the other node is still there.
 void Participation::watch_id(Instant now, const std::string& id, bool conflict) {
   if (conflict) id_taken_until_ = now + kIdTakenFor;
   const bool taken = now < id_taken_until_;

@@ -1,10 +1,11 @@
-// Saves the state of Leadership, and decides whether this node may vote and lead. The answer is
-// has_say(). It is false while saves fail or hang, while another node has this one's id, after
-// stop(), and after `azimuth leave`.
+// Saves the state of Leadership (the state machine for elections), and decides whether this node
+// may vote and lead. has_say() returns that decision, which is false while saves fail or hang,
+// while another node has this one's id, after stop(), and after `azimuth leave`.
 //
-// Invariant: while has_say() is true, the SaveBarrier, which holds back Leadership's messages,
-// releases a message only after the state behind it is on disk. So the node remembers every vote
-// that it has sent, even after a restart (I1, session/invariants.md). Owned by the control thread.
+// Invariant: the SaveBarrier holds back Leadership's messages. While has_say() is true, the barrier
+// releases a message only after the state that produced the message is on disk. So the node
+// remembers every vote that it has sent, even after a restart (I1, session/invariants.md). Owned by
+// the control thread.
 #pragma once
 
 #include <optional>
@@ -28,15 +29,15 @@ class Participation {
   ~Participation();
 
   bool has_say() const { return !failing_ && !hangs_ && !id_taken_ && !stopping_ && !after_leave_; }
-  // Explains to operators why has_say() is false. The text is meaningless while it is true.
+  // Explains to operators why has_say() is false. The text is meaningless while has_say() is true.
   Why why_no_say() const;
 
   // Saves the state that the barrier waits for, and tells the barrier when that is done. Call in
-  // every turn. After a failure, later calls retry at intervals, with the newest state only.
-  // `other_save` is the start time of the oldest running save of another essential file (such as
-  // cluster.config), or kNever. If that save hangs, has_say() becomes false too.
+  // each Group::run_round(). After a failure, later calls retry at intervals, with the newest state
+  // only. `other_save` is the start time of the oldest running save of another essential file (such
+  // as cluster.config), or kNever. If that save hangs, has_say() becomes false too.
   void save(Instant now, Instant other_save);
-  // Whether a state is on its way to the disk.
+  // Whether a new state of Leadership is being saved, or is waiting to be saved.
   bool is_saving() const { return barrier_.holds() || writing_; }
   // Tests the disk by rewriting the state file. Returns true if the latest write is recent and
   // worked.
@@ -47,7 +48,8 @@ class Participation {
   // the disk is not slow.
   Duration slow_save(Instant now) const;
 
-  // Call in every turn. `conflict` is whether gossip currently sees another node with this `id`.
+  // Call in each Group::run_round(). `conflict` is whether gossip currently sees another node with
+  // this `id`.
   void watch_id(Instant now, const std::string& id, bool conflict);
   // Records gossip's description of the other node that uses this node's id.
   void set_id_taken_by(std::string text) { id_taken_by_ = std::move(text); }
@@ -76,7 +78,8 @@ class Participation {
     Duration took{};
     bool worked = false;
   } last_;
-  bool failing_ = false;  // the barrier has released a state that is not on disk
+  // Saves fail or hang, so `barrier_` has released messages whose state is not on disk.
+  bool failing_ = false;
   bool hangs_ = false;
   Instant retry_at_{};
   Instant failure_logged_at_{};

@@ -1,3 +1,4 @@
+// A sidecar (client node) has neither a Redis nor a vote, and learns about its cluster from gossip.
 #include "proxy/group/sidecar.h"
 
 #include "health/base/received_text.h"
@@ -23,8 +24,8 @@ void Sidecar::choose_group(GroupView& view, NodeRecord& record) {
     record.founding = anew;
     voters_.clear();
     // Client sessions must not mistake an epoch of the new cluster for one of the old cluster. So
-    // this sidecar gossips an epoch at or above all that it has used, and the new primary reacts by
-    // moving to a higher one.
+    // this sidecar gossips an epoch at least as high as any that it has used. The new primary
+    // reacts by moving to a higher epoch.
     //
     // Epochs are divided into ranges called eras, and `azimuth member lost` starts a new era. The
     // voters that were declared lost must not enter that era, so a primary ignores gossiped epochs
@@ -39,8 +40,9 @@ void Sidecar::follow(const GroupView& view) {
   const NodeRecord* leader = view.leader_ready ? gossip_.find(view.leader) : nullptr;
   if (leader == nullptr) return;
   follow_history(history_, *leader, first_epoch_);
-  // Skip the nodes that `azimuth member lost` has excluded, whose records still have wants_vote.
-  // That command starts a new range of epochs (an "era"), so their epochs lie in an earlier era.
+  // Skip the nodes that `azimuth member lost` has excluded, although their records still have
+  // wants_vote. That command starts a new range of epochs (an "era"), so an excluded node has an
+  // epoch from an earlier era.
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   std::erase_if(nodes,
                 [&](const NodeRecord* each) { return era_of(each->epoch) < era_of(view.epoch); });

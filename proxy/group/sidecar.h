@@ -2,9 +2,9 @@
 // sidecar has neither a Redis nor a vote, and gets no messages from the leader, so it learns from
 // gossip alone.
 //
-// Invariants: it follows the first group in which it saw a primary, until most of that group's
-// voters have founded a new one. Epoch numbers of the old group are never used for the new one.
-// Owned by the control thread.
+// Invariants: a sidecar follows the first group in which it saw a primary, until most of that
+// group's voters have created a new group. Epoch numbers of the old group are never used for the
+// new one. Owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -24,9 +24,9 @@ class Sidecar {
   // `gossip` must outlive this object.
   explicit Sidecar(const Gossip& gossip) : gossip_(gossip) {}
 
-  // Chooses the group to follow, and stores its id in `record`, which is this node's next gossip
-  // record. If the sidecar switches to another group, this also advances the epoch in `record` and
-  // `view`.
+  // Chooses the group to follow, and stores that group's id in `record`, which is this node's next
+  // gossip record. If the sidecar switches to another group, this also advances the epoch in
+  // `record` and `view`.
   void choose_group(GroupView& view, NodeRecord& record);
   // Updates the epochs' history and the list of voters from gossip, if `view` has a primary.
   void follow(const GroupView& view);
@@ -34,9 +34,9 @@ class Sidecar {
   // announced by gossip.
   const std::vector<Fork>& history() const { return history_; }
 
-  // While there is no primary, appends the reason that a voter last gave to `view.why`. If it is
-  // time to refresh that reason and `may_ask` is set, returns the voter to which the caller should
-  // send a Probe. Otherwise returns null.
+  // While there is no primary, adds a voter's latest explanation for that to `view.why`. Returns
+  // the voter to which the caller should send a Probe for a fresh explanation. Returns null if no
+  // Probe is due, or if `may_ask` is false.
   const NodeRecord* explain_vacancy(Instant now, GroupView& view, bool may_ask,
                                     std::mt19937_64& random);
   void on_probe_reply(const std::string& voter, const ProbeReply& reply);
@@ -45,7 +45,7 @@ class Sidecar {
   const Gossip& gossip_;
   std::vector<Fork> history_;
   std::vector<std::string> voters_;
-  std::uint64_t first_epoch_ = 0;  // lower epochs belong to an earlier group
+  std::uint64_t first_epoch_ = 0;  // epochs below this number belong to a previously followed group
   Instant ask_why_at_ = kNever;
   Reasons explanation_;
 };

@@ -9,8 +9,8 @@
 namespace azimuth {
 namespace {
 
-// A turn runs at most this many rounds, so that it cannot starve the event loop. Further rounds
-// wait for the loop's next iteration.
+// One call of run() (a "turn") calls the `round` hook at most this many times, so that a turn
+// cannot starve the event loop. Further rounds wait for the loop's next iteration.
 constexpr int kRoundsPerTurnMax = 8;
 constexpr std::uint64_t kSoonMs = 5;
 

@@ -1,6 +1,6 @@
-// Schedules the group's turns on the event loop. A turn is a series of rounds, each of which
-// carries out what the state machines have decided. That can give the state machines new input, in
-// which case another round follows.
+// Runs its owner's state machines on the event loop. One run is called a turn, and consists of
+// rounds. Each round carries out what the state machines have decided. A round can give the state
+// machines new input, in which case another round follows.
 //
 // Invariants: turns never nest, and run only between start() and close(). A turn has a bounded
 // number of rounds, so it cannot starve the loop. Owned by the control thread.

@@ -76,8 +76,8 @@ bool KeyRing::accepts(std::string_view id) const {
   return std::ranges::any_of(keys_, [id](const ClusterKeys& key) { return key.id == id; });
 }
 
-// Whether the node at `address` has the key `id`. A node that sends no notices has a single key,
-// the one that it last used.
+// Whether the node at `address` has the key `id`. A node that has sent no KeyNotice is assumed to
+// have only the key that it last used.
 bool KeyRing::has(std::string_view address, std::string_view id) const {
   const Peer* const peer = find_in(peers_, address);
   if (peer == nullptr) return false;
@@ -103,8 +103,8 @@ void KeyRing::forget_stale(Instant now, const std::vector<Node>& nodes) {
     Peer& peer = at->second;
     const auto living = boots.find(at->first);
     const bool alive = living != boots.end();
-    // Forget which keys a node has reported once that node is down or has restarted. It may come
-    // back with another key file before gossip sees it alive.
+    // Forget which keys a node has reported once that node is down or has restarted. The node may
+    // come back with another key file before gossip sees it alive.
     if (peer.notice && (!alive || peer.notice->boot != living->second)) peer.notice.reset();
     at = !alive && now - peer.heard > kForgetKeysAfter ? peers_.erase(at) : std::next(at);
   }
@@ -129,7 +129,8 @@ KeyList KeyRing::on_tick(Instant now, const std::vector<Node>& nodes, bool alone
     const auto there = [&](const std::string& id) { return has(node.address, id); };
     if (node.awaited && std::ranges::none_of(wanted, there)) lacking_.push_back(node.id);
   }
-  // A node that knows no peers may be cut off, so it cannot conclude that all have the new key.
+  // A node that knows no peers may be cut off, so it cannot conclude that all nodes have the new
+  // key.
   const bool informed = alone || std::ranges::any_of(nodes, &Node::awaited);
   if (informed) choose_common(nodes);
   all_have_since_ = informed && lacking_.empty() ? earlier_of(all_have_since_, now) : kNever;

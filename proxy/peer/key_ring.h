@@ -1,11 +1,11 @@
-// The cluster keys that a node accepts, and the key that it uses with each peer. Normally there is
-// one key. During a key change, the ring holds the keys in the key file, and the "former" keys that
-// were recently removed from that file.
+// KeyRing holds the cluster keys that a node accepts, and chooses the key to use with each peer.
+// Normally there is one key. During a key change, the ring holds the keys in the key file, and the
+// "former" keys that were recently removed from that file.
 //
-// Invariants: a former key is kept until every "awaited" node (each live node and each voter) has
-// had a new key in its own file for kRetireAfter, or until the operator's time limit has passed.
-// Nodes are identified by address, and at most 2 * kGossipNodesMax are tracked. Pure; owned by the
-// control thread.
+// Invariants: a key change waits for every live node and every voter (the "awaited" nodes). A
+// former key is dropped kRetireAfter after all these nodes have a new key in their key files, or
+// when the operator's time limit has passed. Nodes are identified by address, and at most 2 *
+// kGossipNodesMax are tracked. Pure; owned by the control thread.
 #pragma once
 
 #include <cstddef>
@@ -32,14 +32,14 @@ std::optional<KeyNotice> decode_key_notice(std::string_view bytes);
 
 // An immutable snapshot of the ring, for workers and other code that encrypts with the cluster key.
 struct KeysInForce {
-  // Never empty. Sign and encrypt with the first key, which all nodes have. Try every key when
-  // reading.
+  // The keys that this node accepts. There is at least one. Sign and encrypt with the first key,
+  // which all nodes have. Try every key when reading.
   KeyList accepted;
   // Maps a node's address to the id of the key for links to that node. Nodes that use
   // accepted.front() have no entry.
   std::map<std::string, std::string, std::less<>> by_address;
-  // Recently retired keys. Links and datagrams reject them, but sessions may still hold tokens that
-  // were signed with them.
+  // Recently retired keys. Links and datagrams reject them, but client sessions may still hold
+  // tokens that were signed with these keys.
   KeyList retired;
 
   friend bool operator==(const KeysInForce&, const KeysInForce&) = default;
@@ -54,7 +54,8 @@ class KeyRing {
   static constexpr Duration kRetireAfter = seconds(10);
   static constexpr Duration kTokensOutlive = seconds(3600);
 
-  // Another node. Former keys stay accepted until every `awaited` node has a new key.
+  // Describes another node of the cluster. Former keys stay accepted until every `awaited` node has
+  // a new key.
   struct Node {
     std::string id, address;
     std::uint64_t boot = 0;
@@ -67,7 +68,7 @@ class KeyRing {
 
   // Sets the keys read from the key file. Returns false if they have not changed.
   bool set_file(Instant now, KeyList in_file);
-  // Call when a valid datagram under the key `id` has arrived from `address`.
+  // Call when a valid datagram encrypted with the key `id` has arrived from `address`.
   void on_heard(Instant now, std::string_view address, std::string_view id);
   void on_notice(Instant now, std::string_view address, KeyNotice notice);
   // Call about once a second. `alone` means that the cluster needs no other node, so keys may be
@@ -79,7 +80,8 @@ class KeyRing {
   const KeyList& keys() const { return keys_; }
   KeyList former() const;
   std::vector<std::string> ids_in_file() const;
-  // The id of the best key that the node at `address` is known to have. Empty if none is known.
+  // Returns the id of the first key in keys() that the node at `address` is known to have, or an
+  // empty string if there is none.
   std::string_view key_for(std::string_view address) const;
   // Returns the ids of the nodes that delay a key change. At the last on_tick(), they were not
   // known to have any key from this node's key file.
@@ -88,7 +90,7 @@ class KeyRing {
 
  private:
   struct Peer {
-    std::string last_key;  // the id of the key of the peer's last datagram
+    std::string last_key;  // the id of the key that encrypted the peer's last datagram
     Instant heard{};
     std::optional<KeyNotice> notice;
   };
@@ -106,7 +108,7 @@ class KeyRing {
   Instant changed_at_, retired_at_{};
   Instant all_have_since_ = kNever;
   std::vector<std::string> lacking_;
-  std::map<std::string, Peer, std::less<>> peers_;  // by address
+  std::map<std::string, Peer, std::less<>> peers_;  // what is known of each peer's keys, by address
 };
 
 }  // namespace azimuth

@@ -1,7 +1,8 @@
-// The timeouts of one link: its handshake, its heartbeat, and the closing of an unused link. They
-// grow with the round-trip time. After packet loss, TCP may be silent for many seconds, so the
-// timeouts of a distant peer are extended as long as that peer answers gossip's UDP pings.
-// SilenceProbe, below, detects silence much sooner, but does not close the link.
+// A link is a TCP connection between two nodes, and multiplexes streams. LinkTimeouts times a
+// link's handshake, its heartbeat, and its closing when unused. The timeouts grow with the
+// round-trip time. After packet loss, TCP may be silent for many seconds, so the timeouts of a
+// distant peer are extended as long as that peer answers gossip's UDP pings. SilenceProbe, below,
+// detects silence much sooner, but does not close the link.
 //
 // Invariant: a peer's silence only counts while the link has streams, since a link without streams
 // sends no pings. Pure: the link reports what happens, and asks at each tick what is due.
@@ -20,8 +21,8 @@ class LinkTimeouts {
  public:
   enum class Due : std::uint8_t { kNothing, kPing, kCloseSilent, kCloseIdle };
 
-  // `opener` means that this side made the link. The opener normally closes an idle link, because
-  // the other side waits twice as long.
+  // `opener` means that this node opened the link. The opener normally closes an idle link, because
+  // the accepting node waits twice as long.
   void start(bool opener, std::uint64_t now_ms) {
     opener_ = opener;
     begun_ms_ = heard_ms_ = pinged_ms_ = used_ms_ = now_ms;
@@ -41,9 +42,9 @@ class LinkTimeouts {
     if (unanswered_ != 0) --unanswered_;
     if (timed_ms_ != 0) round_trip_.on_answer(at(std::exchange(timed_ms_, 0)), at(now_ms));
   }
-  // Call to request a PING outside the regular heartbeat. Returns true if the caller should send
-  // it, which is the case if no PING is in flight. This extra PING is sent only when the peer is
-  // slow, so it is not used to measure the round trip. Later regular PINGs are still measured.
+  // Call to request a PING outside the regular heartbeat. Returns true if no PING is in flight. The
+  // caller should then send one. This extra PING is sent only when the peer is slow, so it is not
+  // used to measure the round trip. Later regular PINGs are still measured.
   bool takes_extra_ping() { return unanswered_ == 0 && !std::exchange(extra_ping_, true); }
   // Whether bytes from the peer are overdue. While they are, the link calls on_gossip() at each
   // tick.
@@ -67,10 +68,10 @@ class LinkTimeouts {
   }
   // Call after this process has stalled, so that the stall does not count as the peer's silence.
   void excuse_silence(std::uint64_t now_ms) { heard_ms_ = now_ms; }
-  // Call when a link without streams gets one. This starts the silence timeout. If the peer has
-  // been silent since an earlier call, the timeout is not restarted, or else a series of short
-  // streams could keep a dead link open. It is only extended by a long pause without streams,
-  // because no PING was sent in that pause.
+  // Call when a link without streams gets a stream. The call starts the silence timeout. If the
+  // peer has been silent since an earlier call, the running timeout continues instead. Otherwise a
+  // series of short streams could keep a dead link open. A long period without streams does not
+  // count towards the timeout, because no PING was sent in that period.
   void on_first_stream(std::uint64_t now_ms) {
     const std::uint64_t rest_ms = now_ms - std::exchange(used_ms_, now_ms);
     if (asked_ms_ <= heard_ms_) {
@@ -104,9 +105,9 @@ class LinkTimeouts {
                    : since(begun_ms_, now_ms) >= slower().deadline_with_losses(kAccept);
   }
   bool ever_heard() const { return ever_heard_; }
-  // Returns true once for each pause in the peer's bytes, when the link should free its buffers.
-  // The required pause is shorter than the ping interval. Otherwise the heartbeat would keep a link
-  // with idle streams from ever freeing its buffers.
+  // Returns true when the link should free its buffers, which is once each time that the peer stops
+  // sending. The peer must be quiet for only half the ping interval. With a full interval, the
+  // heartbeat would keep a link with idle streams from ever freeing its buffers.
   bool fell_quiet(std::uint64_t now_ms) {
     return now_ms - heard_ms_ >= kLinkPingMs / 2 && !std::exchange(quiet_, true);
   }
@@ -136,21 +137,21 @@ class LinkTimeouts {
   std::uint64_t vouched_ms_ = 0;  // when the peer last answered gossip while is_late() was true
   std::uint64_t timed_ms_ = 0;    // when the timed PING was sent; 0 if there is none
   std::uint64_t heard_ms_ = 0;
-  std::uint64_t asked_ms_ = 0;  // when the first stream was opened since the peer was last heard
+  std::uint64_t asked_ms_ = 0;  // when this node began to wait for the peer; see on_first_stream()
   std::uint64_t pinged_ms_ = 0;
   std::uint64_t used_ms_ = 0;  // when the link last had a stream
   std::uint32_t unanswered_ = 0;
   bool extra_ping_ = false;  // an extra PING is in flight, ahead of the `unanswered_` PINGs
   bool opener_ = false;
-  bool doubted_ = false;  // on_gossip() has been called since the last bytes
+  bool doubted_ = false;  // on_gossip() has been called since the peer last sent bytes
   bool ever_heard_ = false;
   bool quiet_ = false;
 };
 
 // Quickly detects a peer that has stopped responding. After this node sends bytes, the peer counts
 // as silent if nothing comes back within 20 ms plus three round trips. A slow Redis at the peer
-// must not cause that, so a PING is sent partway through the wait. The peer's worker answers the
-// PING without involving Redis.
+// must not make the peer count as silent, so a PING is sent partway through the wait. The peer's
+// worker answers the PING without involving Redis.
 class SilenceProbe {
  public:
   // on_sent() and on_due() return the milliseconds until on_due() must be called, or 0 if no new

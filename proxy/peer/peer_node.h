@@ -8,8 +8,9 @@ namespace azimuth {
 
 struct PeerNode {
   std::string id;
-  std::string address;     // numeric "host:port" where it accepts links
-  std::uint64_t boot = 0;  // a random number, drawn anew at each start
+  // The numeric "host:port" where the node accepts other nodes' connections.
+  std::string address;
+  std::uint64_t boot = 0;  // a random number that the node draws anew at each start
 };
 
 }  // namespace azimuth

@@ -48,7 +48,8 @@ void PositionAsker::forget(StampListener& listener) {
 void PositionAsker::go_on() {
   if (asked_ms_ != 0) return;
   if (!renewal_.empty() && connector_.state() == Connector::State::kReady) {
-    // No listener waits for this AUTH. If Redis refuses it, the old login stays valid.
+    // Send AUTH with the changed password. The reply is ignored, because the old login stays valid
+    // if Redis refuses the new one.
     asked_ms_ = uv_now(loop_);
     return send(std::exchange(renewal_, {}));
   }
@@ -129,9 +130,9 @@ void PositionAsker::on_readable() {
 void PositionAsker::on_greeting(const std::string& reply) {
   const Greeting greeting = greeting_of(reply);
   if (greeting != Greeting::kAccepted) {
-    // `denied` tells the listeners that azimuth is not allowed to ask for the offset, which weakens
-    // `quorum` writes. A wrong password gives a temporary error instead, because the password may
-    // just be in the middle of a rotation.
+    // `denied` tells the callers of ask() that azimuth is not allowed to read the server's offset.
+    // `quorum` writes then get a weaker guarantee. A wrong password gives a temporary error
+    // instead, because the password may just be in the middle of a rotation.
     const bool denied = greeting == Greeting::kForbidden || greeting == Greeting::kNeedsLogin;
     return fail(error_text(reply), denied);
   }
@@ -140,8 +141,8 @@ void PositionAsker::on_greeting(const std::string& reply) {
 }
 
 // Closes the connection after a failure. If the connection had been working, the request is retried
-// at once on a new one. Otherwise the waiting listeners get an error: NOPERM if `denied` is set, or
-// else TRYAGAIN.
+// at once on a new one. Otherwise the waiting callers of ask() get an error: NOPERM if `denied` is
+// set, or else TRYAGAIN.
 void PositionAsker::fail(std::string_view why, bool denied) {
   const bool was_ready = connector_.state() == Connector::State::kReady;
   const std::string error = error_line((denied ? "-NOPERM" : "-TRYAGAIN") +

@@ -1,11 +1,11 @@
-// Asks one server for its replication offset, over a connection with azimuth's own login. It is
-// used on behalf of client connections whose ACL users may not run ROLE themselves
-// (redis/position_stamps.h). No client's request is ever sent on this connection (I9).
+// PositionAsker asks one Redis server for its replication offset, over a connection with azimuth's
+// own login. The class acts on behalf of client connections whose ACL users may not run ROLE
+// themselves (redis/position_stamps.h). No client's request is ever sent on this connection (I9).
 //
-// Invariants: each ask() gets one answer, unless a later ask() of the same listener replaces it.
-// The answer comes from a request that was sent after the call. One request is in flight at a time,
-// and serves all calls since the previous request. Owned by one worker, and shared by its
-// connections to that server.
+// Invariants: each ask() gets one answer, unless a later ask() by the same StampListener replaces
+// that call. The answer comes from a request that was sent to Redis after the ask() call. One
+// request is in flight at a time, and serves all calls since the previous request. Owned by one
+// worker, and shared by its connections to that server.
 #pragma once
 
 #include <uv.h>
@@ -29,7 +29,7 @@ namespace azimuth {
 class StampListener {
  public:
   // Receives the answer to PositionAsker::ask(): the server's reply with its offset, or an error.
-  // This may be called inside ask(), and may itself call ask() and forget().
+  // on_stamp() may be called inside ask(), and may itself call ask() and forget().
   virtual void on_stamp(Stamp stamp) = 0;
 
  protected:
@@ -50,9 +50,9 @@ class PositionAsker {
                 const std::atomic<uint64_t>& syncs, std::function<Access()> access);
 
   const SocketAddress& address() const { return address_; }
-  // Returns the value that Stamp::series would have in an answer now. The value rises whenever this
-  // object reconnects or the server resyncs, so a change shows that the server's data may have been
-  // replaced.
+  // Returns a counter that rises whenever this object reconnects or the server resyncs. A change
+  // shows that the server's data may have been replaced. Each answer carries the counter in
+  // Stamp::series.
   uint64_t series() const { return dials_ + syncs_.load(); }
 
   // Requests the server's offset for `listener`. `frames` is the caller's own counter, which is not
@@ -92,7 +92,7 @@ class PositionAsker {
   uint64_t asked_ms_ = 0;     // when the request in flight was sent; 0 if there is none
   uint64_t replaced_ms_ = 0;  // when a connection last failed
   std::string password_;      // the password that was sent last, or is about to be sent
-  std::string renewal_;       // AUTH with a new password, until it is sent
+  std::string renewal_;       // an AUTH request with a new password, waiting to be sent
   ReplyCursor cursor_;
   std::string reply_;
   // The listeners that wait for the next request, and those that wait for the request in flight.

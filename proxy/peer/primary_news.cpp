@@ -1,3 +1,6 @@
+// The primary's node sends three kinds of frame to the nodes that forward commands to it. PACE
+// holds the write delay for back-pressure. QUORUM holds the number of replicas that a `quorum`
+// write needs. SAFE holds the "safe offset", which enough voters have replicated.
 #include "proxy/peer/primary_news.h"
 
 #include "health/base/lookup.h"
@@ -17,9 +20,9 @@ bool differs_enough(std::uint32_t sent_us, std::uint32_t delay_us) {
 void PrimaryNews::on_commands_opened(Link& link) {
   look_at_quorum();
   if (++link.news_.command_streams != 1) return;
-  // This is the link's first command stream. No updates were sent while it had none, so send the
-  // quorum, the safe offset and the write delay now. The values in between do not matter, because
-  // no request was waiting for a reply on this link.
+  // This is the link's first command stream. No updates were sent while the link had no such
+  // stream, so send the quorum, the safe offset and the write delay now. The skipped updates do not
+  // matter, because no request was waiting for a reply on this link.
   if (quorum_sent_.raises != 0) send_quorum(link, quorum_sent_.now, quorum_sent_.now);
   if (lease_ != nullptr) send_safe(link, lease_->safe.get());
   tell_pace(link);
@@ -74,9 +77,10 @@ void PrimaryNews::look_at_quorum() {
 }
 
 // Sends the quorum, which is the number of replicas that a `quorum` write needs. `now` is its
-// current value, and `since` is its highest value since the last QUORUM frame. Both are sent,
-// because the peer applies to each write the highest value that it has received since sending that
-// write. So the peer never waits for too few replicas, even if the quorum rose only briefly.
+// current value, and `since` is its highest value since the last QUORUM frame. Both values are
+// sent, because a write must meet the highest quorum that applied while it was in flight. For
+// example, if the quorum went from 1 to 2 and back, the peer gets 2 and then 1. The peer's pending
+// writes then wait for 2 replicas.
 void PrimaryNews::send_quorum(Link& link, std::uint16_t since, std::uint16_t now) {
   if (link.news_.command_streams == 0) return;
   link.put_frame(FrameType::kQuorum, 0, encode_number(since));

@@ -1,9 +1,11 @@
-// What the primary's node tells the nodes that send it commands: the write delay (PACE), how many
-// replicas a `quorum` write needs (QUORUM), and the offset that enough voters hold (SAFE).
+// Other nodes forward their clients' commands to the primary's node, in "command streams" on a link
+// (a TCP connection between nodes). The primary's node sends three values back: the write delay
+// (PACE), how many replicas a `quorum` write needs (QUORUM), and the safe offset, which enough
+// voters hold (SAFE).
 //
 // Invariants: all three values are sent on a link before its first command stream opens. None is
 // sent while the link has no command stream. A new quorum is sent ahead of every reply that Redis
-// gave after the change (I3). Only the side that made a link accepts these values. Used on the
+// gave after the change (I3). Only the node that opened a link accepts these values. Used on the
 // worker's thread.
 #pragma once
 
@@ -23,7 +25,8 @@ namespace azimuth {
 class Link;
 class Links;
 
-// The values last received on a link that this node made, or last sent on a link that it accepted.
+// One link's latest PACE, QUORUM and SAFE values. The node that opened the link stores the values
+// that it has received. The node that accepted the link stores the values that it has sent.
 struct LinkNews {
   std::uint32_t pace_us = 0;
   std::uint64_t pace_sent_ms = 0;
@@ -36,7 +39,7 @@ struct LinkNews {
 };
 
 // Sends and receives the PACE, QUORUM and SAFE frames on all links of one worker. The worker's
-// Links object owns it.
+// Links object owns this object.
 class PrimaryNews {
  public:
   explicit PrimaryNews(Links& links) : links_(links) {}
@@ -47,8 +50,7 @@ class PrimaryNews {
   void set_pace(std::uint32_t delay_us);
   // Sets where the quorum is read from. `count` must outlive this object.
   void set_quorum(const QuorumCount& count) { quorum_ = &count; }
-  // Sends the number of replicas that a `quorum` write needs to the peers, if that number has
-  // changed.
+  // Tells the peers how many replicas a `quorum` write needs, if that number has changed.
   void look_at_quorum();
   // Sets where the safe offset is read from. `awaited` is called when a peer has `quorum` writes
   // under way. `lease` must outlive this object.
@@ -56,8 +58,8 @@ class PrimaryNews {
     lease_ = &lease;
     awaited_ = std::move(awaited);
   }
-  // Sends the safe offset, if it has changed, to the peers that await it. Returns false if no peer
-  // does.
+  // Sends a changed safe offset to the peers that are waiting for it. Returns false if no peer is
+  // waiting.
   bool tell_safe();
   // Whether a `quorum` write waits for replicas. If one does, the replication stream must not be
   // held back.
@@ -76,15 +78,15 @@ class PrimaryNews {
   void on_commands_opened(Link& link);
   // Sends the write delay if it has changed enough and was not sent a moment ago.
   void tell_pace(Link& link);
-  // Asks the peer to send each new safe offset at once, for a while.
+  // For the next kTellCopiesMs, makes the peer send each new safe offset at once.
   void await_safe(Link& link);
   void on_pace(Link& link, std::string_view payload);
   static void on_quorum(Link& link, std::string_view payload);
   void on_await(Link& link);
   void on_safe(Link& link, std::string_view payload);
-  // Call when a link that this node made has died, which cancels the write delay that its peer had
-  // asked for. No callback may run at that point, so report_lost_pace() reports the change in the
-  // loop's next turn.
+  // Call when a link that this node opened has died. The write delay that the link's peer had asked
+  // for no longer applies. No callback may run at that point, so report_lost_pace() reports the
+  // change in the event loop's next iteration.
   void on_link_dead(const Link& link);
   void report_lost_pace();
 

@@ -1,8 +1,7 @@
-// Messages (notes) that tell a node how stale another member's replica is, without asking the
-// primary. The member passes on its own proofs (session/freshness.h), each of which is the
-// primary's offset at a known time. The member sends each proof's age instead of its time, and the
-// asking node subtracts that age from the time of its question. So the two nodes' clocks need not
-// agree.
+// With these messages ("notes"), node A asks member B how stale B's replica is, without involving
+// the primary. B answers with its proofs (session/freshness.h). A proof is the primary's offset at
+// a known time. B sends each proof's age instead of its time, and A subtracts that age from the
+// time at which A asked. So the two nodes' clocks need not agree.
 //
 // Invariant: passing a proof on never makes it look newer. Older releases ignore the question.
 // Pure.
@@ -34,7 +33,7 @@ struct PassedProofs {
 std::optional<PassedProofs> decode_proofs(std::string_view note, std::uint64_t now_ms);
 
 // Encodes a note that a member sends unasked, when the primary has announced the position `floor`
-// and the member's replica has not reached it. Older releases ignore this note.
+// and the member's replica has not reached that position. Older releases ignore this note.
 std::string floor_note(Position floor);
 // Returns the position in a floor_note(), or nothing for any other note.
 std::optional<Position> decode_floor(std::string_view note);

@@ -1,3 +1,5 @@
+// A "question" is a request from one node to other nodes. A "call" handles the exchange with one
+// node, on one stream of the link (TCP connection) to that node.
 #include "proxy/peer/questions.h"
 
 #include <iterator>
@@ -23,7 +25,8 @@ bool send_rest(Stream& stream, std::string& text) {
 
 // --- asking ------------------------------------------------------------------------------------
 
-// The state of one ask(), shared by its Call objects, one for each node.
+// The state of one ask(). That ask() creates one Call for each node, and all those Calls share this
+// state.
 struct Asker::Round {
   std::string question;
   Finished finished;
@@ -31,7 +34,7 @@ struct Asker::Round {
   NodeAnswers answers = {};
 };
 
-// The question to one node.
+// Sends the question to one node, and collects that node's answer.
 class Asker::Call final : public StreamUser {
  public:
   Call(Asker& asker, std::shared_ptr<Round> round, PeerNode node)
@@ -125,9 +128,9 @@ void Asker::ask(std::vector<PeerNode> nodes, std::string question, Finished fini
   if (!tick_.running()) tick_.start(kQuestionTickMs, kQuestionTickMs);
 }
 
-// Starts queued calls, up to kQuestionsPerTickMax in each tick. This limits the rate rather than
-// the number of concurrent calls, because silent nodes could occupy every slot of a small
-// concurrency limit.
+// Starts queued calls, up to kQuestionsPerTickMax in each tick. The limit is on the rate and not on
+// concurrency, because calls to unresponsive nodes could occupy every slot of a small concurrency
+// limit.
 void Asker::start_calls() {
   for (; !queued_.empty() && starts_in_tick_ < kQuestionsPerTickMax; ++starts_in_tick_) {
     started_.splice(started_.end(), queued_, queued_.begin());
@@ -139,7 +142,8 @@ void Asker::on_tick() {
   starts_in_tick_ = 0;
   start_calls();
   if (started_.empty()) tick_.stop();
-  // Calls are sorted oldest first. Distant nodes get more time, so check each old call's deadline.
+  // Calls are sorted oldest first, so stop at the first call younger than the shortest timeout.
+  // Each older call has its own deadline, because distant nodes get more time.
   for (auto next = started_.begin(); next != started_.end();) {
     Call& call = *next++;
     if (call.age_ms() < kQuestionWaitMsMax) break;
@@ -149,8 +153,8 @@ void Asker::on_tick() {
 
 // --- answering ---------------------------------------------------------------------------------
 
-// One question of a peer. This side needs no timeout. The asking node closes the stream when its
-// own timeout expires, and the link ends if that node dies.
+// Receives one question from a peer, and sends the answer. The answering node needs no timeout. The
+// asking node closes the stream when its own timeout expires, and the link ends if that node dies.
 class Answerer::Call final : public StreamUser {
  public:
   Call(Answerer& answerer, Stream& stream, std::list<std::shared_ptr<Call>>::iterator self)

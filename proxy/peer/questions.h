@@ -1,5 +1,6 @@
-// Questions that this node asks other nodes, and its answers to theirs. Each question and its
-// answer take one stream. Both are opaque bytes here; proxy/peer/frames.md has the exchange.
+// Asker sends requests ("questions") to other nodes, and Answerer answers their questions. A
+// question to one node is a "call", and uses one stream on the link (TCP connection) to that node.
+// Questions and answers are opaque bytes here. proxy/peer/frames.md describes the exchange.
 //
 // Invariants: a question is never resent, and an incomplete answer is discarded. Every ask() ends
 // in bounded time, whatever the nodes do. Open questions and buffered answers are bounded for all
@@ -57,10 +58,10 @@ class Asker {
   explicit Asker(Links& links);
   ~Asker();
 
-  // Asks all `nodes`. Calls `finished` exactly once. If `nodes` is empty or a limit forbids the
-  // question, that happens before ask() returns.
+  // Sends `question` to all `nodes`. Calls `finished` exactly once. If `nodes` is empty or a limit
+  // forbids the question, `finished` runs before ask() returns.
   void ask(std::vector<PeerNode> nodes, std::string question, Finished finished);
-  // Drops all open questions without calling back, and ignores later ones.
+  // Drops all open questions without calling their callbacks. Later calls of ask() are ignored.
   void close();
 
  private:
@@ -70,15 +71,15 @@ class Asker {
   void on_tick();
 
   Links& links_;
-  Timer tick_;                      // runs while there are calls
-  std::list<Call> queued_;          // oldest first
-  std::list<Call> started_;         // oldest first, and so by deadline
+  Timer tick_;                      // runs while any call is queued or started
+  std::list<Call> queued_;          // the calls that wait to start, oldest first
+  std::list<Call> started_;         // the calls in progress, oldest first
   std::size_t starts_in_tick_ = 0;  // calls started since the last tick
   std::size_t answer_bytes_ = 0;    // bytes of answers buffered for unfinished ask() calls
 };
 
-// Answers other nodes' questions. It works on one question at a time, so that many askers neither
-// multiply the memory for answers nor keep the workers from serving their clients.
+// Answers other nodes' questions. Answerer works on one question at a time, so that many askers
+// neither multiply the memory for answers nor keep the workers from serving their clients.
 class Answerer {
  public:
   using Respond = std::function<void(std::string answer)>;
@@ -100,7 +101,7 @@ class Answerer {
   void answer_next();
 
   Handler handler_;
-  std::list<std::shared_ptr<Call>> calls_;  // oldest first
+  std::list<std::shared_ptr<Call>> calls_;  // the peers' open questions, oldest first
   std::size_t answer_bytes_ = 0;            // the total size of the answers that are being sent
   bool handler_busy_ = false;
 };

@@ -1,10 +1,11 @@
-// Flow control for one stream. The window limits the bytes in flight, and the sender's credit is
-// the part that it may still send. Like TCP's receive buffer, the window tracks the receiver's rate
-// times the round trip. A stream's "user" is the code that consumes its bytes.
+// Flow control for one of the streams that share a link (a TCP connection between nodes). The
+// window limits the bytes in flight, and the sender's credit is the part of the window that the
+// sender may still send. Like TCP's receive buffer, the window tracks the receiver's rate times the
+// round trip. A stream's "user" is the code that consumes its bytes.
 //
-// Invariants: a window is a multiple of its initial size. It grows only as the user consumes bytes,
-// so a peer cannot make this node buffer more (I8). Bytes are counted after decompression, because
-// the receiver may have to keep them in that form. Pure.
+// Invariants: a window is a multiple of its initial size. A window grows only as the user consumes
+// bytes, so a peer cannot make this node buffer more (I8). Bytes are counted after decompression,
+// because the receiver may have to keep them in that form. Pure.
 #pragma once
 
 #include <algorithm>
@@ -21,7 +22,8 @@ namespace azimuth {
 // The largest window of an ordinary stream, and of a replication stream (tunnel) to a replica.
 inline constexpr std::size_t kStreamWindowBytesMax = 16 * kMiB;
 inline constexpr std::size_t kTunnelWindowBytesMax = 64 * kMiB;
-// The limit on the total growth of a worker's windows. Half of it is reserved for tunnels.
+// The limit on the total growth of a worker's windows. Half of it is reserved for replication
+// streams (tunnels).
 inline constexpr std::size_t kWindowsGrownBytesMax = 256 * kMiB;
 // Windows do not grow on a link with a shorter round trip than this.
 inline constexpr Duration kWindowRoundTripLeast = milliseconds(2);
@@ -31,9 +33,9 @@ inline constexpr std::uint32_t kWindowUnusedMs = 5'000;
 // The kind of consumer that a stream's bytes go to.
 enum class Taker : std::uint8_t { kClient, kRedis, kReplica };
 
-// Returns the size limit for a window that began with `first` bytes, if the worker's other windows
-// have grown by `others` bytes. A window gets half of the remaining budget, to leave room for later
-// ones.
+// Returns the size limit for a window whose initial size is `first` bytes. `others` is the total
+// growth of the worker's other windows. A window may take half of what remains of the worker's
+// budget (see kWindowsGrownBytesMax), to leave room for later windows.
 inline std::size_t widest_window(Taker taker, std::size_t first, std::size_t others) {
   const bool replica = taker == Taker::kReplica;
   const std::size_t all = replica ? kWindowsGrownBytesMax : kWindowsGrownBytesMax / 2;
@@ -57,9 +59,9 @@ inline constexpr std::size_t kTunnelTurnBytes = 2 * kStreamTurnBytes;
 static_assert(kTunnelTurnBytes <= kLinkOutBytesMax);
 
 // The streams of a link take turns to write. This class sets how many bytes a stream other than a
-// tunnel may write in one turn. The kernel may hold two turns' worth of unsent bytes, and a small
-// frame waits behind about four turns' worth in total. To keep that wait short on a slow, saturated
-// network, the limit shrinks with the throughput.
+// replication stream may write in one turn. The kernel may hold two turns' worth of unsent bytes,
+// and a small frame waits behind about four turns' worth in total. To keep that wait short on a
+// slow, saturated network, the limit shrinks with the throughput.
 class TurnShare {
  public:
   std::size_t bytes() const { return bytes_; }
@@ -93,7 +95,7 @@ class ReceiveWindow {
   // Returns how many bytes the peer may still send.
   std::size_t open() const { return open_; }
 
-  // Charges `n` received bytes to the peer's credit. Returns false if they exceed it.
+  // Charges `n` received bytes to the peer's credit. Returns false if `n` exceeds that credit.
   bool admit(std::size_t n) {
     if (n > open_) return false;
     open_ -= n;
@@ -110,8 +112,8 @@ class ReceiveWindow {
   std::size_t refill(Instant now, Duration round_trip, std::size_t widest) {
     if (now - counted_from_ > round_trip) count_from(now);
     taken_ += owed_ - std::exchange(late_, 0);
-    // A client's window grows more slowly. The client may stop reading at any time, and its whole
-    // window must then be buffered.
+    // The window grows more slowly if the stream's consumer is a client. A client may stop reading
+    // at any time, and this node must then buffer the whole window.
     const std::size_t gain = taker_ == Taker::kClient ? 2 : 4;
     const std::size_t wanted = round_down(std::min(gain * taken_ + first_ - 1, widest));
     if (round_trip >= kWindowRoundTripLeast && wanted > size_) {
@@ -126,9 +128,9 @@ class ReceiveWindow {
   void pause(Instant now) {
     if (!std::exchange(paused_, true)) paused_at_ = now;
   }
-  // Call when the consumer takes bytes again. A consumer that was paused for more than a round trip
-  // is slower than the network, so its window shrinks by up to half. The bytes that arrived
-  // meanwhile do not count towards its rate.
+  // Call when the consumer takes bytes again after pause(). A consumer that was paused for more
+  // than a round trip is slower than the network, so its window shrinks by up to half. The bytes
+  // that arrived during the pause do not count towards the consumer's rate.
   void resume(Instant now, Duration round_trip) {
     if (!std::exchange(paused_, false) || now - paused_at_ <= round_trip) return;
     const std::size_t cut = round_down(std::min({owed_, size_ / 2, grown()}));

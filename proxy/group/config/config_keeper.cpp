@@ -153,7 +153,7 @@ std::vector<config::Note> ConfigKeeper::notes() const {
   return machine_ ? machine_->notes(clock_now()) : std::vector<config::Note>();
 }
 
-// --- the turn
+// --- running the state machine
 
 void ConfigKeeper::run_round(Instant now) {
   if (alone_) return;
@@ -195,8 +195,9 @@ void ConfigKeeper::publish(Instant now) {
   lease_.users_process = !connected_ || !machine_->has_recorded_users() ? Lease::kNoProcess
                          : provable                                     ? process_of(sight_.run_id)
                                                                         : Lease::kAnyProcess;
-  // If Redis restarts with an outdated password, it refuses the login on RedisControl's connection
-  // too. Tell RedisControl as soon as the login works again.
+  // If Redis restarts with an outdated password, it also refuses the login of RedisControl, which
+  // has a separate connection. So tell RedisControl as soon as Redis accepts azimuth's password
+  // again.
   const bool worked = std::exchange(login_works_, machine_->login_works());
   if (login_works_ && !worked) redis_.control().on_login_works();
   const bool replica = settings_.has_redis && sight_.view.leader != settings_.node;

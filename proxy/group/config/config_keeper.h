@@ -65,21 +65,23 @@ class ConfigKeeper {
   void on_datagram(Instant now, const Envelope& envelope);
   std::string answer(std::string_view question);
   // Submits `request`, and calls `take` once with the result, unless the node stops first. The
-  // timeout is `within`. Committing a client's change, or aligning the members' settings, gets
-  // extra time of three times the longest lease duration.
+  // timeout is `within`. That timeout is extended by three times the longest lease if the request
+  // commits a client's change, or aligns the members' settings.
   void request(config::Request request, Duration within, TakeVerdict take);
   // Sets azimuth's own login from the settings, and returns the password to log in with.
   std::string set_login(const RedisSettings& redis);
   // Sets the user definitions that were read from the files in cluster.users_dir.
   void set_user_files(const config::Folder& folder);
-  // Names the users that a takeover of an external Redis must still add to the configuration.
+  // Sets the ACL users that a migration from an external Redis has yet to add to the cluster's
+  // configuration.
   void set_owed_users(std::vector<config::Name> users) {
     machine_->set_owed_users(std::move(users));
   }
   // Records the start-up configuration of the local Redis, such as its modules.
   void set_startup(config::Startup startup) { machine_->set_startup(std::move(startup)); }
   const config::Startup& startup() const { return machine_->startup(); }
-  // Pass true once the cluster is dissolved. Changes then apply only to the primary's Redis.
+  // Pass true once the cluster is dissolved by `azimuth leave`. Changes of users and settings then
+  // apply only to the primary's Redis.
   void set_alone(bool alone);
 
   struct Standing {

@@ -38,7 +38,7 @@ class BackgroundFile {
   const SavedFile file_;
   const char* const failure_event_;
   std::optional<std::string> next_text_;
-  bool failed_ = false;  // the result of the last write that has ended
+  bool failed_ = false;  // whether the last finished write has failed
   BackgroundSave save_;
 };
 

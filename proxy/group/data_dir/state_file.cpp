@@ -65,10 +65,9 @@ void keep_spares(int directory) {
   }
 }
 
-// Replaces a file on a full disk. It overwrites a preallocated spare file, and then swaps the names
-// of the two files.
-// The first fsync makes the previous swap durable. Without it, a crash could undo that swap.
-// The half-written spare would then become the real file.
+// Replaces a file on a full disk. This function overwrites a preallocated spare file, and then
+// swaps the names of the two files. The first fsync makes the previous swap durable. Without that
+// fsync, a crash could undo that swap. The half-written spare would then become the real file.
 bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
   const std::string spare = std::string(name) + kSpareSuffix;
   const OwnedFd file(::openat(directory, spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
@@ -136,8 +135,8 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
       if (Outcome done = replace(saved::kMembers, encode(state->members)); !done.ok())
         return done.error();
     }
-    // The older release wrote "0 \n" when Redis's AOF might lack the data of a full resync. So
-    // clear `rested`, which claims that Redis's files hold every acknowledged write.
+    // The older release wrote "0 \n" to aof.reached when Redis's AOF might lack the data of a full
+    // resync. So clear `rested`, which claims that Redis's files hold every acknowledged write.
     if (read(saved::kAofReached) == "0 \n") state->rested = 0;
     for (const SavedFile& file : {saved::kAofReached, saved::kAofSize, saved::kAofMark})
       (void)remove(file);

@@ -46,8 +46,9 @@ inline constexpr SavedFile kState{
 inline constexpr SavedFile kMembers{"group.members"};
 // Holds the other members' last addresses (health/gossip/address_book.h).
 inline constexpr SavedFile kAddresses{"peer.addresses", 128 * kKiB};
-// Holds the cluster's users and settings (health/config/store.h). It also records which of them the
-// local Redis has applied. The size limit is high, because every change is appended to the file.
+// Holds the cluster's users and settings (health/config/store.h). It also records which users and
+// settings the local Redis has applied. The size limit is high, because every change is appended to
+// the file.
 inline constexpr SavedFile kConfig{
     "cluster.config", 16 * config::kRecordBytesMax,
     "Move it away: the node then fetches the cluster's users and settings from the primary"};
@@ -67,9 +68,9 @@ inline constexpr SavedFile kLeaveState{
     "leave.state", 2 * kMiB,
     "This node cannot tell whether its cluster was dissolved. If it was not, remove the file"};
 
-// The files that belong to one cluster. After `azimuth leave`, a node removes them before it joins
-// another cluster. kLeaveState must come last. As long as that file exists, the next start resumes
-// an interrupted removal.
+// The files that are valid only for the node's current cluster. After `azimuth leave`, a node
+// removes them before it joins another cluster. kLeaveState must come last. As long as that file
+// exists, the next start resumes an interrupted removal.
 inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
                                        kAofReached, kAofSize,     kDivergence, kReign,
                                        kPast,       kSourceUsers, kAddresses,  kLeaveState};
@@ -83,10 +84,10 @@ class StateFile {
 
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members if they have changed. Preallocated spare files make this
-  // possible on a full disk. If writing group.members still fails, save() goes on to write
-  // group.state. It first removes the old group.members, unless that file is safe to keep (see
-  // is_still_true()).
+  // Writes group.state and group.members if they have changed. Preallocated spare files allow these
+  // writes on a full disk. If writing group.members still fails, save() removes the old
+  // group.members, and goes on to write group.state. The old file is kept only if its content is
+  // still correct (see is_still_true()).
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by rewriting the state file.
   Outcome rewrite_state() const;

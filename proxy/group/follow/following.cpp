@@ -144,9 +144,9 @@ void Following::poll_all() {
   decide_soon();
 }
 
-// A load balancer sends only new connections to a new primary, so redial the address regularly.
-// This uses a second connection, so that a failed connect or login does not break `lone`, the
-// regular polling connection to the only known server.
+// A load balancer sends only new connections to a new primary, so redial the address regularly. The
+// redials use a second connection (`scout_`), so that a failed connect or login does not break
+// `lone`, the regular polling connection to the only known server.
 void Following::scout(PolledServer& lone) {
   if (std::exchange(address_moved_, false)) lone.look_elsewhere();
   if (now() < scout_at_) return;

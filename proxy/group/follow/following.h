@@ -55,8 +55,8 @@ class Following final : public Followed {
 
   PolledServer::Access server_access_, sentinel_access_;
   Polls servers_, sentinels_;
-  // With only one server address, this second connection redials it regularly. That reveals a new
-  // primary behind a load balancer.
+  // If only one server address is known, this extra connection (the "scout") redials that address
+  // regularly. A fresh connection reveals a new primary behind a load balancer.
   std::optional<PolledServer> scout_;
   bool address_moved_ = false;  // the scout has reached a new primary
   Duration interval_;

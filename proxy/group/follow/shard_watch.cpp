@@ -14,7 +14,8 @@ namespace {
 constexpr std::uint64_t kShardTickMs = 25;
 constexpr Duration kShardRoundEvery = seconds(1);
 constexpr Duration kShardRoundGapLeast = milliseconds(50);
-// CLUSTER SLOTS repeats a shard's servers for each of up to 16,384 ranges.
+// The limit is high, because CLUSTER SLOTS repeats a shard's servers for each of up to 16,384 slot
+// ranges.
 constexpr std::size_t kShardReplyBytesMax = 16 * kMiB;
 
 // Logs the failovers between two maps, and changes in the number of shards or assigned slots.
@@ -120,8 +121,8 @@ void ShardWatch::describe(NodeReport& node) const {
 // --- polling -----------------------------------------------------------------------------------
 
 void ShardWatch::on_timer() {
-  // `gap` is the shortest time between two rounds of polls. It grows with the cluster, because a
-  // larger slot map costs the servers more to report.
+  // `gap` is the shortest time between two rounds of polls. The gap grows with the cluster, because
+  // a larger slot map costs the servers more to report.
   const Duration gap = std::max(kShardRoundGapLeast,
                                 milliseconds(static_cast<std::int64_t>(survey_.server_count())));
   const Duration waited = now() - round_at_;

@@ -24,8 +24,8 @@ class ShardWatch final : public Followed {
   void close() override;
   void describe(NodeReport& node) const override;
 
-  // Requests a refresh of the slot map within 50 ms, or 1 ms per server if that is longer. Any
-  // thread may call this, at any rate.
+  // Requests a refresh of the slot map within 50 ms. With more than 50 servers, the limit is 1 ms
+  // per server. Any thread may call this, at any rate.
   void doubt() { doubted_.store(true, std::memory_order_relaxed); }
 
  private:

@@ -86,8 +86,8 @@ void KeyChange::set_file(Instant now, KeyList in_file, Duration limit) {
   on_tick(now, limit);
 }
 
-// Lists the other nodes for the key ring. A key change waits for every live node. It also waits for
-// voters that are down, since they may come back with the old key file.
+// Lists the other nodes for the key ring. A key change waits for every live node. The change also
+// waits for voters that are down, since they may come back with the old key file.
 std::vector<KeyRing::Node> KeyChange::nodes() const {
   const Gossip& gossip = messenger_.gossip();
   std::vector<KeyRing::Node> all;

@@ -25,7 +25,7 @@
 namespace azimuth {
 
 // Returns the former keys saved in data_dir. `in_file` holds the keys of the key file. The result
-// is empty if none of those decrypts the saved keys.
+// is empty if no key in `in_file` decrypts the saved keys.
 KeyList load_former_keys(const StateFile& file, const KeyList& in_file);
 
 class KeyChange {
@@ -45,7 +45,7 @@ class KeyChange {
   // may still use an older key.
   config::Cipher cipher(std::function<void()> reseal);
 
-  // Call with the keys read from the key file. `limit`, here and in on_tick(), is the longest time
+  // Call with the keys read from the key file. Here and in on_tick(), `limit` is the longest time
   // for which a former key stays accepted (cluster.old_key_ms).
   void set_file(Instant now, KeyList in_file, Duration limit);
   // Call once a second.

@@ -15,9 +15,9 @@
 namespace azimuth {
 namespace {
 
-// This is higher than any real replication offset. After the leave, the primary publishes it as the
-// safe offset (the offset that enough replicas hold), so that `quorum` writes no longer wait for
-// replicas.
+// This value is higher than any real replication offset. After the leave, the primary publishes
+// this value as the safe offset (the offset that enough replicas hold), so that `quorum` writes no
+// longer wait for replicas.
 constexpr std::uint64_t kEveryOffset = UINT64_MAX / 2;
 
 }  // namespace
@@ -108,7 +108,8 @@ void Group::take_leave(Instant now) {
 }
 
 // Does what the current stage of `azimuth leave` requires. Once this node has agreed to the leave
-// (kPledged), it blocks elections. Once the cluster is dissolved, it releases the local Redis.
+// (kPledged), the node blocks elections. Once the cluster is dissolved, the node stops controlling
+// the local Redis.
 void Group::follow_leave() {
   const leave::Machine& machine = leave_.machine();
   const leave::Plan& plan = machine.state().plan;
@@ -154,7 +155,7 @@ GroupView Group::view_after_leaving() const {
 }
 
 // Fills in this node's gossip record after the leave. Client nodes still find the primary through
-// gossip. Only the primary is marked as readable, since replicas no longer serve reads.
+// gossip. Only the primary is marked as readable, since azimuth no longer sends reads to replicas.
 void Group::share_leaving(NodeRecord& record) const {
   const std::vector<Fork>& forks = leadership_.state().forks;
   record.has_left = leave_.machine().is_final();

@@ -1,3 +1,5 @@
+// Carries out `azimuth leave` (the "leave"), which dissolves the cluster and restores plain Redis
+// replication. A "job" is one step that checks or reconfigures the local Redis.
 #include "proxy/group/leave/leave_driver.h"
 
 #include <chrono>
@@ -42,9 +44,9 @@ class LeaveJob {
         stop_(stop),
         redis_(server_at("the Redis of " + with_.node, with_.redis.address, with_.tls)) {
     RedisValues& found = with_.found;
-    // An older release did not save Redis's original settings. If that release was killed, it left
-    // its own values in Redis, and this release then saved them as the originals. Recognize that
-    // case by the announced address, and restore Redis's defaults instead.
+    // Older azimuth releases did not save Redis's original settings. If such a release was killed,
+    // it left its own values in Redis, and this release then saved them as the originals. Recognize
+    // that case by the announced address, and restore Redis's defaults instead.
     const bool taken_over = found["replica-announce-ip"] == with_.announced.host &&
                             found["replica-announce-port"] == std::to_string(with_.announced.port);
     if (taken_over) {
@@ -117,8 +119,8 @@ class LeaveJob {
                          with_.node + "`");
   }
 
-  // Sets min-replicas-to-write to 0. The operator's original value is restored later, because it
-  // would make Redis refuse writes while the replicas reconnect.
+  // Sets min-replicas-to-write to 0. The operator's original value is restored later, because that
+  // value would make Redis refuse writes while the replicas reconnect.
   void unfence_primary() {
     const merge::Info info = check_is_primary();
     // Redis reports min_slaves_good_slaves only while min-replicas-to-write is in force. So this
@@ -205,8 +207,8 @@ class LeaveJob {
                          info.text("master_host") + ":" + info.text("master_port"));
   }
 
-  // Throws if the primary may lack this replica's data. A primary that has restarted empty, or from
-  // an older snapshot, would wipe the replica.
+  // Throws if the primary may lack this replica's data. A resync would wipe that data if the
+  // primary has restarted empty or from an older snapshot.
   void check_history(const merge::Info& own) {
     const merge::Info other = merge::Redis(primary()).info();
     const bool has_all = other.text("master_replid2") == own.text("master_replid") &&
@@ -270,7 +272,7 @@ class LeaveJob {
   }
 
   // Saves Redis's configuration. Otherwise a restart would bring back azimuth's
-  // min-replicas-to-write (the fence), or turn a replica into a primary.
+  // min-replicas-to-write (which blocks all writes), or turn a replica into a primary.
   void rewrite() {
     const merge::Info info = redis_.info();
     const std::string file = info.text("config_file");
@@ -336,8 +338,8 @@ FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
     if (keys.in_force()->accepted.size() > 1) reseal();
   } else {
     // The cluster key was replaced while the node was stopped, so masterauth cannot be decrypted.
-    // Forget both masterauth and masteruser. They will be read from Redis again. That gives the
-    // original values, because azimuth restores them when it stops cleanly.
+    // Forget both masterauth and masteruser. Both settings will be read from Redis again. Redis has
+    // the original values, because azimuth restores those values when it stops cleanly.
     values_.erase("masteruser");
   }
 }

@@ -2,8 +2,8 @@
 // LeaveDriver writes files in data_dir, sends requests to other nodes, and runs jobs. A job checks
 // or reconfigures the local Redis, on a separate thread.
 //
-// The file `leave.state` holds the machine's state. The file `left` marks a dissolved cluster.
-// If an operator removes `left`, the node forgets the cluster at its next start.
+// The file `leave.state` holds the state machine's state. The file `left` marks a dissolved
+// cluster. If an operator removes `left`, the node forgets the cluster at its next start.
 //
 // Invariants: any job is safe to interrupt and repeat. A replica refuses writes until a job points
 // it directly at the primary's Redis. That job first checks that the primary still has the data.
@@ -73,8 +73,9 @@ class LeaveDriver {
   leave::Machine& machine() { return machine_; }
   const leave::Machine& machine() const { return machine_; }
 
-  // Call at the machine's next_wakeup(). `piloted` means that RedisPilot still controls the local
-  // Redis. A job that would change Redis is held back until `piloted` is false.
+  // Call at machine().next_wakeup(). `piloted` means that azimuth's regular control loop
+  // (RedisPilot) still manages the local Redis. A job that would change Redis is held back until
+  // `piloted` is false.
   void turn(Instant now, const leave::Sight& sight, bool piloted);
   // Sends `question` to `node`. Calls `take` with the answer, or with nullopt if none comes.
   void ask(const std::string& node, const leave::Question& question, TakeAnswer take);

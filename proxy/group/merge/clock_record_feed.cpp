@@ -70,8 +70,8 @@ void ClockRecordFeed::send(Instant now) {
 }
 
 // Checks Redis's replies to the timestamp writes, and warns only of NOPERM. Other errors, such as
-// NOREPLICAS or OOM, are harmless here. They also stop the clients' writes, so no write lacks a
-// timestamp.
+// NOREPLICAS or OOM, are harmless here. Those errors also stop the clients' writes, so no write
+// lacks a timestamp.
 void ClockRecordFeed::on_replies(std::string_view bytes) {
   if (warned_ || bytes.find("-NOPERM") == std::string_view::npos) return;
   warned_ = true;

@@ -1,6 +1,7 @@
-// Adds timestamps (health/merge/timeline.h) to the local Redis's replication stream. They tell a
-// later merge at what time each write was made. They are needed only while this node is a primary,
-// and a primary on another side of a network split may also take writes.
+// Adds timestamps (health/merge/timeline.h) to the local Redis's replication stream. After a
+// network split, a merge combines the writes of two primaries. The timestamps tell that merge when
+// each write was made. They are needed only while this node is a primary and a second primary may
+// be taking writes.
 //
 // Invariants: timestamps are written only under a live lease (I2), and only after clients have
 // written. While none are needed, this class has no connection and does no work. Owned by the

@@ -1,3 +1,6 @@
+// A former primary may hold writes that the cluster lacks. Background jobs save those writes to a
+// file, and then "merge" them, which means applying them to the current primary. The file
+// merge.reign describes the replication history that this node wrote as a primary.
 #include "proxy/group/merge/merges.h"
 
 #include <malloc.h>
@@ -126,8 +129,8 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
   if (saved) notes_.text = directory_.read(saved::kPast);
   past_ = merge::past_from(notes_.text).value_or(past_);
   // `past_.ended` is the offset at which this node's writes as a primary ended, as saved at the
-  // last shutdown. Keep it only in memory from now on. A value left in merge.past would be wrong
-  // once Redis leads again.
+  // last shutdown. Keep that offset only in memory from now on. A value left in merge.past would be
+  // wrong once Redis is a primary again.
   notes_.seen = std::exchange(past_.ended, {});
   if (saved && past_.history.empty()) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
@@ -145,16 +148,16 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   if (sides_go_on_ && !closed_) prepare_for_merge(sight);
   // Retry the merge as soon as the local Redis follows the primary. The merge keeps a copy of the
   // primary's replication stream (the spool). A full resync restarts this Redis's backlog, so there
-  // may be a gap between the spool and that backlog. The gap should be closed soon, in case this
-  // member is elected.
+  // may be a gap between the spool and that backlog. The retry should close that gap soon, in case
+  // this member is elected primary.
   const bool followed = std::exchange(rejoin_.follows, redis.done == OrderKind::kFollow);
   if (rejoin_.follows && !followed) retry_at_ = sight.now;
   const bool holding =
       wanted.kind == OrderKind::kFollow && has_begun && !may_follow(wanted.epoch, sight);
   if (!holding) rejoin_.stuck.clear();
-  // With partition = "pause", merge.reign is first written when an order to follow is held back.
-  // Until then, group.state holds all that a restart needs, and skipping the file spares elections
-  // a wait for the disk.
+  // With partition = "pause", the file merge.reign is not written until this node first has to
+  // delay following a primary. Before that, group.state holds all that a restart needs. Skipping
+  // merge.reign means that elections need not wait for another disk write.
   if (sides_go_on_ || holding || !reign_.stored.forks.empty()) store_reign();
   if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ != Job::kApply && !holding))) {
     stop_.request_stop();
@@ -163,8 +166,8 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   if (may_have_to_save && job_ == Job::kApply) stop_.request_stop();
   if (pending_ && has_begun && !may_have_to_save && may_start(sight.now)) start_applying(sight);
   if (holding) return reign_.ordered = {OrderKind::kFence, wanted.epoch, wanted.leader, {}};
-  // After a crash, merge.reign must describe the data that Redis holds. So a new role waits until
-  // that file is saved.
+  // After a crash, merge.reign must describe the data that Redis holds. So Redis does not become a
+  // primary or a replica until that file is saved.
   const bool begins = wanted.kind != OrderKind::kFence &&
                       (wanted.kind != reign_.ordered.kind || wanted.epoch != reign_.ordered.epoch);
   return reign_.ordered = begins && reign_.file.pending() ? wanted.withheld() : wanted;
@@ -213,8 +216,8 @@ void Merges::close() {
   if (!std::exchange(notes_.has_ended, false)) return;
   notes_.writer = {};
   past_.ended = notes_.seen;
-  // A failed write is ignored on purpose. Without the saved end offset, the merge compares the
-  // data.
+  // A failed write is ignored on purpose. Without the saved end offset, a later merge falls back to
+  // comparing the data.
   (void)directory_.replace(saved::kPast, to_text(past_));
 }
 
@@ -259,7 +262,8 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
   notes_.has_ended =
       notes_.seen.offset != 0 && (redis.fenced || redis.replid != notes_.seen.replid);
   if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
-  // Do not wait for a running write, because this thread must keep renewing the lease.
+  // Do not wait for a running write of merge.past, because this thread must keep renewing the
+  // primary's lease.
   if (notes_.writer.valid() && !has_ended(notes_.writer)) return;
   if (notes_.writer.valid() && !notes_.writer.get().ok()) notes_.text.clear();
   if (const std::string was = std::exchange(notes_.text, to_text(past_)); was == notes_.text)
@@ -268,8 +272,8 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
       std::async([this, text = notes_.text] { return directory_.replace(saved::kPast, text); });
 }
 
-// During a suspected split, enlarges the backlog and timestamps the writes. Replicas enlarge their
-// backlogs too, since any of them may lead when the split ends.
+// During a suspected network split, enlarges the backlog and timestamps the writes. Replicas
+// enlarge their backlogs too, since any replica may be the primary when the split ends.
 void Merges::prepare_for_merge(const Sight& sight) {
   const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
   apart_since_ = apart ? earlier_of(apart_since_, sight.now) : kNever;
@@ -277,13 +281,13 @@ void Merges::prepare_for_merge(const Sight& sight) {
   clock_records_.on_round(sight.now, apart, sight.view, sight.redis);
 }
 
-// --- when Redis may follow -----------------------------------------------------------------------
+// --- when Redis may follow the primary -----------------------------------------------------------
 
 bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
   const LocalRedis& redis = sight.redis.pilot().facts();
-  // If Redis is down, hold the order back, because Redis may restart with unreplicated writes, and
-  // must be checked first. A Redis that is silent during a full resync is exempt, so that the
-  // resync is not interrupted.
+  // If Redis is down, delay the order to follow the primary. Redis may restart with unreplicated
+  // writes, and must be checked first. A Redis that is silent during a full resync is exempt, so
+  // that the resync is not interrupted.
   if (!redis.alive && !redis.fenced && !redis.copying) return false;
   if (rejoin_.epoch != epoch || rejoin_.run_id != redis.run_id) {
     if (job_ != Job::kApply) stop_.request_stop();
@@ -298,9 +302,9 @@ bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
   return rejoin_.allowed;
 }
 
-// If the cluster's fork table (its list of epochs and their replication ids) shares no replication
-// id with this node's history, asks the other nodes which data that table started from. Returns
-// true while the answer is awaited.
+// Asks the other nodes which data the cluster's history started from, and returns true while the
+// answer is awaited. The question is needed only if the cluster's history (`sight.forks`) shares no
+// replication id with this node's own history.
 bool Merges::awaits_origin(const Sight& sight) {
   const auto is_shared = [&](const Fork& own) { return epoch_of(sight.forks, own.replid) != 0; };
   if (past_.origin.follows(past_.history) || std::ranges::any_of(past_.history, is_shared))
@@ -317,7 +321,7 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   // There is nothing left to save during a restore, or after an interrupted full resync (`loading`
   // without `copying`). In both cases, Redis's former data has already been replaced.
   if (sight.state.restoring || (redis.loading && !redis.copying)) return true;
-  // A primary's final offset is known only once the fence has stopped its writes.
+  // A primary's final offset is known only once that primary refuses writes (is fenced).
   const bool fenced = redis.done == OrderKind::kFence && redis.done_epoch == rejoin_.epoch;
   if (redis.master && !fenced) return false;
   const bool is_placed = epoch_of(sight.forks, redis.replid) != 0;
@@ -370,11 +374,11 @@ bool Merges::has_waited_for_merge(const Sight& sight) const {
   return sight.now - rejoin_.saved > (is_needed(sight) ? kMergeWithinIfNeeded : kMergeWithin);
 }
 
-// --- the thread ----------------------------------------------------------------------------------
+// --- jobs on the background thread ---------------------------------------------------------------
 
 // Starts the next job that saves the local Redis's unreplicated writes. A disconnected replica
-// serves neither its backlog nor a snapshot, so it is promoted first. The fence blocks writes, so
-// the promotion changes neither its data nor its position.
+// serves neither its backlog nor a snapshot, so it is promoted first. Redis refuses writes
+// meanwhile, so the promotion changes neither Redis's data nor its position.
 void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   stop_ = {};
   job_end_ = split.end;

@@ -3,18 +3,19 @@
 // (proxy/merge), on a temporary thread.
 //
 // When a Redis with a tail is ordered to follow a primary, it is first fenced, so that it refuses
-// writes. It follows once its tail is saved, and the merge has finished or the wait has timed out.
-// If the tail cannot be saved, Redis follows after a snapshot, or after an operator discards the
-// data.
+// writes. Redis follows once its tail is saved and merged. If the merge takes too long, Redis
+// follows without waiting for it. If the tail cannot be saved, Redis follows after a snapshot, or
+// after an operator discards the data.
 //
-// The fork table lists the offset at which each epoch began. Its origin names the data that the
-// table started from. The file merge.reign describes the history that this node has led.
+// The fork table lists the offset at which each epoch began. The table's origin names the data that
+// the table started from. The file merge.reign describes the replication history that this node
+// wrote as a primary.
 //
-// Invariants: this class only delays an order for Redis, by substituting a fence, so the member
-// keeps its vote. Redis does not begin to lead or follow, and no job starts, while merge.reign is
-// being saved. A saved tail is merged into the current primary, even after this node has rejoined
-// or restarted. Owned by the control thread, which waits for other threads only in close() and in
-// the destructor.
+// Invariants: this class only delays an order for Redis, and keeps Redis fenced meanwhile. The
+// member keeps its vote during that delay. Redis does not begin to lead or follow, and no job
+// starts, while merge.reign is being saved. A saved tail is merged into the current primary, even
+// after this node has rejoined or restarted. Owned by the control thread, which waits for other
+// threads only in close() and in the destructor.
 #pragma once
 
 #include <cstdint>
@@ -65,7 +66,7 @@ class Merges {
   Merges(uv_loop_t* loop, const Settings& settings, const Membership& membership,
          PipeToPrimary pipe);
 
-  // Call in every round of the Group. `wanted` is Leadership's order for the local Redis (lead,
+  // Call in each Group::run_round(). `wanted` is Leadership's order for the local Redis (lead,
   // follow or fence). Returns the order to carry out now, which is either `wanted`, or a fence
   // while `wanted` has to wait.
   RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
@@ -79,11 +80,11 @@ class Merges {
   void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }
-  // Whether this node has a saved tail that is still to be merged.
+  // Whether this node has saved unreplicated writes (a tail) that are still to be merged.
   bool pending() const { return pending_; }
   merge::News& news() { return news_; }
-  // on_message() handles another node's merge datagram. origin_to_tell() returns a datagram to send
-  // to all other nodes, or an empty string if none is due.
+  // on_message() handles another node's merge datagram. origin_to_tell() returns a datagram that
+  // tells all other nodes the origin of the fork table, or an empty string if none is due.
   void on_message(Instant now, std::string_view message);
   std::string origin_to_tell(Instant now);
   // Adds warnings about unmerged data that an operator must deal with.
@@ -103,18 +104,18 @@ class Merges {
     std::optional<merge::Split> split = {};  // where the tail lies in the replication stream
     Instant given_up = kNever;               // when saving the tail was given up
     std::string why = {};                    // why saving the tail was given up
-    std::string stuck = {};                  // why the fallback snapshot has failed too
+    std::string stuck = {};                  // why saving a snapshot instead has failed too
   };
   // The working state for keeping `past_` and the file merge.past up to date.
   struct Notes {
-    // The origin to record if the epoch that this node is about to lead starts a new fork table.
+    // The origin that this node will record if its coming epoch as the primary starts a new fork
+    // table.
     merge::Origin claimed;
     Instant asked{}, tell_at{};
-    // True if this node should broadcast the origin of the fork table, as far as it knows it. The
-    // broadcast also serves as a question, because a node that knows a later origin replies with
-    // that one.
+    // True if this node should broadcast what it knows of the fork table's origin. A node that
+    // knows a later origin replies with that origin, so the broadcast also serves as a request.
     bool tells = false;
-    merge::StreamEnd seen;   // the last offset seen in the history that this node led
+    merge::StreamEnd seen;   // the last offset seen of this node's writes as a primary
     bool has_ended = false;  // Redis adds no more writes to the history in `seen`
     std::string text;        // the content of merge.past
     std::future<Outcome> writer;
@@ -143,9 +144,11 @@ class Merges {
   const std::filesystem::path data_dir_;
   const StateFile& directory_;
   const bool quorum_only_;
-  const bool sides_go_on_;  // partition = "merge"
+  // True with the setting partition = "merge", which lets each side of a network split take writes.
+  const bool sides_go_on_;
   const PipeToPrimary pipe_;
-  std::vector<std::string> keys_;  // merge.keys; a reload changes it, so a job takes a copy
+  // The setting merge.keys. A reload can change the setting, so each job works on a copy.
+  std::vector<std::string> keys_;
   ClockRecordFeed clock_records_;
   Instant apart_since_ = kNever;
   merge::Progress progress_;
@@ -169,7 +172,8 @@ class Merges {
   std::string last_error_;
   Instant retry_at_{};
   std::stop_source stop_;
-  // The running job. The error kRefused means that a retry would fail in the same way.
+  // The result of the running job. The error kRefused means that a retry would fail in the same
+  // way.
   std::future<Outcome> thread_;
 };
 

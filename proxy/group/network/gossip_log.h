@@ -1,8 +1,8 @@
 // Turns gossip's events into log lines, and warns of a misconfigured network: a live node that is
 // suspected again and again, or seeds that never answer.
 //
-// Invariants: it only logs, and no decision depends on it. It tracks at most kCorrespondentsMax
-// nodes. Owned by the control thread.
+// Invariants: GossipLog only logs, and no decision depends on this class. GossipLog tracks at most
+// kCorrespondentsMax nodes. Owned by the control thread.
 #pragma once
 
 #include <functional>

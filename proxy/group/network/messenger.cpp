@@ -90,8 +90,8 @@ void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
     return;
   }
   ring_.on_heard(now, from, opened.key);
-  // Behind NAT a node sends from another address than it advertises. So record its key under the
-  // advertised address too, since this node sends there.
+  // Behind NAT a node sends from another address than it advertises. So record the sender's cluster
+  // key under the advertised address too, since this node sends there.
   const NodeRecord* const sender = gossip_.find(envelope->sender);
   if (sender != nullptr && sender->address != from)
     ring_.on_heard(now, sender->address, opened.key);

@@ -1,5 +1,5 @@
-// The group's UDP endpoint. It encrypts ("seals") and decrypts datagrams, finds the address of a
-// node, and counts what is dropped.
+// This node's UDP endpoint for messages to and from other nodes. Messenger encrypts ("seals") and
+// decrypts datagrams, finds the address of a node, and counts dropped datagrams.
 //
 // Invariants: only datagrams sealed with an accepted key reach the receiver. At most
 // kCorrespondentsMax sender addresses are remembered. Owned by the control thread.
@@ -28,7 +28,8 @@ namespace azimuth {
 
 class Messenger {
  public:
-  // `from` is the sender's address. The views are valid during the call only.
+  // `from` is the sender's address. `from` and the Envelope's string views are valid during the
+  // call only.
   using Receiver = std::function<void(Instant now, std::string_view from, const Envelope&)>;
 
   // `gossip` supplies this node's id and the others' addresses, and must outlive this object.
@@ -48,7 +49,8 @@ class Messenger {
   void send_merge_news(std::string_view message);
   // Counts a message that the caller dropped instead of sending it.
   void count_unsent() { ++messages_unsent_; }
-  // Decodes a leadership message and notes its sender's address. Returns nothing if it is invalid.
+  // Decodes a leadership message and notes its sender's address. Returns nothing if the message is
+  // invalid.
   std::optional<GroupMessage> accept(std::string_view from, const Envelope& envelope);
 
   // Sets a separate receiver for journal datagrams, which carry data for the status page
@@ -56,7 +58,7 @@ class Messenger {
   void receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
   const Gossip& gossip() const { return gossip_; }
 
-  // The cluster keys. Call take_keys() after the ring has gained or lost one.
+  // Returns the ring of cluster keys. Call take_keys() after the ring has gained or lost a key.
   KeyRing& ring() { return ring_; }
   void take_keys();
   // Whether a datagram encrypted with a cluster key that this node lacks has arrived in the last
@@ -85,7 +87,8 @@ class Messenger {
   Instant other_key_until_{};
   std::unique_ptr<DatagramSocket> socket_;
   Receiver receiver_, journal_receiver_;
-  std::map<std::string, std::string, std::less<>> sender_addresses_;  // by node id
+  // Maps a node's id to the result of sender_address().
+  std::map<std::string, std::string, std::less<>> sender_addresses_;
   std::uint64_t messages_refused_ = 0;
   std::uint64_t messages_unsent_ = 0;
 };

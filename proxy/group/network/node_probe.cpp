@@ -21,9 +21,9 @@ namespace {
 constexpr std::uint64_t kProbeAgainMs = 200;
 constexpr std::size_t kProbeRepliesBytesMax = 4 * kMiB;
 
-// The UDP half of a probe: fetches the node's gossip records page by page, and then pings the node
-// to read its clock. Each probe has its own socket. A node may reply from a different address, so a
-// shared socket could not match replies to nodes by their source.
+// Probes one node by UDP. The probe fetches the node's gossip records page by page, and then pings
+// the node to read its clock. Each probe has its own socket. A node may reply from a different
+// address, so a shared socket could not match replies to nodes by their source.
 class DatagramProbe {
  public:
   DatagramProbe(uv_loop_t* loop, const std::string& address, const PeerAccess& access)
@@ -132,8 +132,8 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
     bool done = true;
     for (std::size_t i = 0; i < nodes.size(); ++i) {
       if (!links[i] || links[i]->overdue(clock_now(), patience)) continue;
-      // A machine that has refused TCP is reachable, so a UDP answer would come quickly. Give up
-      // early in that case.
+      // A machine that has refused TCP is reachable, so a UDP answer would come quickly. Stop
+      // waiting for UDP early in that case.
       const NodeAnswer::Tcp tcp = links[i]->answer().tcp;
       const bool hopeless = tcp == NodeAnswer::Tcp::kOtherKey ||
                             (tcp == NodeAnswer::Tcp::kNotListening && clock_now() > soon);
@@ -231,7 +231,8 @@ void LinkProbe::on_frame(const FrameView& frame) {
   answer_.cluster = hello->cluster;
   answer_.boot = hello->boot;
   if (errand_.commands.empty()) return socket_.close();
-  HelloFrame own = *hello;  // Claim the peer's own zone, so that nothing is compressed.
+  // Reuse the peer's HELLO to claim the peer's own zone, so that the peer compresses nothing.
+  HelloFrame own = *hello;
   own.node = "doctor";
   own.packs = 0;
   frames.put(FrameType::kHello, 0, encode(own));
@@ -245,7 +246,8 @@ void LinkProbe::on_lost(int error) {
   if (answer_.tcp == Tcp::kAnswers) return;
   const std::string detail = error == 0 ? "it closed the connection" : std::strerror(error);
   if (!channel_) return end(error == ECONNREFUSED ? Tcp::kNotListening : Tcp::kUnreachable, detail);
-  // Without TLS, a node sends its greeting, and then silently closes if our key is wrong.
+  // Without TLS, a node sends its greeting, and then silently closes the connection if our cluster
+  // key is wrong.
   end(heard_ && access_.plaintext ? Tcp::kOtherKey : Tcp::kRefuses, detail);
 }
 

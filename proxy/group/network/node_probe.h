@@ -1,9 +1,11 @@
 // Probes other nodes by TCP and UDP with the cluster key. The results distinguish a node that is
-// down, a firewall, and a different key. health/operations/findings.h turns them into messages.
+// down, a firewall, and a different key. health/operations/findings.h turns the results into
+// messages.
 //
-// Invariants: a probe leaves no trace in the cluster. A TCP probe closes before sending its HELLO,
-// unless it has commands to send. A UDP probe poses as a node that has left, which gossip does not
-// record. Nodes of the previous release answer too. Owned by its loop's thread.
+// Invariants: a probe leaves no trace in the cluster. A TCP probe closes before sending the HELLO
+// frame that would identify it, unless it has commands to send. A UDP probe poses as a node that
+// has left, and gossip does not record such a node. Nodes of the previous release answer these
+// probes too. Owned by its loop's thread.
 #pragma once
 
 #include <uv.h>
@@ -28,9 +30,10 @@ namespace azimuth {
 
 // The cluster name, keys and TLS settings that a probe needs to talk to the cluster's nodes.
 struct PeerAccess {
-  // The cluster's name. If it is wrong, the TCP probe still works, and reports the right name.
+  // The cluster's name. If the name is wrong, the TCP probe still works, and reports the right
+  // name.
   std::string cluster;
-  KeyList keys;  // not empty; tried in this order
+  KeyList keys;  // the cluster keys to try, in order; must not be empty
   bool plaintext = false;
   std::shared_ptr<const LinkCertificates> certificates = {};
 };
@@ -43,12 +46,14 @@ inline constexpr Duration kProbePatience = seconds(3);
 std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const PeerAccess& access,
                                     Duration patience = kProbePatience);
 
-// Sends RESP `commands`, which end with QUIT, to the Redis of the node that leads `epoch`, and
-// returns the replies that came within the default time limit of probe_nodes(). Blocks.
+// Sends RESP `commands` to the Redis of the node at `address`, which must be the primary of
+// `epoch`. The last command must be QUIT. Blocks, and returns the replies that came within the
+// default time limit of probe_nodes().
 std::string ask_primary(const std::string& address, std::uint64_t epoch, std::string commands,
                         const PeerAccess& access);
 
-// The TCP half of a probe. It has no timer, and answer() always returns the result so far.
+// Probes one node by TCP. This class has no timer, so the caller must check overdue(). answer()
+// always returns the result so far.
 class LinkProbe {
  public:
   struct Errand {
@@ -56,7 +61,7 @@ class LinkProbe {
     std::string commands = {};
   };
 
-  // `address` is numeric.
+  // `address` must be a numeric "host:port".
   LinkProbe(uv_loop_t* loop, std::string address, PeerAccess access, Errand errand);
 
   bool done() const { return socket_.closed(); }

@@ -17,7 +17,7 @@ namespace azimuth {
 class PathProbes {
  public:
   // `on_verdict` is called when impairment() has changed as a result of the probes. `messenger`
-  // must outlive this.
+  // must outlive this object.
   PathProbes(uv_loop_t* loop, Messenger& messenger, bool avoided, std::function<void()> on_verdict);
 
   // Call whenever the voters or gossip's records may have changed. The first call starts the

@@ -13,7 +13,8 @@ namespace {
 constexpr Duration kReachAttempt = seconds(1);
 constexpr Duration kReachPause = seconds(2);
 constexpr int kReachFailures = 3;
-constexpr std::size_t kPortTargetsMax = 32;  // Voting members may exceed this limit.
+// The limit on the number of watched nodes. Voting members are watched even beyond this limit.
+constexpr std::size_t kPortTargetsMax = 32;
 
 // Whether the errno `error` means that the other node is unreachable. ECONNRESET and EPIPE do not,
 // because they show that a connection was made. The other excluded errors mean that this machine
@@ -41,7 +42,7 @@ void PortWatch::on_node(const NodeRecord& record) {
 }
 
 // Starts a TCP connect to `target`. A failure is only stored here, even if it is immediate.
-// on_round() counts it at the attempt's deadline, which keeps retries spaced out.
+// on_round() counts the failure at the attempt's deadline, which keeps retries spaced out.
 void PortWatch::begin_attempt(uv_loop_t* loop, Target& target) {
   const SocketAddress address = peer_address(target.address);
   const auto end = [&target](int outcome) {

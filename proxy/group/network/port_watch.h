@@ -1,10 +1,10 @@
 // Finds the members and witnesses that this node hears by gossip but cannot connect to by TCP. The
-// test is a bare connect, which only the two kernels handle. So it succeeds even if either process
-// is busy or frozen.
+// test is a bare connect, which only the two kernels handle. So the connect succeeds even if either
+// process is busy or frozen.
 //
 // Invariants: each node is tried every two seconds, and counts as "unreached" after three failures
-// in a row. Nodes of older releases, which would log each attempt, are not tried. Owned by the
-// control thread.
+// in a row. Nodes of older releases are not tried, because they would log each attempt. Owned by
+// the control thread.
 #pragma once
 
 #include <uv.h>
@@ -30,7 +30,8 @@ class PortWatch {
   void close() { targets_.clear(); }
 
   bool watches(const std::string& node) const { return targets_.contains(node); }
-  // The errno of the last attempt if `node` is unreached; 0 otherwise.
+  // Returns the errno of the last connect to `node` if at least three in a row have failed.
+  // Otherwise returns 0.
   int error_of(const std::string& node) const;
   // Returns the ids of the unreached nodes, with voting members first.
   std::vector<std::string> unreached() const;
@@ -52,7 +53,7 @@ class PortWatch {
   };
   static void begin_attempt(uv_loop_t* loop, Target& target);
 
-  std::map<std::string, Target> targets_;  // by node id
+  std::map<std::string, Target> targets_;  // the watched nodes, by node id
   bool changed_ = false;
 };
 

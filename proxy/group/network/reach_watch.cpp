@@ -51,7 +51,7 @@ const NodeRecord* ReachWatch::living(const std::string& id) const {
   return record != nullptr && record->lives() ? record : nullptr;
 }
 
-// Returns the addresses to try, each with the id that gossip has for it.
+// Returns the addresses to try, each with the id of the node at that address (empty if unknown).
 std::map<std::string, std::string> ReachWatch::wanted(const GroupView& view,
                                                       const std::vector<std::string>& seeds) const {
   std::map<std::string, std::string> addresses;
@@ -162,8 +162,8 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
   }
   const bool alone = !heard && vacant_ticks_ > kReachAfterTicks;
   sight.doubted = alone || ticks_ < suspected_until_tick_ || !sight.unreached_by.empty();
-  // Behind NAT, a healthy node may never reach its own advertised address. So ignore that probe's
-  // result, unless there are other signs that this node is unreachable (`doubted`).
+  // Behind NAT, a healthy node may never reach its own advertised address. So ignore the result of
+  // probing that address, unless there are other signs that this node is unreachable (`doubted`).
   if (!sight.doubted && !advertise_is_local_) sight.advertised.reset();
   for (const std::string& voter : view.electorate.voters) {
     const auto answers = [&](const NodeAnswer& each) { return each.id == voter; };

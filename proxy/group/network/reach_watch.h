@@ -3,9 +3,9 @@
 // While there is no primary, it also tries the seeds. PortWatch decides whether a live node accepts
 // TCP connections.
 //
-// Invariants: a healthy node gets only one handshake after each of its starts. A failure that may
-// be transient counts only if it occurs twice in a row. At most kTargetsMax addresses are tried.
-// Owned by the control thread.
+// Invariants: ReachWatch makes only one handshake with a healthy node, until that node restarts. A
+// failure that may be transient counts only if it occurs twice in a row. At most kTargetsMax
+// addresses are tried. Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -35,7 +35,8 @@ class ReachWatch {
  public:
   static constexpr std::size_t kTargetsMax = 32;
 
-  // `messenger` and `ports` must outlive this object. `advertise` is numeric.
+  // `messenger` and `ports` must outlive this object. `advertise` is this node's advertised
+  // address, in numeric form.
   ReachWatch(uv_loop_t* loop, const Settings& settings, const std::string& advertise,
              Messenger& messenger, const PortWatch& ports);
 
@@ -46,8 +47,8 @@ class ReachWatch {
   void on_namesake(std::string address) { namesake_ = std::move(address); }
   void close();
 
-  // Returns only warnings and problems. `unreached_by` lists the nodes that report that they cannot
-  // connect to this node.
+  // Returns the network warnings and problems that the probes have found. `unreached_by` lists the
+  // nodes that report that they cannot connect to this node.
   Findings findings(const GroupView& view, std::vector<std::string> unreached_by) const;
 
  private:
@@ -74,8 +75,10 @@ class ReachWatch {
   const std::string cluster_, advertise_;
   const bool plaintext_;
   bool advertise_is_local_ = true, advertise_is_bound_ = true;
-  std::map<std::string, Target> targets_;  // by address
-  std::string namesake_;  // the address of another node with this node's id, while it answers
+  std::map<std::string, Target> targets_;  // the nodes and seeds to probe, by address
+  // The address of another node that uses this node's id. It is cleared once that node stops
+  // answering.
+  std::string namesake_;
   // `vacant_ticks_` counts consecutive ticks without a primary.
   unsigned ticks_ = 0, vacant_ticks_ = 0;
   // This node's gossip incarnation at the last tick. A change shows that another node has suspected

@@ -2,8 +2,8 @@
 //
 // Invariants: lookups never block, and run one at a time. An address is kept until its name
 // resolves to another. Names are looked up repeatedly, so that a rescheduled pod is found again.
-// That happens often while this node is alone, and seldom otherwise. Owned by one thread, which
-// calls on_tick() at next_wakeup().
+// Lookups are frequent while this node knows no other node, and rare otherwise. Owned by one
+// thread, which calls on_tick() at next_wakeup().
 #pragma once
 
 #include <string>

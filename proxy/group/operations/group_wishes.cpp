@@ -118,8 +118,8 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
 }
 
 // Passes the operator's request `wish` to leadership_. Returns why that is impossible, or an empty
-// string. A sidecar (client node) does not run leadership_, so it forwards `wish` to the primary.
-// If there is no primary, it forwards `wish` to any live voter.
+// string. A sidecar (client node) does not run leadership_, so the sidecar forwards `wish` to the
+// primary. If there is no primary, the sidecar forwards `wish` to any live voter.
 std::string Group::send_wish(const Wish& wish) {
   if (!has_say()) return participation_.why_no_say().text();
   if (!is_sidecar()) {
@@ -215,8 +215,8 @@ RestoreProgress Group::restore_progress() const {
   if (defective(Defect::kRestoreNotCounted) && progress.stage > RestoreProgress::Stage::kAsking &&
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
-  // At kFenced the caller loads the backup into Redis. GroupState::restoring must be on disk first.
-  // So keep reporting kFencing while a save is still pending.
+  // The stage kFenced tells the caller to load the backup into Redis. GroupState::restoring must be
+  // on disk before that load. So keep reporting kFencing while a save is still pending.
   if (progress.stage != RestoreProgress::Stage::kFenced) return progress;
   if (!has_say()) return {RestoreProgress::Stage::kFailed, participation_.why_no_say().text()};
   return barrier_.holds() ? RestoreProgress{RestoreProgress::Stage::kFencing} : progress;

@@ -96,8 +96,8 @@ void BlockingSocket::flush() {
 
 void BlockingSocket::wait_until(const std::function<bool()>& ready) {
   loop_.run_until(patience_, [&] { return stop_.stop_requested() || ready() || !error_.empty(); });
-  // On purpose, a stop request throws something other than merge::Failure. The merge was only
-  // interrupted, and must not be treated as having failed.
+  // On purpose, a stop request throws something other than merge::Failure. The caller's work, such
+  // as a merge, must count as interrupted and not as failed.
   if (stop_.stop_requested()) throw std::runtime_error("interrupted by an election");
   if (ready()) return;
   if (!error_.empty())

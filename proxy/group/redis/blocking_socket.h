@@ -50,7 +50,7 @@ struct ConnectionFailure : merge::Failure {
   ConnectionFailure(const std::string& peer, const std::string& why, int code);
 
   std::string cause;  // the message without the peer's name
-  int error;          // as RedisSocket::error()
+  int error;          // -errno, or 0 if the peer closed the connection
 };
 
 class BlockingSocket final : public merge::Channel {

@@ -1,11 +1,12 @@
-// Leadership's interface to a member's Redis. MemberRedis holds Redis's current order (lead, follow
-// or fence), its last reported state, and its tunnel, the loopback port through which it
-// replicates. RedisControl sends the commands that its state machine, the pilot, chooses. The tap
-// is azimuth's own replication connection to that Redis.
+// Leadership's interface to a member's Redis. MemberRedis holds Redis's current order (lead,
+// follow, or fence, which means to refuse writes), its last reported state, and its tunnel. The
+// tunnel is the loopback port through which Redis replicates. The pilot (RedisPilot) is the state
+// machine that chooses the commands for Redis, and RedisControl sends them. The tap is azimuth's
+// own replication connection to that Redis.
 //
 // Invariants: RedisControl gets an order only when the order changes. The tunnel's source is the
 // node that Redis replicates from. SetTunnelSource is called when the source changes or a port is
-// opened, and only for the epoch whose port is open. A primary's tap acknowledges only while the
+// opened, and only for the epoch whose port is open. A primary's tap sends ACKs only while the
 // lease holds. Owned by the control thread.
 #pragma once
 
@@ -59,16 +60,17 @@ class MemberRedis {
   MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster, Lease& lease);
 
   // Connects to Redis, unless this node has none. The primary will list this replica as
-  // `announced`. The hooks `on_event` and `may_ack` are set by this method. The pilot's record of
-  // whether Redis has failed to apply a replicated write (divergence()) is saved in the directory
-  // of `state`, which must outlive this object.
+  // `announced`. The hooks `on_event` and `may_ack` are set by this method. `state` must outlive
+  // this object. A file in its directory records whether Redis has failed to apply a replicated
+  // write.
   void start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
              const TlsContexts& tls, RedisControl::Hooks hooks);
-  // See RedisPilot::expect_aof(). Call it before start().
+  // Call before start() if Redis was started with its AOF off, and the AOF will be switched on
+  // after the load. Redis may then replicate only once the AOF is on.
   void expect_aof() { expects_aof_ = true; }
   // False before start(), and always on a node without a Redis.
   bool started() const { return control_ != nullptr; }
-  // Requires started(), as do current_facts(), order() and on_tunnel_port().
+  // Call control(), current_facts(), order() and on_tunnel_port() only if started() is true.
   RedisControl& control() const { return *control_; }
   Endpoint address() const { return settings_ ? settings_->address : Endpoint{}; }
 
@@ -86,7 +88,8 @@ class MemberRedis {
   Changes refresh_facts(const LocalRedis& facts);
   const LocalRedis& reported_facts() const { return reported_; }
 
-  // Gives Redis an order. Returns false if it has that order already.
+  // Orders Redis to lead, to follow or to refuse writes. Returns false if Redis has that order
+  // already.
   bool order(RedisOrder wanted);
   // Returns true if Redis is ordered to follow the primary of `epoch`, and has carried that out.
   bool follows(std::uint64_t epoch) const;
@@ -122,7 +125,7 @@ class MemberRedis {
     friend bool operator==(const TunnelSource&, const TunnelSource&) = default;
   };
 
-  const std::optional<RedisSettings> settings_;  // as of start-up
+  const std::optional<RedisSettings> settings_;  // the Redis settings at start-up
   const Duration silence_;
   const BacklogRules backlog_;
   Lease& lease_;

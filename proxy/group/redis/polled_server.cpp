@@ -98,8 +98,8 @@ void PolledServer::log_in(Phase phase) {
   enter(phase);
 }
 
-// Sentinel closes all connections of the server that it promotes. So if a working connection is
-// lost, reconnect at once, and do not report the server as down.
+// Sentinel closes all client connections to the server that it promotes. So if a working connection
+// is lost, reconnect at once, and do not report the server as down.
 void PolledServer::on_lost(std::string_view why, int error) {
   if (error == RedisClient::kUnreadable) return fail(Contact::kDown, kNotLikeRedis, true);
   if (!has_answered_)

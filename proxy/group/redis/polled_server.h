@@ -34,7 +34,8 @@ class PolledServer {
     Duration timeout;
     // The size limit of a reply. Changing it has no effect on an existing PolledServer.
     std::size_t reply_bytes_max = 1 * kMiB;
-    // An error reply to a round's first request goes to on_trouble, unless this returns true.
+    // Optional. Returns true if `error` should count as a normal reply. Any other error in reply to
+    // a round's first request is reported through on_trouble.
     bool (*is_answer)(std::string_view error) = nullptr;
   };
   struct Round {
@@ -42,8 +43,8 @@ class PolledServer {
     bool thorough = false;
   };
   struct Hooks {
-    // Returns the requests of a round. `thorough` asks for the detailed set. It is true on a new
-    // connection, and then once a second.
+    // Returns the requests of a round. `thorough` asks for the detailed set of requests, and is
+    // true on a new connection, and then once a second.
     std::function<std::vector<std::string>(const Endpoint& asked, bool thorough)> questions;
     std::function<void(const PolledServer&, const Round&)> on_round;
     std::function<void(const PolledServer&, Contact, const std::string& why)> on_trouble = {};
@@ -59,7 +60,7 @@ class PolledServer {
   void poll_thoroughly() { !idle() || now() >= thorough_at_ ? poll() : resolve(); }
   // Checks the host name, and reconnects if its address has changed. poll() does this too.
   void resolve();
-  // Makes the next round a thorough one.
+  // Makes the next round send the detailed ("thorough") set of requests.
   void look_closer() { thorough_at_ = {}; }
   // Reconnects, because the same address may lead to another server by now. Does nothing if the
   // connection is busy or was just made.
@@ -106,7 +107,7 @@ class PolledServer {
   const Hooks hooks_;
   RedisClient client_;
 
-  std::optional<WatchedName> name_;       // nothing for a numeric address
+  std::optional<WatchedName> name_;       // resolves the host name; unset for a numeric address
   std::vector<SocketAddress> addresses_;  // the result of the last successful lookup
   std::size_t attempts_ = 0;              // selects the entry of `addresses_` to dial
 

@@ -26,7 +26,7 @@
 
 namespace azimuth {
 
-// Converts a reply to the form that RedisPilot and the health probe take, without nested arrays.
+// Flattens the nested arrays in `reply`. RedisPilot and the health probe take replies in that form.
 RedisReply flat_reply(const ParsedReply& reply);
 
 class RedisClient {
@@ -40,7 +40,8 @@ class RedisClient {
   struct Hooks {
     // Called when the connection has opened. If a login is set, AUTH has already been sent.
     std::function<void()> on_open;
-    // `error`: -errno, or 0 if Redis has closed the connection.
+    // Called when a connect fails or the connection is lost. `error` is -errno, or 0 if Redis has
+    // closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
     // Set exactly one of the next three hooks:
     // - on_reply gets each reply, parsed. It does not get the replies to ask() or to AUTH.
@@ -51,7 +52,7 @@ class RedisClient {
     std::function<void(std::string_view)> on_stream = {};
     // Called when Redis refuses the login. The same error twice in a row is reported only once.
     std::function<void(const std::string& error)> on_login_refused = {};
-    std::function<void()> on_wake = {};  // see wake_in()
+    std::function<void()> on_wake = {};  // called when the timer of wake_in() fires
     // Optional. Called before and after each chunk of input is handled.
     std::function<void()> before_bytes = {}, after_bytes = {};
   };
@@ -65,13 +66,13 @@ class RedisClient {
   void dial(const SocketAddress& address, const TlsTarget& tls);
   // Connects to the next untried address of `server`. The host name is looked up again if all its
   // addresses have been tried, or if the previous connect succeeded. The owner must keep calling
-  // wake_in(), because that timer also collects the lookup's result.
+  // wake_in(), because the timer behind wake_in() also collects the lookup's result.
   void connect(const Endpoint& server, const TlsTarget& tls);
   // Makes `address` the next one that connect() tries.
   void try_first(const SocketAddress& address) { untried_.push_back(address); }
   // Schedules on_wake within `delay_ms`. This replaces any earlier schedule.
   void wake_in(std::uint64_t delay_ms);
-  // Ends the connection, or the attempt at one.
+  // Closes the connection, or cancels a connect that is in progress.
   void close();
   // Like close(), but also closes the timer, which the loop frees in its next iteration.
   void stop();
@@ -79,7 +80,8 @@ class RedisClient {
   // Sets the login that is sent first on each new connection. An empty `secret` means no login.
   void set_login(const std::string& user, const std::string& secret);
   bool has_login() const { return !login_.empty(); }
-  // Sends AUTH again. Requires that all commands passed to send() have been answered.
+  // Sends AUTH on the open connection. Requires that all commands passed to send() have been
+  // answered.
   void log_in();
   // Sends the commands in one write; does nothing if not connected. Command names are sent in mixed
   // case, as in "rolE", so that azimuth's commands stand out in MONITOR (session/own_command.h).
@@ -117,14 +119,14 @@ class RedisClient {
 
   NameLookup lookup_;
   std::optional<Endpoint> awaited_;     // the server whose name lookup connect() is waiting for
-  std::vector<SocketAddress> untried_;  // the next one is at the back
+  std::vector<SocketAddress> untried_;  // the addresses left to dial, from back to front
   SocketAddress address_;
   TlsTarget tls_;
 
   std::optional<ReplyParser> parser_;
   ReplyCursor cursor_;
   std::string raw_reply_;
-  std::size_t reply_bytes_ = 0;   // received since the last whole reply
+  std::size_t reply_bytes_ = 0;   // the bytes received since the last whole reply
   std::deque<TakeReply> takers_;  // one callback for each reply that ask() or log_in() awaits
   std::string login_;             // the encoded login request
   std::string login_error_;

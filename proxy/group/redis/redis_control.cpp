@@ -1,3 +1,5 @@
+// The "pilot" (RedisPilot) is the state machine that chooses the commands for the local Redis. The
+// "tap" is azimuth's own replication connection to that Redis.
 #include "proxy/group/redis/redis_control.h"
 
 #include <unistd.h>
@@ -103,9 +105,9 @@ Tap::Hooks RedisControl::tap_hooks() {
     carry_out(true);
   };
   hooks.may_ack = [this] {
-    // The tap's ACKs satisfy min-replicas-to-write, and so keep a primary writable. Stop them if
-    // Redis is a primary but does not answer on the command connection, because this node could not
-    // demote it (I2).
+    // The tap's ACKs satisfy min-replicas-to-write, and so keep a primary writable. Stop the ACKs
+    // if Redis is a primary but does not answer on the command connection, because this node could
+    // not demote that Redis (I2).
     const bool commanded = pilot_.facts().alive || !pilot_.facts().master;
     return commanded && hooks_.may_ack();
   };
@@ -195,7 +197,7 @@ void RedisControl::close() {
   tap_.close();
 }
 
-// --- what the pilot wants ----------------------------------------------------------------------
+// --- carrying out the pilot's decisions --------------------------------------------------------
 
 void RedisControl::on_timer() {
   look_at_process();
@@ -213,7 +215,8 @@ void RedisControl::look_at_process() {
   // If Redis is killed, its forked child lives on and keeps the connections open. The socket then
   // shows no error, so check whether the process has ended.
   if (sight ? sight->state == 'Z' : is_gone(process_id_)) return lost("its process has ended");
-  // Only a frozen primary is urgent. A frozen replica merely lags.
+  // Check for a frozen process only on a primary, where the failure is urgent. A frozen replica
+  // merely lags.
   const bool leads = pilot_.facts().done == OrderKind::kLead;
   if (!leads || !sight || !pulse_.on_look(*sight)) return;
   stands_still_ = true;

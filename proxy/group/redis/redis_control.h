@@ -38,14 +38,16 @@ class RedisControl {
     std::function<void()> on_woken;
     // Called with each event that should be logged.
     std::function<void(const Event&)> on_event;
-    // Asks the owner to open the tunnel port of `epoch`, through which Redis replicates, and to
-    // close all others. 0 closes all. The owner calls on_tunnel_port() once the port listens.
+    // Asks the owner to open the tunnel port of `epoch`, and to close those of other epochs. A
+    // tunnel port is the loopback port through which Redis replicates. An `epoch` of 0 closes all
+    // these ports. The owner calls on_tunnel_port() once the port listens.
     std::function<void(std::uint64_t epoch)> on_want_tunnel;
     // Called after each chunk of the replication stream, with the offset that Redis has applied.
     std::function<void(std::string_view replid, std::uint64_t offset, std::string_view bytes)>
         on_applied;
-    // Called before each ACK of the tap. A leader returns whether its lease holds, so that Redis
-    // refuses writes after the lease ends. Any other node returns true.
+    // Called before the tap sends REPLCONF ACK. Returning false skips that ACK. The primary's node
+    // returns false once its lease has ended. Without ACKs, min-replicas-to-write makes Redis
+    // refuse writes. Any other node returns true.
     std::function<bool()> may_ack;
     // Called before commands go to Redis. This is the last chance to save Redis's original
     // settings, pilot().found().
@@ -70,17 +72,19 @@ class RedisControl {
   // Call after a reload. A new login applies to the next connection. If the current connection does
   // not work, it is replaced at once.
   void set_settings(const RedisSettings& settings);
-  // Sets the login that Redis uses at its primary, until set_settings() brings a new one.
+  // Sets the login with which Redis authenticates to its primary. It applies until set_settings()
+  // brings a new login.
   void set_replica_login(const RedisSettings& login) {
     pilot_.set_login(login.username, login.password);
   }
-  // Call when Redis accepts azimuth's login again. Reconnects if the current login was refused.
+  // Call when Redis accepts azimuth's login after having refused it. Reconnects if the login on the
+  // current connection was refused.
   void on_login_works();
   // Runs CONFIG REWRITE while min-replicas-to-write blocks writes (the fence). `done` gets Redis's
   // error, or an empty text.
   void rewrite_config(std::function<void(const std::string& error)> done);
   // Asks the primary's Redis for its replication offset. Only one request may be open at a time.
-  // `take` is called once, possibly inside this call. It gets nothing if Redis is down or a
+  // `take` is called once, possibly inside this call. `take` gets nullopt if Redis is down or a
   // replica.
   using TakeOffset = std::function<void(std::optional<std::uint64_t> offset)>;
   void ask_offset(TakeOffset take);
@@ -107,7 +111,8 @@ class RedisControl {
     };
   }
   bool tap_attached() const { return tap_.attached(); }
-  // See Tap::allow_batches() and Tap::catch_up().
+  // allow_tap_batches() lets the tap read the replication stream in batches. catch_up() makes the
+  // tap read the pending batch now.
   void allow_tap_batches(bool allowed) { tap_.allow_batches(allowed); }
   void catch_up() { tap_.catch_up(); }
   bool tap_batching() const { return tap_.batching(); }
@@ -139,8 +144,7 @@ class RedisControl {
   std::string tap_replid_;
   bool tap_lost_ = false;  // the tap has disconnected, and on_facts has not reported that yet
   std::uint64_t wanted_tunnel_ = 0;
-  // The number of replies that still belong to the pilot, before the reply to the ROLE that
-  // ask_offset() has sent.
+  // How many replies to the pilot's commands will arrive before the reply to ask_offset()'s ROLE.
   std::size_t before_offset_ = 0;
   TakeOffset take_offset_;
   std::function<void(const std::string& error)> on_rewritten_;

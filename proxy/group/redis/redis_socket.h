@@ -1,6 +1,6 @@
 // A non-blocking byte stream to a Redis. Output is buffered, and input is read in bounded chunks.
 //
-// Invariants: on_lost comes once for each connection that was lost, and never after close(); no
+// Invariants: on_lost is called once for each connection that was lost, and never after close(); no
 // hook is called from within open(), send() or close(). Owned by its loop's thread.
 #pragma once
 
@@ -36,15 +36,15 @@ class RedisSocket {
   // Closes any open connection, and starts to connect. Returns -errno on an immediate failure, or
   // 0.
   int open(const SocketAddress& address, const TlsTarget& tls = {});
-  // As open(), for a socket that is connected already. Takes over `fd`. With `tls`, this side is
-  // the server of a TLS session.
+  // Like open(), but for a socket that is connected already. Takes over `fd`. With `tls`, this side
+  // is the server of a TLS session.
   void adopt(int fd, std::shared_ptr<const TlsContext> tls = {});
   // Writes as much as the socket accepts now, and buffers the remainder.
   void send(std::string_view bytes);
   // Pauses or resumes reading. A new connection starts unpaused.
   void pause(bool paused);
-  // Input wakes the loop only once `bytes` have gathered, or the connection ends. A new connection
-  // starts with 1 byte. This has no effect on a UNIX socket.
+  // Makes input wake the event loop only once `bytes` bytes have arrived, or the connection has
+  // ended. The threshold of a new connection is 1 byte. The call has no effect on a UNIX socket.
   void set_wake_bytes(int bytes) const;
   // Reads the input that has arrived, and calls the hooks.
   void read();
@@ -58,7 +58,7 @@ class RedisSocket {
   // Returns the descriptor, or -1 while the socket is closed. Use it only for socket options, not
   // for I/O.
   int fd() const { return socket_.fd(); }
-  // What ended the last connection that was lost: -errno, or 0 if Redis closed it.
+  // Returns why the last connection was lost: -errno, or 0 if Redis closed the connection.
   int error() const { return error_; }
 
  private:

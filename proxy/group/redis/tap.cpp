@@ -1,3 +1,5 @@
+// The "tap" is azimuth's own replication connection to the local Redis. While the tap is
+// "batching", it lets the replication stream gather in the socket between reads.
 #include "proxy/group/redis/tap.h"
 
 #include <algorithm>
@@ -19,9 +21,9 @@ constexpr Duration kStartInterval = milliseconds(20);
 // Batching starts when two reads are at most this far apart. With rarer writes, the batch timer
 // would cost more than batching saves.
 constexpr Duration kBatchGapMax = milliseconds(4);
-// The longest time for which input stays unread in the socket. Normally it is read sooner, because
-// the timer that announces the primary's offset (Announcer in replication/proofs.h) has a shorter
-// default interval, and also reads the tap.
+// The longest time for which input stays unread in the socket. Normally the input is read sooner,
+// by the timer that announces the primary's offset to other nodes (Announcer in
+// replication/proofs.h).
 constexpr std::uint64_t kBatchMs = 10;
 // This many unread bytes wake the loop even while batching. The value is far smaller than a
 // socket's buffer, so that the stream never backs up into Redis.
@@ -152,7 +154,7 @@ void Tap::leave_stream() {
   if (was_attached) hooks_.on_detached();
 }
 
-// --- what Redis says ---------------------------------------------------------------------------
+// --- reading Redis's replies and stream --------------------------------------------------------
 
 void Tap::on_bytes(std::string_view bytes) {
   while (!bytes.empty() && phase_ != Phase::kStream) {
@@ -180,7 +182,8 @@ void Tap::on_line(const std::string& line) {
   if (phase_ == Phase::kAsking) return on_sync_reply(line);
   if (phase_ == Phase::kCopyHead) return on_copy_head(line);
   // Redis accepts PSYNC only when no reply is outstanding, so wait for the replies to AUTH and
-  // REPLCONF. Their errors are ignored, since any that matter also show in the reply to PSYNC.
+  // REPLCONF. Errors in those replies are ignored, since any error that matters also shows in the
+  // reply to PSYNC.
   if (phase_ != Phase::kGreeting || --greetings_ != 0) return;
   phase_ = Phase::kAsking;
   // Remember the position sent in PSYNC, because set_lineage() may be called before the reply.

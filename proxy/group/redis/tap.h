@@ -1,18 +1,18 @@
-// The tap is azimuth's own replication connection to the local Redis. It shows how much of the
-// replication stream that Redis has applied, and it keeps a primary's offset advancing.
+// The tap is azimuth's own replication connection to the local Redis. The tap shows how much of the
+// replication stream Redis has applied, and keeps a primary's offset advancing.
 //
 //   kAway -> kConnecting -> kGreeting (AUTH, REPLCONF) -> kAsking (PSYNC) -> [kCopy] -> kStream
-//     ^__________ lost, refused: again after a while, as long as it is wanted ____|
+//     ^__________ lost or refused: retry after a pause, if the tap is wanted _____|
 //
 // While writes come fast and nobody waits for the offset, the tap reads in batches: the stream
 // gathers in the socket until catch_up(), for 10 ms or 16 KiB at most. A disconnect is still
 // noticed at once.
 //
-// Invariants: the tap only ever ACKs offset 0, so it never counts as a durable copy. It ACKs only
-// while may_ack returns true. So if azimuth freezes or loses its lease, min-replicas-max-lag makes
-// Redis refuse writes. The RDB of a full resync is discarded as it arrives, and is empty if Redis
-// supports rdb-filter-only. The applied offset is the stream's start plus the bytes received. Owned
-// by the control thread.
+// Invariants: the tap only ever ACKs offset 0, so it never counts as a durable copy. The tap ACKs
+// only while may_ack returns true. So if azimuth freezes or loses its lease, min-replicas-max-lag
+// makes Redis refuse writes. The RDB of a full resync is discarded as it arrives, and is empty if
+// Redis supports rdb-filter-only. The applied offset is the stream's start plus the bytes received.
+// Owned by the control thread.
 //
 // Source: syncCommand and masterTryPartialResynchronization in Redis's replication.c.
 #pragma once
@@ -119,8 +119,8 @@ class Tap {
   // After a diskless sync, Redis starts the stream on an ACK, but only once it has noticed that the
   // transfer is over. So ACKs are repeated quickly until the first byte arrives.
   bool awaiting_start_ = false;
-  // True once the stream has lasted until a periodic ACK. If it then breaks, the tap reconnects
-  // without a backoff.
+  // True once the replication stream has stayed up long enough for one periodic ACK. If such a
+  // stream breaks, the tap reconnects without a backoff.
   bool settled_ = false;
 
   bool batches_allowed_ = false;

@@ -1,3 +1,4 @@
+// A checkpoint is a replication position that the primary stores inside Redis's data.
 #include "proxy/group/replication/checkpoint_writer.h"
 
 #include <algorithm>
@@ -79,7 +80,8 @@ Position CheckpointWriter::covered(Position copied) {
     acknowledged_ = uncovered_ = copied;
   } else if (const auto offset = is_current ? machine_->covered(copied.offset) : std::nullopt) {
     acknowledged_ = std::max(acknowledged_, {copied.epoch, *offset});
-    write_if_due();  // The next checkpoint may have been waiting for this one to replicate.
+    // The next checkpoint may have been waiting for an earlier checkpoint to replicate.
+    write_if_due();
   }
   return acknowledged_;
 }
@@ -119,7 +121,8 @@ void CheckpointWriter::on_reply(const ParsedReply& reply) {
   on_lost(reply.kind == ParsedReply::Kind::kError ? reply.text : "another Redis answers");
 }
 
-// This may run inside a turn of the Group, so the hooks are deferred to the timer.
+// on_lost() may be called while the Group runs its state machines. So `hooks_` are not called here,
+// but later from a timer.
 void CheckpointWriter::on_lost(std::string_view reason) {
   if (!machine_) return;
   machine_->on_lost(clock_now(), reason);

@@ -4,8 +4,8 @@
 //
 // Invariants: checkpoints are written only under a live lease (I2). The node's state can guarantee
 // that all `quorum` writes are covered (MembersState::checkpoints_from). While the state on disk or
-// in memory does so, no `quorum` write is acknowledged without a checkpoint (I5). Owned by the
-// control thread.
+// in memory gives that guarantee, no `quorum` write is acknowledged without a checkpoint (I5).
+// Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -28,7 +28,7 @@ class CheckpointWriter {
  public:
   struct Hooks {
     std::function<void()> on_written;  // called when the result of covered() may have risen
-    // Called when checkpointing has started or stopped, so that the Group runs a turn.
+    // Called when checkpointing has started or stopped, so that the Group runs its state machines.
     std::function<void()> on_news;
   };
 
@@ -41,7 +41,8 @@ class CheckpointWriter {
                 const Gossip& gossip);
   // Call with each chunk of the primary's replication stream. `bytes` end at `offset`.
   void on_stream(std::uint64_t offset, std::string_view bytes);
-  // Speeds up checkpoints for kTellCopiesMs. Call when replies wait for them, or before a shutdown.
+  // Speeds up checkpoints for kTellCopiesMs. Call when replies to `quorum` writes wait for a
+  // checkpoint, or before a shutdown.
   void hurry();
   bool hurries(Instant now) const { return machine_ && machine_->hurries(now); }
   void close();
@@ -50,7 +51,8 @@ class CheckpointWriter {
   // writes may be acknowledged, or Position{} if none may be yet. The result never decreases within
   // an epoch.
   Position covered(Position copied);
-  // See LocalRedis::last_checkpoint.
+  // Returns the position of the last checkpoint written. Returns {} if that checkpoint does not
+  // cover every acknowledged `quorum` write, and kNoLimit if this primary writes no checkpoints.
   Position last() const;
   // Returns why needed checkpoints cannot be written, or an empty string.
   std::string trouble() const { return machine_ ? machine_->trouble() : ""; }
@@ -67,7 +69,7 @@ class CheckpointWriter {
   RedisClient client_;
   std::optional<Checkpoints> machine_;  // set while this node is a ready primary
   bool closed_ = false;
-  bool promised_ = false;  // the node's state says that every `quorum` write is covered
+  bool promised_ = false;  // the node's state guarantees a checkpoint for every `quorum` write
   Position acknowledged_;  // the last result of covered()
   Position uncovered_;     // the last result of covered() that needed no checkpoint
   std::string told_trouble_;

@@ -3,7 +3,7 @@
 // other members, it reports the local offset to the primary's node.
 //
 //   worker --await()--> leader --TellApplied--> voters
-//   worker <--safe----- leader <--HasApplied--- each time that their taps have pushed more
+//   worker <--safe----- leader <--HasApplied--- voters, whenever a voter's offset advances
 //
 // Voters report only on request, so clusters without `quorum` writes pay nothing. Datagrams may be
 // lost, so the request is repeated while a write waits, and voters answer it at once. A "tap" is
@@ -59,7 +59,7 @@ class Copies {
   // Call with the local Redis's state. A Redis that is down or loading may lose data, so this node
   // then stops reporting that Redis's last offset.
   void on_redis(const LocalRedis& redis);
-  // Whether the primary's node wants to hear of each new offset.
+  // Whether the primary's node has asked this node to report each new replication offset.
   bool asked(Instant now) const { return now < asked_until_; }
 
   // Returns true if the message was handled here, and the caller need not process it.

@@ -13,7 +13,7 @@ constexpr unsigned kUnansweredProofsTold = 50;
 // messages as an error. So that primary is asked only this often.
 constexpr Duration kAskOlderEvery = seconds(2);
 // This value in HasOffset::asked_ms marks the message as an announcement, rather than the answer to
-// a question. Older releases read it as a time in the future, and so ignore the message.
+// an AskOffset. Older releases read the value as a time in the future, and so ignore the message.
 constexpr std::uint64_t kUnasked = UINT64_MAX;
 // Redis sends its replicas a PING every few seconds, which needs no announcement. If the offset
 // advances by exactly this size, the cause must be a PING, because every write is longer.

@@ -29,15 +29,16 @@ namespace azimuth {
 // that has reached that offset has every write from before that time.
 //
 //   member --AskOffset--> leader --ROLE--> its Redis
-//   member <--HasOffset-- leader           and on to the member's workers
+//   member <--HasOffset-- leader           (the member passes the offset to its workers)
 //
-// Invariants: the leader answers only with an offset that it requested from Redis after the
-// question arrived. The lease must still hold when Redis replies. One ROLE serves all questions
-// since the previous ROLE. Sidecars (client nodes) instead ask the member that they read from
-// (proxy/data/replicas.md).
+// Invariants: the leader (the primary's node) answers a question (AskOffset) only with an offset
+// that it requested from Redis after that question arrived. The leader's lease must still hold when
+// Redis replies. One ROLE serves all questions since the previous ROLE. Sidecars (client nodes)
+// instead ask the member that they read from (proxy/data/replicas.md).
 class Proofs {
  public:
-  // Receives the primary's `position`, and the time by this node's clock at which it was requested.
+  // Receives the primary's `position`, and the time by this node's clock at which that position was
+  // requested.
   using Take = std::function<void(Instant asked, Position position)>;
 
   // All references must outlive this object. `view` is the view of the cluster that this node has
@@ -75,14 +76,15 @@ class Proofs {
   // The following fields are used on a replica's node.
   Instant ask_at_{};
   std::uint64_t answered_epoch_ = 0;
-  unsigned unanswered_ = 0;  // questions to a leader that has never answered one
+  unsigned unanswered_ = 0;  // the AskOffset messages sent to a primary that has never answered
   Freshness freshness_;
-  // The time of the newest proof that the replica has reached, even if `freshness_` has dropped it.
+  // The time of the newest proof whose offset the replica has reached. The time is kept here
+  // because `freshness_` may drop that proof.
   std::optional<Instant> reached_;
 
-  // These are used on the primary's node. Both map the id of an asking node to the timestamp
-  // (`asked_ms`) in its latest question. The ROLE command in flight will answer the questions in
-  // `asked_`, and the next ROLE those in `waiting_`.
+  // These two fields are used on the primary's node. Both map the id of an asking node to the
+  // timestamp (`asked_ms`) in its latest question (AskOffset). The ROLE command in flight will
+  // answer the questions in `asked_`, and the next ROLE those in `waiting_`.
   std::map<std::string, std::uint64_t> waiting_, asked_;
 };
 
@@ -90,10 +92,11 @@ class Proofs {
 // Each member raises its floor, the offset that its `causal` reads must reach
 // (proxy/data/proofs.md).
 //
-//   leader --HasOffset, unasked--> member --> its floor, and those who read its replica
+//   leader --HasOffset, unasked--> member --> nodes that read the member's replica
 //
-// Invariants: an offset is sent one tick after it was seen, to give the stream a head start. It is
-// sent only under a lease of its epoch. An idle primary sends nothing. Pure.
+// Invariants: an offset is sent one timer interval (a "tick") after it was seen, to give the
+// replication stream a head start. An offset is sent only while this node holds the lease for that
+// offset's epoch. An idle primary sends nothing. Pure.
 class Announcer {
  public:
   // Returns the interval of the announcement timer (a "tick"). A write is announced within two
@@ -110,7 +113,8 @@ class Announcer {
     std::function<void(Position)> on_announced;
   };
 
-  // `view` is the view of the cluster that this node has published. It must outlive this object.
+  // `view` is the view of the cluster that this node has published. `view` must outlive this
+  // object.
   Announcer(const GroupView& view, Hooks hooks) : view_(view), hooks_(std::move(hooks)) {}
 
   // Call on the primary's node when the replication stream of `replid` has reached `offset`.

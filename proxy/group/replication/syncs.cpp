@@ -11,8 +11,8 @@ namespace {
 // How long a refused login stays reported. A replica retries each second, which renews the report.
 constexpr Duration kLoginRefusalLasts = seconds(10);
 
-// Logs `event`. `side` prefixes its name: "feed_started" at the source, "sync_started" at the
-// replica.
+// Logs `event`. `side` is the prefix of the log event's name: "feed" on the node that sends the
+// data, or "sync" on the replica's node, as in "sync_started".
 void tell(std::string_view side, const SyncEvent& event) {
   const std::string name(side);
   const std::string_view node = side == "feed" ? "to" : "from";

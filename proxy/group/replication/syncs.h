@@ -30,9 +30,9 @@ class Syncs {
   void set_short_of_replicas(bool is_short) { copies_.set_short_of_replicas(is_short); }
   void set_readers(std::set<std::string> nodes) { copies_.set_readers(std::move(nodes)); }
   void on_copy(Instant now, unsigned worker, const CopyNews& news);
-  // `nodes` are to get their full resync from a nearer member, not from this node.
+  // Sets the nodes that get their full resync from a nearer member, and not from this node.
   void on_elsewhere(Instant now, std::set<std::string> nodes);
-  // `nodes` run a Redis version that is too old to load this node's RDB.
+  // Sets the nodes whose Redis is too old to load this node's RDB.
   void on_too_old(Instant now, std::set<std::string> nodes);
   void on_sync(Instant now, const SyncNews& news);
   // Call when the local Redis's state may have changed. `pilot` is null unless this node controls a

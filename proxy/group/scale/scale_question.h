@@ -1,9 +1,9 @@
 // Asks the Kubernetes API for the `replicas` of one StatefulSet, as this pod's service account.
 // This GET is all that azimuth ever sends there.
 //
-// Invariants: one question is open at a time, and it is bounded in time and size. The token goes
-// only to a server that ca.crt vouches for, and never appears in a message. Owned by the control
-// thread.
+// Invariants: one request is open at a time, and is bounded in time and size. The service account's
+// token goes only to a server whose certificate is verified by ca.crt, and never appears in a
+// message. Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -41,7 +41,7 @@ class ScaleQuestion {
   void fail_to_reach(std::string_view why);
 
   const std::string set_, directory_;
-  std::optional<Endpoint> server_;  // unset outside Kubernetes
+  std::optional<Endpoint> server_;  // the API server's address; unset outside Kubernetes
   NameLookup lookup_;
   // The API server's addresses. connect() uses the last entry, which is removed if the attempt
   // fails.
@@ -50,7 +50,7 @@ class ScaleQuestion {
   std::shared_ptr<const TlsContext> tls_;
   RedisSocket socket_;
 
-  std::optional<Instant> asked_;  // set while a question is open
+  std::optional<Instant> asked_;  // when the open request began; unset if none is open
   std::string request_, reply_;
   std::optional<ScaleAnswer> answer_;
 };

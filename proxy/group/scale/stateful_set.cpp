@@ -85,8 +85,8 @@ void StatefulSet::close() {
 
 // --- Group as a StatefulSet's pod, and whether a PodDisruptionBudget may count the pod -----------
 
-// A takeover from an external Redis requires all pods to gossip the same bootstrap_expect.
-// So until the cluster exists, each pod sets it to the StatefulSet's size (`founders`).
+// A takeover from an external Redis requires all pods to gossip the same bootstrap_expect. So until
+// the cluster exists, each pod sets bootstrap_expect to the StatefulSet's size (`founders`).
 void Group::count_pods(Instant now) {
   if (!stateful_set_) return;
   stateful_set_->poll(now);

@@ -17,16 +17,16 @@ namespace azimuth {
 class StatefulSet {
  public:
   // Returns null unless the node is a pod of cluster.stateful_set. `on_news` is called when the
-  // Group should run a round.
+  // Group should run its state machines.
   static std::unique_ptr<StatefulSet> of(uv_loop_t* loop, const Settings& settings, Instant now,
                                          const std::function<void()>& on_news);
   StatefulSet(uv_loop_t* loop, const ClusterSettings& cluster, std::uint32_t ordinal, Instant now,
               std::function<void()> on_news);
 
   Scaling& machine() { return scaling_; }
-  // Asks Kubernetes for the number of replicas when that is due, and takes its answer.
+  // Asks Kubernetes for the StatefulSet's `replicas` when a request is due, and handles the answer.
   void poll(Instant now);
-  // Runs the Scaling machine. Call from Group::run_round(), before Leadership::take_outbox().
+  // Runs the Scaling state machine. Call from Group::run_round(), before Leadership::take_outbox().
   void on_round(Instant now, Leadership& leadership);
   // Call when the node is told to stop. A pod that is being scaled away should first be removed
   // from the cluster. The first call returns true, and `go_on` is called later, when the node may

@@ -1,5 +1,5 @@
-// What a node reports about itself and its group: the facts behind /status, /metrics, /readyz and
-// the status page. Plain values, gathered by the control thread.
+// The structs in which a node reports on itself and its cluster, for /status, /metrics, /readyz and
+// the status page. They are plain values, which the control thread fills in.
 //
 // Large because ClusterReport has a member for each field of /status.
 #pragma once
@@ -37,10 +37,10 @@ enum class NodeRole : uint8_t {
   kPrimary,
   kReplica,
   kWitness,
-  kSidecar,   // a client node
-  kFollower,  // a node with [follow] or [shards]
+  kSidecar,   // a client node, which has neither a Redis nor a vote
+  kFollower,  // a node whose settings have a [follow] or [shards] section
   kRemoved,
-  kUnknown,  // a voter that this node has not heard from since its start
+  kUnknown,  // a voter that has not been heard from since this node started
   kMember,   // only on the status page: a member that is down
   kProxy,    // only on the status page: a node outside a cluster
 };
@@ -52,7 +52,7 @@ inline std::string_view to_string(NodeRole role) { return name_of(kNodeRoleNames
 // The primary's view of a replica for back-pressure: the lag that the replica reported, and how
 // much that delays writes (health/replication/back_pressure.h).
 struct MemberPressure {
-  std::string standing;  // to_string(ReplicaStanding)
+  std::string standing;  // the name of the replica's ReplicaStanding, such as "catching-up"
   uint64_t lag_bytes = 0;
   int64_t lag_ms = 0;
   double position =
@@ -67,18 +67,18 @@ struct MemberStatus {
   bool alive = false;
   bool ready = false;
   Position position;
-  uint64_t lag_bytes = 0;                       // behind the primary
+  uint64_t lag_bytes = 0;                       // how far the member is behind the primary
   std::optional<MemberPressure> pressure = {};  // set for replicas, on the primary's node only
   // The reason why /readyz/synced fails although Redis may be in sync, for example that the node
   // has no vote yet. It is set only in the reporting node's own entry.
   std::string not_counted = {};
-  // Measured from the reporting node. Unset for that node itself, and for dead or unmeasured
-  // members.
+  // The round-trip time from the reporting node to this member. It is unset for the reporting node
+  // itself, and for dead or unmeasured members.
   std::optional<int64_t> round_trip_ms = {};
   // Whether the member's network is slow or lossy. `avoided` is set only for members in the worst
   // affected zone (see avoided_members).
   Impairment impairment = {};
-  bool aof_pending = false;  // a replica that will be `ready` once it has rewritten its AOF
+  bool aof_pending = false;  // the replica will be `ready` once it has rewritten its AOF
 };
 
 // Returns the name that /status and /metrics use for the impairment's cause. Returns "none" if the
@@ -89,7 +89,7 @@ std::string_view cause_name(const Impairment& impairment);
 struct WitnessStatus {
   std::string id, zone, region;
   bool alive = false;
-  std::optional<int64_t> round_trip_ms = {};  // see MemberStatus::round_trip_ms
+  std::optional<int64_t> round_trip_ms = {};  // measured from the reporting node, if known
 };
 
 // One counter of the datagrams or links between nodes; see proxy/peer.
@@ -101,19 +101,20 @@ struct NamedCount {
 // When an operator's request has failed, /status shows this prefix followed by the reason.
 inline constexpr std::string_view kWishRefused = "refused: ";
 
-// A member's progress in migrating from an external Redis (takeover/takeover_driver.h).
+// A member's progress in migrating from an external Redis, the "source"
+// (takeover/takeover_driver.h).
 struct SourceReport {
   std::string address;
-  std::string stage;     // a TakeoverStage, or "over"
+  std::string stage;     // the name of a TakeoverStage, or "over" after the migration
   std::string text;      // a description of the stage for operators
   bool fails = false;    // a problem at the source blocks progress, and `text` names it
-  std::string obstacle;  // why a takeover would be refused; empty if it may be tried
+  std::string obstacle;  // why `azimuth takeover` would be refused; empty if it may be tried
   bool copied = false;   // this member's Redis has a whole copy, and the stage is not "over"
 
   friend bool operator==(const SourceReport&, const SourceReport&) = default;
 };
 
-// Traffic in one direction.
+// The traffic in one direction between this node and a peer.
 struct WayReport {
   std::array<uint64_t, kLinkKinds> plain{}, wire{};  // bytes before and after zstd, by LinkKind
   double zstd_seconds = 0;
@@ -161,7 +162,7 @@ struct ClusterReport {
   std::string primary_region;        // the region that an operator chose for the primary, if any
   std::vector<WitnessStatus> witnesses;
   std::map<std::string, std::string> addresses;  // each member's node-to-node address, by id
-  uint64_t sidecars = 0;                         // known other nodes that do not vote
+  uint64_t sidecars = 0;                         // the number of other live client nodes
   std::string switchover;  // outcome of the last switchover requested at this node
   std::string change;      // outcome of the last membership change requested here
   // A wish is an operator's request. Each pair holds a wish's id and its progress.
@@ -174,10 +175,11 @@ struct ClusterReport {
   // An upper bound on this replica's staleness. Unset if unknown, and on the primary.
   std::optional<int64_t> lag_ms;
   uint32_t write_delay_us = 0;  // on the primary: the delay of each write due to back-pressure
-  // Pairs of a member and the node that it replicates from. The primary lists all members, a
-  // replica only itself.
+  // Pairs of a member and the node that it replicates from. The primary's report lists all members.
+  // A replica's report lists only that replica.
   std::vector<std::pair<std::string, std::string>> sources;
-  uint64_t source_changes = 0;  // changes of source that this node ordered as the primary
+  // How often this node, as the primary, has told a replica to replicate from a different node.
+  uint64_t source_changes = 0;
   // Notes on users and settings that differ between members, or are not shared.
   std::vector<config::Note> config;
   DirectClients direct;             // the clients that connect directly to this node's Redis
@@ -187,10 +189,12 @@ struct ClusterReport {
   // Statistics of the TCP links between nodes. The first three entries are gauges, and the others
   // are totals since the node started.
   std::vector<NamedCount> links;
-  std::vector<PeerReport> peers;                   // link traffic by peer
-  std::optional<SyncsReport> syncs;                // set if this node has a Redis
-  std::optional<merge::MergeReport> merges;        // set if this node has a Redis
-  std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
+  std::vector<PeerReport> peers;             // link traffic by peer
+  std::optional<SyncsReport> syncs;          // set if this node has a Redis
+  std::optional<merge::MergeReport> merges;  // set if this node has a Redis
+  // When the certificate for links between nodes expires. It is unset if links use only the cluster
+  // key.
+  std::optional<int64_t> certificate_ends_unix_s;
   // The time after which the certificate's renewal counts as overdue.
   int64_t certificate_renew_by_unix_s = 0;
   // The ids of the cluster keys in the key file, and of the former keys that are still accepted.
@@ -200,7 +204,8 @@ struct ClusterReport {
   std::string placing;
 };
 
-// The part of the report that only a node with [follow] has.
+// The part of the report that exists only in follow mode ([follow]), where Sentinel or a managed
+// service handles failover.
 struct FollowReport {
   struct Polled {
     std::string address;
@@ -238,25 +243,25 @@ struct ShardsReport {
 // A Redis's memory use, number of keys, evictions, and keyspace hits and misses.
 struct RedisUsage {
   uint64_t memory_bytes = 0;
-  uint64_t memory_bytes_max = 0;                    // 0: no limit
+  uint64_t memory_bytes_max = 0;                    // Redis's maxmemory; 0 means no limit
   uint64_t keys = 0;                                // summed over all databases
-  uint64_t evicted_keys = 0, hits = 0, misses = 0;  // since Redis started
-  std::string policy = {};                          // maxmemory-policy
+  uint64_t evicted_keys = 0, hits = 0, misses = 0;  // totals since Redis started
+  std::string policy = {};                          // Redis's maxmemory-policy setting
 };
 
 // Parses INFO's default sections. Returns nothing if `info` is an error or lacks those sections.
 std::optional<RedisUsage> read_usage(std::string_view info);
 
-// The local Redis, as of the last probe.
+// The state of the local Redis at the last health probe.
 struct RedisFacts {
   std::string address;
-  std::optional<RedisStatus> status;  // unset for a user who may not see it
-  std::string reason;                 // why it is not up, or why writes fail
+  std::optional<RedisStatus> status;  // unset if the requesting user may not see the status
+  std::string reason;                 // why Redis is not up, or why writes fail
   bool loading = false;
   bool writes_fail = false;  // Redis is out of disk or memory
   std::string version, run_id, replid;
-  // These are set only for Valkey. In that case, `version` holds the Redis version that Valkey
-  // reports for compatibility.
+  // These two fields are set only for Valkey. In that case, `version` holds the Redis version that
+  // Valkey reports for compatibility.
   std::string server_name, valkey_version;
   std::optional<RedisRole> role;  // unset until the node watches its Redis
   int64_t offset = -1;
@@ -274,7 +279,7 @@ struct ProcessFacts {
 
 // A certificate that this node presents to clients or to Redis.
 struct CertificateExpiry {
-  std::string use;  // "listen.N" or "redis"
+  std::string use;  // where the certificate is used: "listen.N" or "redis"
   std::string file;
   int64_t ends_unix_s = 0;
   int64_t renew_by_unix_s = 0;  // the time after which renewal counts as overdue
@@ -284,26 +289,27 @@ struct NodeReport {
   std::string id, zone, region, version;
   NodeRole role = NodeRole::kNone;
   uint64_t epoch = 0;
-  std::optional<std::string> primary;  // a node id
+  std::optional<std::string> primary;  // the id of the primary's node
   bool isolated = false;
   Reasons why;  // why there is no primary, or another problem for operators
   bool ready = false;
   Reasons not_ready_reason;      // shown by /readyz and to operators
   bool ready_for_reads = false;  // the node is ready, or is cut off but can read a replica
   bool draining = false;
-  bool starting = false;        // see live::is_still_starting()
+  bool starting = false;        // the node is starting up, for five seconds at most
   bool admin_password = false;  // whether the [admin] settings have a password
   uint32_t workers = 0;
   std::string_view io;  // "epoll" or "io_uring"
   uint64_t uptime_s = 0;
-  std::vector<std::string> listen;  // endpoints as text
+  std::vector<std::string> listen;  // the addresses on which the node listens
   std::optional<RedisFacts> redis;  // unset if this node has no Redis
   std::vector<CertificateExpiry> certificates;
   std::vector<MemberStatus> members;
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
   std::optional<ShardsReport> shards;
-  UsageByServer usage;             // filled in follow mode and in Redis Cluster mode
+  // Each server's memory and key statistics. Filled only in follow mode and in Redis Cluster mode.
+  UsageByServer usage;
   int64_t last_backup_unix_s = 0;  // when the last backup was taken at this node; 0: never
   ProcessFacts process;
   Findings findings;  // warnings and problems

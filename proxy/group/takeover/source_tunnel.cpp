@@ -1,3 +1,4 @@
+// The "source" is the external Redis whose data is being migrated into the cluster.
 #include "proxy/group/takeover/source_tunnel.h"
 
 #include <utility>

@@ -3,8 +3,8 @@
 // source after the migration and overwrite newer data (I5). Redis also needs no TLS settings for
 // the source.
 //
-// Invariants: there is one connection at a time, and a newer one replaces it. The source is read
-// only as fast as Redis takes the bytes (I8). Owned by the control thread.
+// Invariants: there is one connection at a time, and a new connection replaces the old one. The
+// source is read only as fast as Redis takes the bytes (I8). Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -31,7 +31,8 @@ class SourceTunnel {
   // 0, connections are refused.
   void lead_to(const SocketAddress& source, TlsTarget tls);
   void close();
-  // Returns why the source refused the last PSYNC, or an empty string if it accepted.
+  // Returns why the source refused the last PSYNC, or an empty string if the source accepted that
+  // PSYNC.
   const std::string& refusal() const { return refusal_; }
 
  private:

@@ -1,3 +1,5 @@
+// The "source" is the external Redis whose data and ACL users are being migrated into the cluster
+// (a "takeover"). To "record" a user is to add that user to the cluster's configuration.
 #include "proxy/group/takeover/source_watch.h"
 
 #include <algorithm>
@@ -107,7 +109,7 @@ void SourceWatch::on_source(const PolledServer::Round& round) {
   trouble_.clear();
   address_ = source_.address();
   apply_info(state_, round.replies.front());
-  // Only a round that includes config::startup_questions() has more than four replies.
+  // Only a poll that includes config::startup_questions() has more than four replies.
   const bool has_startup = round.replies.size() > 4;
   if (has_startup) {
     std::vector<ParsedReply> replies(round.replies.size() - 3);
@@ -174,7 +176,8 @@ SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsCon
           loop, settings.redis->address, access_,
           {[this](const Endpoint&, bool) { return questions(); },
            [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); }}) {
-  const std::string text = file.read(saved::kSourceUsers);  // in the format of ACL LIST
+  // The file has the format of ACL LIST.
+  const std::string text = file.read(saved::kSourceUsers);
   copied_ = owed_ = read_users(config::split(text, '\n'));
   config_.set_owed_users(names_of_users(owed_));
 }
@@ -196,9 +199,9 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
-  // commands_for_users() deletes a user from Redis if it is in `copied_` but not in `wanted_`.
-  // Once the cluster exists (epoch_ != 0), only the cluster's configuration may delete users.
-  // So remove such users from `copied_` first.
+  // commands_for_users() deletes from Redis each user that is in `copied_` but not in `wanted_`.
+  // Once the cluster exists (epoch_ != 0), only the cluster's configuration may delete users. So
+  // remove such users from `copied_` first.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
   copied_ = without_own(copied_);  // a reload may have changed azimuth's user
@@ -245,7 +248,7 @@ std::string SourceUsers::why_logins_fail(const UserRules& users,
          "refused: give the members' Redis the source's requirepass";
 }
 
-// --- the cluster's record ------------------------------------------------------------------------
+// --- adding the users to the cluster's configuration ---------------------------------------------
 
 bool SourceUsers::owe(const UserRules& users) {
   UserRules owed = without_own(users);
@@ -273,20 +276,22 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   try_at_ = now + pause_;
   pause_ = std::min(pause_ + pause_, kRecordPauseMax);
   // Remove a user from `owed_` (the users yet to be recorded) once the cluster's configuration has
-  // an entry for it. A deleted user keeps its entry, so it is not copied again.
+  // an entry for that user. The entry remains even after the user is deleted, so a deleted user is
+  // not copied again.
   UserRules left = owed_;
   std::erase_if(left, [&](const auto& user) {
     return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
   });
   // On a replica's node, `owed_` may hold a user that the source deleted while this node was away.
-  // Recording that user later would bring it back. So discard the whole list if it was loaded from
-  // disk after a restart, or if the primary has already recorded some of its users.
+  // Recording that user later would undo the deletion. So discard the whole list if it was loaded
+  // from disk after a restart, or if the primary has already recorded some users on the list.
   if (!view.leading && (from_disk_ || left != owed_)) left.clear();
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
-  // record() makes the cluster's configuration read the users from this node's Redis. Copy them
-  // there again first, in case a restart has lost them. on_replies() then calls record().
+  // record() makes the cluster's configuration read the users from this node's Redis. So first copy
+  // the users to that Redis, which may have lost them in a restart. on_replies() then calls
+  // record().
   recording_ = true;
   copy(owed_);
 }

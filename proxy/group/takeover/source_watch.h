@@ -1,7 +1,7 @@
-// Two classes that poll Redis servers during a migration into the cluster (a takeover). SourceWatch
-// reads the source (the external Redis that is being migrated), and SourceUsers gives the source's
-// users to the local Redis. Owned by the control thread. A hook or `on_news` must not destroy the
-// object that calls it.
+// These two classes poll Redis servers during a migration into the cluster (a takeover).
+// SourceWatch reads the source (the external Redis that is being migrated), and SourceUsers gives
+// the source's users to the local Redis. Owned by the control thread. A hook or `on_news` must not
+// destroy the object that calls it.
 #pragma once
 
 #include <uv.h>
@@ -22,8 +22,9 @@
 
 namespace azimuth {
 
-// Polls the source for its state and its users. After a takeover, it fences the source, which makes
-// the source refuse writes. Invariant: fencing is the only change that it makes to the source.
+// Polls the source for its state and its users. After a takeover, SourceWatch fences the source,
+// which makes the source refuse writes. Invariant: fencing is the only change that this class makes
+// to the source.
 class SourceWatch {
  public:
   struct Hooks {
@@ -91,10 +92,10 @@ class SourceWatch {
 // After the takeover, this class also records the users in the cluster's configuration.
 //
 // Invariants: a member that copies the source saves the users in data_dir/source.users. Until they
-// are in the cluster's configuration, these users are called "owed". A primary records the users
-// that it owes in the configuration, even after a restart and without the source. A replica's node
-// discards its list of owed users if that list may be stale. This class never changes the user that
-// azimuth logs in as, or a user that is already recorded.
+// are in the cluster's configuration, these users are called "owed". The primary's node adds its
+// owed users to the configuration, even if the node has restarted and the source is gone. A
+// replica's node discards its list of owed users if that list may be stale. This class never
+// changes the user that azimuth logs in as, or a user that is already recorded.
 class SourceUsers {
  public:
   // Requires settings.redis. `file` and `config` must outlive this object.
@@ -128,14 +129,17 @@ class SourceUsers {
   PolledServer redis_;
 
   RedisState state_;
-  // The users to copy, the users last sent to the local Redis, and the users that it has accepted.
+  // `wanted_` holds the users to copy to the local Redis. `sent_` holds the users last sent there,
+  // and `copied_` the users that Redis has accepted.
   UserRules wanted_, sent_, copied_;
   UserRules listed_;     // the users in the local Redis's last reply to ACL LIST
   std::string refusal_;  // the error with which the local Redis refused a user, if any
 
-  UserRules owed_;           // the users yet to be recorded, as saved in data_dir/source.users
-  bool from_disk_ = true;    // `owed_` was read at the start, and the source has not confirmed it
-  bool recording_ = false;   // after this copy(), add `owed_` to the cluster's configuration
+  UserRules owed_;  // the users yet to be recorded, as saved in data_dir/source.users
+  // `owed_` was loaded from disk at start-up, and the source has not confirmed that list since.
+  bool from_disk_ = true;
+  // When the running copy() has finished, `owed_` must be added to the cluster's configuration.
+  bool recording_ = false;
   std::uint64_t epoch_ = 0;  // the epoch in which on_round() last saw a primary; 0 if never
   Instant try_at_{};
   Duration pause_{};

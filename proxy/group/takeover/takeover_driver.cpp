@@ -1,3 +1,6 @@
+// The "source" is the external Redis that is being migrated, as configured in [source]. The members
+// first replicate from the source. In the "takeover", they stop doing so and elect the new
+// cluster's first primary.
 #include "proxy/group/takeover/takeover_driver.h"
 
 #include <algorithm>
@@ -69,7 +72,8 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
   if (!settings_.redis) return;
   users_ = std::make_unique<SourceUsers>(loop, settings_, tls, file_, config_, on_news);
   if (users_->owes()) {
-    // Drop the saved users if the migration was abandoned, so that no later cluster gets them.
+    // Drop the source's saved ACL users if the migration was abandoned, so that no later cluster
+    // gets them.
     const TakeoverProgress progress = load_takeover_progress(file_);
     const bool goes_on = settings_.source && votes(settings_) &&
                          progress.address == to_string(settings_.source->address);
@@ -112,7 +116,7 @@ void TakeoverDriver::on_tick() {
   if (!watch_ && users_ && !users_->owes()) users_.reset();
 }
 
-// --- a round -------------------------------------------------------------------------------------
+// --- the work in each Group::run_round() ---------------------------------------------------------
 
 bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupView& view) {
   if (users_) users_->on_round(now, view);
@@ -168,12 +172,14 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
 
 void TakeoverDriver::watch_cluster(const GroupState& state) {
   // Resume a takeover after a restart only if this member had both committed to it and voted
-  // (`promised`). A vote alone proves nothing, since a member also votes in any start without
-  // [source]. A member that had committed but not voted may go back to the source.
+  // (`promised`). A vote alone proves nothing, since the member may have voted during a run without
+  // [source] in its settings. A member that had committed but not voted may go back to replicating
+  // from the source.
   if (!adopted_ && progress_.committed && state.promised > 0) {
     voted_ = adopted_ = true;
     TakeoverTerms terms = *progress_.committed;
-    // If [source] now names another server, do not make that server refuse writes.
+    // If [source] names a different server than before the restart, do not make that server refuse
+    // writes.
     terms.keep_source = terms.keep_source || !is_saved_source();
     takeover_.resume(terms);
   }
@@ -218,16 +224,16 @@ std::optional<RedisOrder> TakeoverDriver::order() const {
   return RedisOrder{OrderKind::kFollow, kSourceEpoch, report_.address, watch_->state().replid};
 }
 
-// --- where this member stands --------------------------------------------------------------------
+// --- this member's progress, and what blocks it --------------------------------------------------
 
 std::string TakeoverDriver::about_source(const std::string& what) const {
   return "the source " + report_.address + what;
 }
 
-// Returns why copying must not begin yet, or an empty string. A member that has lost its disk could
-// mistake an obsolete source for the live one, so it must first hear that no cluster exists.
-// Normally all members must be present for that. A majority is enough if some member is known to
-// have begun copying.
+// Returns why this member must not begin to copy the source yet, or an empty string. A member that
+// has lost its disk could mistake an obsolete source for the live one, so the member must first
+// hear from the others that no cluster exists. Normally all members must be reachable for that
+// check. A majority is enough if some member is known to have begun copying.
 std::string TakeoverDriver::why_not_begun(Instant now) const {
   std::size_t present = 1;
   for (const NodeRecord* each : gossip_.nodes()) present += each->member && each->lives();
@@ -401,8 +407,8 @@ void TakeoverDriver::on_datagram(const Envelope& envelope) {
 
 // Reports the local ports of this node's connections to the source, so that they are not mistaken
 // for direct clients in CLIENT LIST. The report includes `ports_`, which was recorded when the
-// takeover began to pause clients. Connections made for other nodes closed at that point, but the
-// source may list them for a moment longer.
+// takeover began to pause clients. The connections that forwarded other nodes' requests were closed
+// at that point, but the source may list those connections for a moment longer.
 void TakeoverDriver::on_drained() {
   if (!watch_ || !takeover_.holds()) return;
   std::set<std::uint16_t> ports(ports_.begin(), ports_.end());
@@ -438,9 +444,9 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
   takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
 }
 
-// Ends the takeover by making the source refuse writes. This waits until the cluster has a primary,
-// so that a failed takeover leaves the source unchanged. Every member that agreed to the takeover
-// runs this step, and repeats it after a restart unless TakeoverProgress::over was saved.
+// Ends the takeover by making the source refuse writes. This step waits until the cluster has a
+// primary, so that a failed takeover leaves the source unchanged. Every member that agreed to the
+// takeover runs this step, and repeats it after a restart unless TakeoverProgress::over was saved.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();
@@ -483,8 +489,8 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
 
 void TakeoverDriver::route(Topology& topology) {
   const NodeRecord& self = gossip_.self();
-  // A gateway is a member that forwards this node's requests to the source. Prefer the current one,
-  // since a change would lose the requests in flight.
+  // A gateway is a member that forwards this node's requests to the source. Prefer the current
+  // gateway, since a change would lose the requests in flight.
   const auto rank = [&](const NodeRecord* each) {
     return std::tuple(each->id != gateway_, each->zone != self.zone, each->region != self.region,
                       std::hash<std::string>{}(each->id + self.id));
@@ -497,7 +503,8 @@ void TakeoverDriver::route(Topology& topology) {
   }
   gateway_ = way != nullptr && way != &self ? way->id : "";
   if (way == nullptr && !abstains()) return;
-  // Clear the topology, so that no read goes to the local Redis. It may hold other or partial data.
+  // Clear the topology, so that no read goes to the local Redis. That Redis may hold unrelated or
+  // partial data.
   const bool marks_cursors = std::exchange(topology, {}).marks_cursors;
   topology.why = way == nullptr ? report_.text : "";
   if (way == nullptr) return;
@@ -511,7 +518,8 @@ void TakeoverDriver::route(Topology& topology) {
   topology.members.push_back(std::move(member));
   topology.primary = 0;
   topology.source = true;
-  // This is a placeholder, since only the forwarding nodes know the source's run_id.
+  // "source" stands in for the source's run_id, which only the nodes that connect to the source
+  // know.
   topology.process = "source";
   topology.marks_cursors = marks_cursors;
   topology.quorum_replicas = way->bootstrap_expect / 2;

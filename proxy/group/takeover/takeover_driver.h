@@ -1,11 +1,11 @@
-// Migrates from an external Redis, the source ([source]), before the cluster exists. Each voting
-// member's Redis replicates from the source, and the member forwards its clients there. Other nodes
-// go through one of these members. A takeover (health/operations/takeover.h) ends this phase, and
-// allows the first election (ballot).
+// Migrates from an external Redis before the cluster exists. That Redis is called the source, and
+// is configured in [source]. Each voting member's Redis replicates from the source, and the member
+// forwards its clients' requests to the source. Other nodes go through one of these members. A
+// takeover (health/operations/takeover.h) ends this phase, and allows the first election (ballot).
 //
-// Invariants: a node that belongs to a cluster, or hears of one, never forwards to the source or
-// copies from it again. A Redis with other data is not made a replica (I5). Owned by the control
-// thread.
+// Invariants: once a node belongs to a cluster or hears of one, the node never forwards to the
+// source or copies from it again. A Redis with data that is not from the source is not made a
+// replica (I5). Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -38,7 +38,8 @@ namespace azimuth {
 struct TakeoverProgress {
   std::string address = {};   // the source being copied; empty if none
   std::uint32_t members = 0;  // how many members are needed to create the cluster
-  // The takeover's options. Set when this member commits to the takeover, which allows it to vote.
+  // The takeover's options. They are set when this member commits to the takeover. Only then may
+  // the member vote in the first election.
   std::optional<TakeoverTerms> committed = {};
   bool over = false;  // the cluster has been created
 
@@ -58,28 +59,31 @@ class TakeoverDriver {
   TakeoverDriver(uv_loop_t* loop, const Settings& settings, const StateFile& file,
                  Messenger& messenger, MemberRedis& redis, ConfigKeeper& config);
 
-  // Call before the first on_round(). `on_news` is called when the Group should run another round.
+  // Call before the first on_round(). `on_news` is called when the Group should run its state
+  // machines.
   void start(uv_loop_t* loop, const TlsContexts& tls, Instant now, std::function<void()> on_news);
   void set_settings(const Settings& settings);
   // Closes all connections. It is safe to call this more than once, but not from inside
   // Group::run_round().
   void close();
 
-  // Call first in each round. Returns true if route() or describe() may now give a different
-  // result.
+  // Call at the start of each Group::run_round(). Returns true if route() or describe() may now
+  // give a different result.
   bool on_round(Instant now, const GroupState& state, const GroupView& view);
   void on_datagram(const Envelope& envelope);
   // Call once no worker has a request in flight to the source.
   void on_drained();
-  // Frees the pollers that are no longer needed. Call this from the Group's timer, and not from
-  // inside Group::run_round(), where one of their hooks may still be running.
+  // Frees the SourceWatch and SourceUsers objects once they are no longer needed. Call this from
+  // the Group's timer, and not from inside Group::run_round(), where one of their hooks may still
+  // be running.
   void on_tick();
   Instant next_wakeup() const;
-  // Starts a takeover, or returns why it cannot. An empty result means that it has started.
-  // `reply` is then called later, when the cluster has a primary or the takeover has failed.
+  // Starts a takeover, or returns why it cannot. An empty result means that the takeover has
+  // started. `reply` is then called later, when the cluster has a primary or the takeover has
+  // failed.
   std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
-  // Whether this member must stay out of the first election. It may take part only once its
+  // Whether this member must stay out of the first election. The member may take part only once its
   // commitment to the takeover is on disk.
   bool abstains() const {
     return watch_ && !over_ && !(takeover_.committed() && progress_.committed);
@@ -101,7 +105,8 @@ class TakeoverDriver {
   void describe(NodeReport& report) const;
 
  private:
-  // The reason why this member is not in sync with the source. `text` is empty if it is in sync.
+  // The reason why this member is not in sync with the source. `text` is empty if the member is in
+  // sync.
   struct Hindrance {
     std::string text = {};
     bool at_source = false;  // the cause lies at the source, not at a member
@@ -150,7 +155,8 @@ class TakeoverDriver {
   bool over_ = false;          // the cluster has been created
   bool voted_ = false;         // this member voted in a takeover before its last restart
   // The local ports of this node's connections to the source, recorded when the takeover began to
-  // pause clients' requests. They identify azimuth's own connections in the source's CLIENT LIST.
+  // pause clients' requests. These ports identify azimuth's own connections in the source's CLIENT
+  // LIST.
   std::vector<std::uint16_t> ports_;
   std::string gateway_;  // the member through which this node reaches the source, if any
 
