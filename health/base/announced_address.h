@@ -9,8 +9,9 @@
 
 namespace azimuth {
 
-// Returns nullopt for an address that nobody can connect to, such as port 0 or a wildcard host. The
-// result is always a TCP address, even if `host` looks like the name of a UNIX socket.
+// Returns the TCP address for `host` and `port`, even if `host` looks like the name of a UNIX
+// socket. Returns nullopt for an address that nobody can connect to, such as port 0 or a wildcard
+// host.
 inline std::optional<Endpoint> announced_address(std::string_view host, std::string_view port) {
   const bool ipv6 = host.find(':') != std::string_view::npos;
   const std::string name = ipv6 ? "[" + std::string(host) + "]" : std::string(host);

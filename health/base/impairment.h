@@ -1,5 +1,6 @@
-// The verdict that a member is impaired: alive, but slow to reach or losing packets (I17).
-// health/impairment decides it at the member itself, and gossip takes it to all other nodes. Pure.
+// The verdict that a member is impaired: alive, but slow to reach or losing packets (I17). Each
+// member judges itself (health/impairment), and gossip spreads the verdict to all other nodes.
+// Pure.
 #pragma once
 
 #include <cstdint>

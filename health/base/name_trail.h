@@ -26,7 +26,7 @@ class NameTrail {
 
   // An empty answer is a failed lookup, and changes nothing.
   void on_answer(const std::set<std::string>& addresses, Instant now);
-  // Whether the last answer lacks `address`; false before the first one.
+  // Whether the last answer lacks `address`; false before the first answer.
   bool lacks(const std::string& address) const {
     return !answer_.empty() && !answer_.contains(address);
   }

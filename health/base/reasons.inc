@@ -5,7 +5,7 @@
 // releases send each other the values for {0} to {2}. So if a sentence needs different values, give
 // it a new code. The manual lists the codes.
 
-// A new cluster waits for its first election.
+// Reasons why a new cluster is still waiting for its first election.
 AZIMUTH_REASON(kAwaitsContact, "awaits_contact", "waiting to hear from the other nodes")
 AZIMUTH_REASON(kAwaitsMember, "awaits_member",
                "waiting to hear from a member of the cluster; to found a new one, set "
@@ -35,7 +35,7 @@ AZIMUTH_REASON(kOutsidePrimary, "outside_primary",
                "the Redis of {nodes} is a replica of {0}, which is no member: start azimuth "
                "beside that primary, too")
 
-// An election cannot begin, or has not ended.
+// Reasons why an election cannot begin, or has not ended.
 AZIMUTH_REASON(kNoMajority, "no_majority", "no majority of the voters {0}: no word from {nodes}")
 AZIMUTH_REASON(kHistoryLost, "history_lost",
                "{nodes} lost the election history, and the others are no majority of the voters "
@@ -55,7 +55,7 @@ AZIMUTH_REASON(kWinnerRestarted, "winner_restarted",
                "the Redis of {nodes} has restarted during the election")
 AZIMUTH_REASON(kBackupLost, "backup_lost", "{nodes} no longer holds the backup")
 
-// An election has found no winner that is safe.
+// Reasons why an election has found no member that can safely become the primary.
 AZIMUTH_REASON(kAwaitsData, "awaits_data",
                "waiting for {nodes}, which may hold writes that no other has{0}")
 AZIMUTH_REASON(kAwaitsRedis, "awaits_redis",
@@ -91,7 +91,7 @@ AZIMUTH_REASON(kDiskHangs, "disk_hangs", "the disk of {nodes} hangs: fix that")
 AZIMUTH_REASON(kAwaitsLoading, "awaits_loading",
                "wait until the Redis of {nodes} has loaded its data")
 
-// A client node finds no primary.
+// Reasons why a client node (a node with neither a Redis nor a vote) finds no primary.
 AZIMUTH_REASON(kNoVoterAnswers, "no_voter_answers", "no node that votes answers")
 AZIMUTH_REASON(kClusterReplaced, "cluster_replaced",
                "{nodes} is of another cluster of this name than the one that this node followed,"
@@ -104,7 +104,7 @@ AZIMUTH_REASON(kPrimarySilent, "primary_silent",
                "{nodes}, the last primary known, does not answer")
 AZIMUTH_REASON(kPromoting, "promoting", "{nodes} is about to become the primary")
 
-// Something else is wrong with the cluster or with a member.
+// Other problems of the cluster or of a member.
 AZIMUTH_REASON(kUnknownData, "unknown_data",
                "the Redis of {nodes} holds data of unknown origin, and to join would wipe them")
 AZIMUTH_REASON(kRemoved, "removed", "{nodes} was taken out of the cluster by an operator")

@@ -27,8 +27,8 @@ Why why_from_sentence(const std::string& sentence) {
   if (sentence.empty()) return {};
   const std::size_t cut = std::min(start_of_advice(sentence), sentence.size());
   const std::string advice = sentence.substr(cut);
-  // Only this reason needs its real code, because Advice::with_safest_advice() replaces its advice.
-  // All other sentences get the code kOther.
+  // A parsed sentence normally gets the code kOther. Only kAwaitsRedis must be recognized, because
+  // Advice::with_safest_advice() tests for that code in order to replace the advice.
   const bool awaits_redis = !advice.empty() && sentence.starts_with("waiting for the Redis of");
   return {
       .code = awaits_redis ? WhyCode::kAwaitsRedis : WhyCode::kOther,

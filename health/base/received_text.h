@@ -1,6 +1,7 @@
-// Parses reasons, such as why there is no primary, that another process has sent as English
-// sentences instead of codes (why.h). Releases before 0.5.0 send all reasons that way. Keep all
-// parsing of sentences in this file, so that other code only reads the fields of a Why. Pure.
+// Some processes send a reason (for example, why there is no primary) as an English sentence
+// instead of a code (why.h). This file parses such sentences. Releases before 0.5.0 send all
+// reasons that way. Keep all parsing of sentences here, so that other code only reads the fields of
+// a Why. Pure.
 #pragma once
 
 #include <string>
@@ -19,7 +20,8 @@ Why why_from_sentence(const std::string& sentence);
 // `sentence`.
 Reasons received_reasons(std::string_view codes, const std::string& sentence);
 
-// An older node joins all its reasons in one sentence. Returns that sentence without `clauses`.
+// A node of an older release joins all its reasons in one `sentence`. Returns that sentence with
+// each of `clauses` removed.
 std::string without_clauses(std::string sentence, const std::vector<std::string>& clauses);
 
 // These two functions split a sentence into what is wrong and the advice. The first takes the

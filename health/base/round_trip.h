@@ -30,7 +30,7 @@ class RoundTrip {
   // seem far away.
   void on_answer(Instant asked, Instant now) {
     const std::int64_t taken_us = std::clamp(now - asked, Duration{}, kDeadlineMost).ms * 1000;
-    // Start over if the answer is so fast that the estimate must be wrong.
+    // Discard the estimate if this answer took less than an eighth of the estimated time.
     if (8 * (taken_us + 1000) < smoothed_us_) *this = RoundTrip();
     if (known() && asked < answered_) return;
     answered_ = now;

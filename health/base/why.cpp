@@ -28,8 +28,8 @@ constexpr auto kReasonSentences = std::to_array<std::string_view>({
 
 constexpr Remedy kLastRemedy = Remedy::kReplaceVoters;
 
-// Returns the advice, beginning with the two characters that join it to the fact. {0} and {1} are
-// the commands that elect the candidates by force.
+// Returns the template of the advice for `remedy`. It begins with "; " or ": ", which joins it to
+// Why::fact(). {0} and {1} stand for the commands that elect Why::candidates by force.
 std::string_view remedy_sentence(Remedy remedy) {
   switch (remedy) {
     case Remedy::kNone:

@@ -73,7 +73,8 @@ struct Why {
   // The members that the advice suggests electing by force. The list is empty if the advice leaves
   // that choice to the operator.
   std::vector<std::string> candidates = {};
-  // At a client node, the id of the voter that reported this reason.
+  // The id of the voter that reported this reason. It is set only at a client node (a node with
+  // neither a Redis nor a vote).
   std::string told_by = {};
   std::optional<Written> written = {};  // if set, it is shown instead of this release's sentence
 
@@ -109,7 +110,8 @@ class Reasons {
   auto end() const { return all_.end(); }
   // Joins the sentences with semicolons.
   std::string text(Spelling spelling = Spelling::kRedis) const;
-  // Whether text() contains `words`. Use this only to avoid saying something twice.
+  // Whether text() contains `words`. Use this only to avoid adding a reason whose text the list
+  // already has.
   bool repeats(std::string_view words) const { return text().find(words) != std::string::npos; }
 
   friend bool operator==(const Reasons&, const Reasons&) = default;

@@ -49,7 +49,7 @@ void AddressBook::update(std::uint32_t founding, const std::vector<const NodeRec
   for (auto& each : nodes_) each.second.lives = false;
   for (const NodeRecord* each : others) {
     if (!each->lives()) continue;
-    // A node that is joining does not know the cluster's id yet.
+    // Accept a `founding` of 0 too, because a joining node does not know the cluster's id yet.
     if (each->takes_part() && (each->founding == founding || each->founding == 0)) {
       note(each->id, {each->address, true});
     } else {

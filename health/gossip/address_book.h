@@ -5,6 +5,8 @@
 // Invariants: the addresses only tell gossip whom to contact, and affect no other decision. They
 // are valid only for the cluster and the seeds with which they were learned. So if a data_dir is
 // copied to a node with other seeds, that node does not contact the original cluster. Pure.
+//
+// A member is a node with a Redis. A witness is a voter without one.
 #pragma once
 
 #include <cstdint>
@@ -46,7 +48,7 @@ class AddressBook {
   void note(const std::string& id, Entry entry);
 
   std::vector<std::string> seeds_;
-  std::string founding_;                // in decimal
+  std::string founding_;                // the cluster's random id, in decimal
   std::map<std::string, Entry> nodes_;  // by id; at most kMembersMax
 };
 

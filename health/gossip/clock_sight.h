@@ -26,9 +26,10 @@ class ClockSight {
   Instant at_{};
 };
 
-// Whether this node's clock is so far ahead of the primary's that reads here would see keys expire
-// too early. (A replica hides keys that have expired by its own clock.) `primary` is how far the
-// primary's clock is ahead. It is nullopt if that is unknown, or if this node is the primary.
+// Returns whether this node's clock is so far ahead of the primary's that reads here would see keys
+// expire too early. (A replica hides keys that have expired by its own clock.) `primary` is the
+// primary's clock minus this node's clock. Pass nullopt if that difference is unknown, or if this
+// node is the primary. `was_hasty` is the previous result, for hysteresis.
 bool is_hasty(const std::optional<ClockSight::Ahead>& primary, bool was_hasty);
 
 }  // namespace azimuth

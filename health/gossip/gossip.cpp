@@ -1,3 +1,11 @@
+// Gossip's timers, packets and probes, after the SWIM protocol and its extension Lifeguard.
+//
+// Terms:
+// - A record (NodeRecord) is what gossip spreads about one node.
+// - A node refutes a report that it is suspect or dead by raising the incarnation, a counter in its
+//   record.
+// - Local health is a score that rises when this node itself seems slow, and lengthens its
+//   timeouts.
 #include "health/gossip/gossip.h"
 
 #include <algorithm>
@@ -13,7 +21,7 @@ namespace {
 // record of them is still being gossiped.
 constexpr Duration kForgetEvery = seconds(10);
 constexpr Duration kDeadKept = seconds(600);
-// Urgent news is pushed to kNewsTo nodes, at most once per kNewsGap.
+// An urgent change of a record is pushed to kNewsTo nodes, at most once per kNewsGap.
 constexpr std::size_t kNewsTo = 3;
 constexpr Duration kNewsGap = milliseconds(50);
 constexpr std::size_t kGoodbyesTo = 8;
@@ -30,8 +38,8 @@ constexpr unsigned kRoundsMax = 2;
 // kNack after this percentage of the probe timeout (Lifeguard).
 constexpr std::int64_t kNackShare = 80;
 constexpr Duration kRelayKept = seconds(2);
-// Allows for one iteration of a busy event loop. A probe waits for four round trips plus this time
-// before it asks other nodes for help.
+// A probe waits for four round trips plus kTurn before it asks other nodes to ping the target.
+// kTurn allows for one iteration of a busy event loop.
 constexpr Duration kTurn = milliseconds(20);
 // A probe lasts for at least this many round trips: one for the direct ping, and one for each time
 // that other nodes are asked to ping the target.
@@ -116,7 +124,9 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
   random_.stir(bits);
   last_ = now;
   if (now < silent_until_) return;
-  if (silent_until_.ms >= 0) {  // the silence is over, so check again whether our id is taken
+  if (silent_until_.ms >= 0) {
+    // This node fell silent because another node had its id. That pause is over, so try to join
+    // anew.
     silent_until_ = Instant{-1};
     first_contact_ = kNever;
     next_probe_ = next_meet_ = now;
@@ -229,8 +239,9 @@ void Gossip::on_packet(Instant now, std::string_view from, std::string_view byte
     case GossipKind::kNews:
       break;
   }
-  // The sender needs to refute our record of it, for example because we believe it dead. The
-  // answers above cannot carry that record, so send it separately, at a limited rate.
+  // If `about` is set, our record of the sender is wrong. For example, we may believe the sender
+  // dead. The sender can refute the record only after seeing it, and the answers above cannot carry
+  // it. So send the record separately, at a limited rate.
   GossipNode* sender = about == nullptr ? nullptr : nodes_.find(about->record.id);
   if (sender == nullptr || now - sender->told < kNewsGap + kNewsGap) return;
   sender->told = now;
@@ -394,7 +405,8 @@ void Gossip::ask_others(Instant now, GossipProbe& probe, const GossipNode& targe
 }
 
 void Gossip::probe_failed(Instant now, const GossipProbe& probe, GossipNode& target) {
-  // If the helpers did not even send a kNack, the fault is probably ours, so worsen local health.
+  // The nodes that we asked to ping the target should at least have sent a kNack. Missing kNacks
+  // suggest a fault at this node, so they worsen its local health.
   worsen(probe.nacks_due == 0 ? 1 : probe.nacks_due - std::min(probe.nacks, probe.nacks_due));
   if (target.heard >= probe.sent && target.excused < kExcusesMax) {
     ++target.excused;

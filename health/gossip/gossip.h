@@ -7,6 +7,12 @@
 // dead. kGossipNodesMax bounds the memory. Packets arrive decrypted and authenticated, and a
 // malformed one changes nothing. If two nodes have the same id, one of them stops sending. Pure;
 // owned by the control thread.
+//
+// Terms:
+// - A record (NodeRecord) is what gossip spreads about one node.
+// - A node refutes a report that it is suspect or dead by raising the incarnation, a counter in its
+//   record.
+// - A boot id identifies one run of a node's process.
 #pragma once
 
 #include <algorithm>
@@ -33,7 +39,7 @@ struct GossipTimes {
   // the suspicion. Above ten nodes, it grows with log10 of their number.
   Duration suspicion = milliseconds(600);
   unsigned indirect_probes = 3;
-  unsigned suspicion_most_factor = 4;  // multiplies `suspicion` while no other node confirms it
+  unsigned suspicion_most_factor = 4;  // multiplies `suspicion` if no other node agrees
   unsigned remote_region_factor = 4;   // multiplies all times for nodes of another region
 };
 
@@ -56,8 +62,9 @@ struct GossipOutbox {
   struct Event {
     News news;
     std::string id;
-    // Details for the log, usually the accusers' ids. For kIdTaken, the text says where the other
-    // node with our id is. For kClock, it says how far our clock is ahead of that node's.
+    // Details for the log, usually the ids of the nodes that suspect the node `id`. For kIdTaken,
+    // the text says where the other node with our id is. For kClock, it says how far our clock is
+    // ahead of that node's.
     std::string text;
     std::string address = {};  // kIdTaken: where the other node's packets come from
   };
@@ -69,7 +76,8 @@ struct GossipOutbox {
 struct GossipProbe {
   std::uint64_t number = 0;
   std::string target;
-  // At `ask_at`, other nodes are asked to ping the target. It is kNever after the last such round.
+  // At `ask_at`, other nodes are asked to ping the target. `ask_at` is kNever once they have been
+  // asked for the last time.
   Instant sent, ask_at, deadline;
   unsigned rounds = 0;  // how many times other nodes have been asked to ping the target
   unsigned nacks_due = 0, nacks = 0;
@@ -90,7 +98,7 @@ struct GossipPull {
   std::string after = {};  // the page begins after this node id
   Instant ask_again{};
   unsigned asked = 0, asked_max = 0;
-  bool whole = false;    // go on until the last page
+  bool whole = false;    // whether to fetch all later pages too
   bool tell_on = false;  // whether to gossip the newly learned records to other nodes
 };
 
@@ -111,13 +119,14 @@ class Gossip {
   // may include this node's own address.
   void set_seeds(std::vector<std::string> seeds);
   // Updates this node's record. Gossip maintains id, boot, incarnation, version, status and `hasty`
-  // itself. A change is announced at once, unless only the offset has changed. The offset travels
-  // with the next regular packet.
+  // itself. A change is announced at once, unless only the replication offset has changed. The
+  // offset travels with the next regular packet.
   void update_self(const NodeRecord& facts);
   void on_tick(Instant now, std::uint64_t bits);
-  // `from`: "host:port" that the packet came from.
+  // Handles a gossip packet. `from` is the sender's "host:port", and `bits` are 64 random bits.
   void on_packet(Instant now, std::string_view from, std::string_view bytes, std::uint64_t bits);
-  // Sets the amount to add to an Instant to get Unix time. Call whenever it may have changed.
+  // Sets the amount to add to an Instant to get Unix time. Call whenever that amount may have
+  // changed.
   void set_day(Duration since_1970) { since_1970_ = since_1970; }
   // Returns how far the clock of the node `id` is ahead of ours, or nullopt if that is unknown.
   std::optional<ClockSight::Ahead> clock_of(std::string_view id) const;
@@ -147,7 +156,7 @@ class Gossip {
  private:
   using News = GossipOutbox::News;
 
-  // gossip.cpp
+  // The following methods are defined in gossip.cpp.
   Instant timers() const;
   void forgive(Duration late);
   // Sends a packet, filled up with the records that are queued for spreading. If `about` is set,
@@ -191,8 +200,8 @@ class Gossip {
   void check_suspects(Instant now);
   void declare(Instant now, GossipNode& node, NodeStatus status);
   // Returns our entry for `sender` if that entry is wrong, for example because it says that the
-  // sender is dead. The sender must then see the entry, so that it can refute it. Otherwise returns
-  // null.
+  // sender is dead. The sender must then see the entry, in order to refute the entry. Otherwise
+  // returns null.
   const GossipNode* misbelief(const NodeRecord& sender) const;
 
   // gossip_news.cpp: this node
@@ -214,8 +223,9 @@ class Gossip {
   void on_page(Instant now, std::string_view from, const GossipPacket& packet);
   std::optional<std::string> unmet_seed();
 
-  // Lifeguard's limit is 8. With that limit, a node that was cut off from a cluster of three would
-  // need ten seconds to return to its usual probe rate.
+  // The upper limit of local_health(), whose value slows this node's probes. The Lifeguard paper
+  // uses 8. With 8, a node that was cut off from a cluster of three would need ten seconds to
+  // return to its usual probe rate.
   static constexpr unsigned kHealthMost = 4;
 
   struct Seed {
@@ -240,7 +250,8 @@ class Gossip {
   bool news_due_ = false;
 
   std::vector<GossipProbe> probes_;
-  // The leader that this member has just lost. The next tick probes that leader's region.
+  // The id of a leader that this member has just stopped hearing from, or empty. The next tick
+  // probes the members and voters in that leader's region.
   std::string silent_leader_;
   // When each ping was sent, by ping number. Entries outlive the probe, to time late answers too.
   std::map<std::uint64_t, Instant> pings_;
@@ -252,7 +263,7 @@ class Gossip {
   std::optional<GossipContest> contest_;
   Instant silent_until_{-1};      // this node is silent until then, because its id is taken
   std::uint64_t rival_boot_ = 0;  // the boot id of the last other process seen with our id
-  // How often this node has raised its incarnation to outbid the process `rival_boot_`.
+  // How often this node has raised its incarnation above that of the process `rival_boot_`.
   unsigned rival_rounds_ = 0;
   std::uint64_t reported_boot_ = 0;
   Instant reported_{-1};

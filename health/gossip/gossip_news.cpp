@@ -1,5 +1,11 @@
 // Merges the records that gossip brings about other nodes and about this node, and fetches missing
 // records page by page.
+//
+// Terms:
+// - A record (NodeRecord) is what gossip spreads about one node.
+// - A node refutes a report that it is suspect or dead by raising the incarnation, a counter in its
+//   record.
+// - A boot id identifies one run of a node's process.
 #include <algorithm>
 #include <cmath>
 #include <limits>
@@ -62,7 +68,8 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
   if (record.incarnation < known.incarnation) return;
   const bool refuted = record.incarnation > known.incarnation;
   // The record is from a restarted process, or from another node with the same id. Ignore it for
-  // now. If that process may keep the id, it raises its incarnation when it sees our record.
+  // now. If that process may keep the id, it will send a record with a higher incarnation once it
+  // has seen ours.
   if (!refuted && record.boot != known.boot) return;
   const bool facts = refuted || record.version > known.version;
   if (facts) {
@@ -70,7 +77,8 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
     if (record.boot == before.boot) {
       for (const auto flag : kReleaseFlags) node->record.*flag |= before.*flag;
       node->record.lease_ms = std::max(before.lease_ms, record.lease_ms);
-      // An older release drops the listing from the records that it passes on.
+      // Keep the known `listing`, because an older release drops that field from the records that
+      // it forwards.
       if (record.listing.empty() && record.address == before.address)
         node->record.listing = before.listing;
       if (!record.answers_probes) copy_condition(before, node->record);
@@ -80,7 +88,8 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
     node->record.offset = record.offset;
     if (record.version == known.version && record.address == known.address) {
       node->record.listing = record.listing;
-      // An older release also drops `diverged` and `needs` from the records that it forwards.
+      // Take `diverged` and `needs` from the node's own packet, because an older release drops them
+      // from the records that it forwards.
       node->record.diverged = record.diverged;
       node->record.needs = record.needs;
       if (copy_condition(record, node->record)) emit(News::kUpdated, record.id);
@@ -96,8 +105,8 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
 
 // Handles the record `said`, which came from another region. After a partition, each region
 // believes the other one dead. So `said` may report the death of a member of our region that we
-// know to be alive. In that case, this function forwards the report to that member, so that it can
-// refute it, and returns true. The caller must then ignore the report.
+// know to be alive. In that case, this function forwards the report to that member, and returns
+// true. The member can then refute the report. The caller must then ignore the report.
 bool Gossip::tell_accused(const NodeRecord& said) {
   const GossipNode* node = said.status == NodeStatus::kDead ? nodes_.find(said.id) : nullptr;
   if (node == nullptr || !said.member || remote(said) ||
@@ -337,9 +346,9 @@ void Gossip::meet(Instant now) {
   const bool lost = std::ranges::any_of(nodes_.dead(), [](const GossipNode* node) {
     return node->record.status == NodeStatus::kDead;
   });
-  // A client node that knows no live member must keep trying the seeds often. If all members have
-  // stopped cleanly, `lost` is false. But after their restart they have forgotten the client nodes,
-  // so it is up to the client node to make contact.
+  // A node without a Redis must keep trying the seeds often while it knows no live member
+  // (`no_member`). Members that have all restarted have forgotten this node, and will not contact
+  // it. `lost` does not cover that case if the members stopped cleanly.
   const bool no_member = !self_.member && std::ranges::none_of(nodes_.all(), [](const auto& each) {
     return each.second.record.lives() && each.second.record.member;
   });

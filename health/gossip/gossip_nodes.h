@@ -30,7 +30,8 @@ struct Suspicion {
   Instant not_before{};
   Duration least, most;
   unsigned wanted = 0;
-  // The ids of the nodes that suspect the node. Each one after the first is a confirmation.
+  // The ids of the nodes that have reported this suspicion. Each one after the first is a
+  // confirmation.
   std::vector<std::string> accusers;
   unsigned asked = 0;  // how many pings next_question() has triggered
 
@@ -46,14 +47,14 @@ struct GossipNode {
   NodeRecord record;
   Instant since;      // when the node got its current status
   Instant heard{-1};  // when any packet last arrived from the node
-  // When we last sent the node our outdated record of it, so that it can refute that record.
+  // When we last sent our outdated record of the node to that node, to have the record refuted.
   Instant told{-1};
   Instant pinged{-1};  // when the node was last pinged outside the probe order
   PingRecord pings;
   ClockSight clock;
   // How many failed probes in a row were ignored because other packets arrived from the node.
   unsigned excused = 0;
-  std::optional<Suspicion> suspicion;  // while kSuspect
+  std::optional<Suspicion> suspicion;  // set while the node's status is kSuspect
 
   std::vector<std::string> accusers() const {
     return suspicion ? suspicion->accusers : std::vector<std::string>();
@@ -125,7 +126,8 @@ class GossipNodes {
   const std::vector<GossipNode*>& dead() const { return dead_; }
 
  private:
-  // Sorts by the number of sends, and then the newest entry first.
+  // An entry in the queue of records to spread. Entries sort by their number of sends, lowest
+  // first. Among equals, the newest entry comes first.
   using Queued = std::tuple<unsigned, std::uint64_t, GossipNode*>;
 
   static Queued key(GossipNode& node) { return {node.sends_, ~node.queued_, &node}; }

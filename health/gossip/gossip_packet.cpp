@@ -90,7 +90,7 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   if (codec.more(has_needs || m.lease_ms != 0)) codec(m.lease_ms);
   if (codec.more(has_needs)) codec(m.needs.databases, m.needs.format, m.needs.modules);
   if (!codec.more(has_condition)) return;
-  // Any cause is accepted, so that a later release can add one.
+  // Accept any value of `impairment.cause`, so that a later release can add a cause.
   codec.byte(m.impairment.percent, 100), codec.byte(m.impairment.cause, UINT8_MAX);
   codec(m.impairment.avoided), codec.byte(m.slow_save_tenths, UINT8_MAX);
   // A record's size limit has no room of its own for `lossless_from`, which takes up to ten bytes.

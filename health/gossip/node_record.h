@@ -1,4 +1,7 @@
 // The facts about one node, which gossip spreads to all other nodes. Pure.
+//
+// A member is a node with a Redis. A witness only votes. A client node has neither a Redis nor a
+// vote. A checkpoint is a replication position that the primary writes into the data.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +29,7 @@ struct NodeRecord {
   bool has_state = false;
   bool redis_ready = false, redis_empty = true;
   bool readable = false;      // a replica that is in sync: may serve reads
-  bool counts_reads = false;  // its Redis evicts the least-read keys (LocalRedis)
+  bool counts_reads = false;  // its Redis evicts keys by LRU or LFU
   bool hasty = false;         // its clock is ahead of the primary's, so keys expire too early there
   bool shares_config = false;  // its release syncs ACL users and settings (health/config)
   // Its Redis may lack the cluster's latest ACL users, so no reads are sent there.
@@ -37,7 +40,7 @@ struct NodeRecord {
   bool sentinels = false;       // Sentinels are connected to its Redis
   bool members_differ = false;  // it leads, and has found members with other users or settings
   bool can_leave = false;       // its release supports `azimuth leave` (leave.h)
-  bool has_left = false;        // its cluster was dissolved
+  bool has_left = false;        // `azimuth leave` has dissolved its cluster
   // No cluster exists yet, and the node forwards requests to the external Redis that the cluster is
   // going to take over from (health/operations/takeover.h).
   bool forwards = false;
@@ -45,13 +48,13 @@ struct NodeRecord {
   bool tries_tcp = false;      // its release takes part in the TCP reachability checks
   bool redis_loading = false;  // its Redis is reading its data at this moment
   bool knows_regions = false;  // its release obeys Electorate::region
-  bool marks_cursors = false;  // its release marks SCAN cursors (session/scan_cursor.h)
+  bool marks_cursors = false;  // its release tags SCAN cursors (session/scan_cursor.h)
   std::uint64_t epoch = 0;     // the epoch that the node follows or leads
   std::string leader;          // the leader of `epoch`, as far as the node knows
   std::string replid;          // the replication id of its Redis
   std::uint64_t offset = 0;    // the replication offset that its Redis has applied
-  // The port of the node's replication tunnel. Its Redis connects to this port in order to
-  // replicate from the primary of `epoch`. The value is 0 if the node announces no port.
+  // The local port to which the node's Redis connects in order to replicate from the primary of
+  // `epoch`. The value is 0 if the node announces no port.
   std::uint16_t replica_port = 0;
   // Only a leader sets these two fields. They are meant for nodes that save no cluster state.
   // `begin` is the replication offset at which the leader's epoch began. `after` is the earlier
@@ -65,12 +68,12 @@ struct NodeRecord {
   std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
   bool diverged = false;       // its Redis has failed to apply a write (LocalRedis)
   bool was_busy = false;       // its Redis has lately stalled as the primary (LocalRedis)
-  // The properties of its Redis that decide whether a full copy can be loaded. They are set only if
-  // that Redis is the primary, has diverged, or has few databases.
+  // The properties of its Redis that decide whether one Redis can load a full resync from another.
+  // They are set only if its Redis is the primary, is `diverged`, or has a low `databases` setting.
   CopyNeeds needs = {};
   bool answers_probes = false;     // its release has the probes of health/impairment
   bool aof_pending = false;        // no write reaches its append-only file yet (LocalRedis)
-  bool needs_checkpoints = false;  // its Redis needs checkpoints (LocalRedis)
+  bool needs_checkpoints = false;  // its Redis forgets the replication offset in a restart
   bool knows_checkpoints = false;  // its release compares checkpoints in elections
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.

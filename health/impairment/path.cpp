@@ -10,9 +10,10 @@ constexpr Duration kWindow = seconds(10);
 constexpr Duration kLateBy = milliseconds(50);
 constexpr Duration kStoppedAfter = seconds(2);
 constexpr Duration kDay = seconds(86'400);
-// The time after which an unanswered large (packet-sized) probe is repeated. A doubtful path is
-// probed every 100 ms, so every fourth probe is then large. If a path drops only large packets, a
-// quarter of its probes are thus bad, which is enough for the normal rule to find the impairment.
+// The time after which an unanswered large (packet-sized) probe is repeated. A path with recent bad
+// probes is probed every 100 ms, so every fourth probe is then large. If a path drops only large
+// packets, a quarter of its probes are thus bad, which is enough for judge() (verdict.h) to find
+// the impairment.
 constexpr Duration kLargeAgain = milliseconds(400);
 
 }  // namespace

@@ -25,9 +25,9 @@ struct Usual {
 class Path {
  public:
   void on_sent(Instant now, std::uint16_t number, bool large);
-  // Ignores an unknown or repeated `number`. `told` is the other node's usual(). It is adopted on
-  // the first answer, so that a node that restarts while the network is slow keeps the old
-  // baseline.
+  // Records the answer to the probe `number`. An unknown or repeated `number` is ignored. `told` is
+  // the other node's usual() for this path. The first answer's `told` becomes our baseline, so that
+  // this node keeps the old baseline even if it restarts while the network is slow.
   void on_answer(Instant now, std::uint16_t number, Usual told);
   // Discards the probes sent since the last answered one. Call if the other node died or restarted.
   void excuse_silence();

@@ -24,10 +24,11 @@ constexpr Duration kReportLasts = seconds(3);
 // This node declares itself impaired only after judge() has said so continuously for this long. The
 // voters' reports arrive at different times, so a mix of old and new ones can briefly mislead.
 constexpr Duration kConfirmedAfter = seconds(2);
-// A member stays impaired for this long after the evidence ends. Otherwise a voter's death, which
-// stops its reports, would clear the verdict just when an election needs it.
+// A member stays impaired for this long after the evidence ends. The evidence also ends when a
+// reporting voter dies. An election may follow, and must still see the member as impaired.
 constexpr Duration kVerdictLasts = seconds(10);
-// The verdict's figures are updated only this often, since each update is gossiped to all nodes.
+// The percentage and cause in `impairment_` are updated only this often, since each update is
+// gossiped to all nodes.
 constexpr Duration kEvidenceEvery = seconds(5);
 
 static_assert(Prober::kTargetsMax * (kNameBytesMax + 10) + 12 <= kGroupMessageBytesMax);
@@ -62,7 +63,8 @@ void Prober::set_nodes(const NodeRecord& self, std::vector<const NodeRecord*> ot
     return !matters || !node->answers_probes || node->region != self.region;
   });
   std::stable_partition(others.begin(), others.end(), votes);
-  // Probe nobody if there are fewer than two other nodes, since a verdict needs two observers.
+  // Probe nobody if there are fewer than two other nodes, since it takes two observers to find a
+  // member impaired.
   others.resize(others.size() < 2 ? 0 : std::min(others.size(), kTargetsMax));
 
   auto before = std::exchange(targets_, {});

@@ -1,6 +1,8 @@
-// One node's part in finding impaired members. A voter probes the voters and members of its region.
-// While any path is doubtful, all voters probe quickly and report their tallies. A member judges
-// itself from those reports.
+// One node's part in finding impaired members: those that are alive, but slow to reach or losing
+// packets. A voter probes the voters and members of its region. The network path to a probed node
+// is "doubtful" if at least 5 % of the recent probes are late or lost. While any path is doubtful,
+// all voters probe quickly and report their counts of bad probes (tallies). A member judges itself
+// from those reports.
 //
 // Invariants: while all is well, a node sends two probes a second, however many nodes there are. A
 // datagram that does not decode changes nothing. Pure; owned by the control thread.
@@ -62,7 +64,8 @@ class Prober {
 
   Instant next_wakeup() const { return targets_.empty() && !impairment_ ? kNever : next_tick_; }
   [[nodiscard]] Outbox take_outbox() { return std::exchange(outbox_, {}); }
-  // The verdict on this node, for its gossip record.
+  // Returns whether and how this node is impaired. The caller puts that into the node's gossip
+  // record.
   Impairment impairment() const {
     return {impairment_.percent, impairment_.cause, avoided_ && impairment_};
   }

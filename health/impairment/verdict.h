@@ -1,9 +1,13 @@
-// The one rule that says whether a member is impaired (I17). README.md gives the reasons.
+// Decides whether a member is impaired: alive, but slow to reach or losing packets (I17). README.md
+// gives the reasons for the rule.
 //
-// A member is impaired if two other voters of its region each find at least a tenth of their probes
-// to it bad, while the share of bad probes between those two is at most a quarter as high. The two
-// must be in different zones, and most zones must have a voter that complains. Where there are
-// fewer than three zones, each voter counts as a zone. Pure.
+// A probe is bad if it is late or lost. A voter "complains" about a member if at least a tenth of
+// its probes to that member are bad. A member M is impaired if all of the following hold:
+// - Two other voters A and B of M's region complain about M, and are in different zones.
+// - The share of bad probes between A and B is at most a quarter of that in their probes to M.
+// - Most zones have a voter that complains about M.
+//
+// Where there are fewer than three zones, each voter counts as a zone. Pure.
 #pragma once
 
 #include <cstdint>
@@ -36,7 +40,7 @@ struct Voter {
 };
 
 struct Verdict {
-  Impairment impairment = {};  // `avoided` is for the caller to set
+  Impairment impairment = {};  // judge() leaves `impairment.avoided` for the caller to set
   std::string seen_by = {};    // names the two complaining voters, as in "a1 and b2"
 };
 

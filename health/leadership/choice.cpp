@@ -1,3 +1,13 @@
+// Chooses the winner of an election: the member whose Redis becomes the primary.
+//
+// Terms:
+// - A member is a node with a Redis. A witness is a voter without one.
+// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
+// - A position is an epoch plus a replication offset.
+// - A checkpoint is a position that the primary writes into the data, so that it survives a
+//   restart.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
+// - A Redis is intact if it has lost no write that it acknowledged.
 #include "health/leadership/choice.h"
 
 #include <fmt/core.h>
@@ -96,7 +106,7 @@ bool majority_promised(const Question& q) {
   return q.electorate.voters.size() - silent(q).size() >= q.electorate.majority();
 }
 
-// --- what is known -------------------------------------------------------------------------------
+// --- what the promises show about the data -------------------------------------------------------
 
 bool has_data(const Promise& promise) { return promise.known || !promise.empty; }
 
@@ -123,8 +133,8 @@ bool led_last(const Question& q, const Promise& promise) {
 }
 
 // Returns the last leader if it shut down cleanly ("rested") and is back with its data; otherwise
-// "". The leader does not qualify if its `behind` records show that it once held more than it does
-// now.
+// "". The leader does not qualify if it has evidently lost data since. The evidence is a position
+// that the leader saved in Promise::behind, and that its Redis no longer reaches.
 std::string rested_leader(const Question& q) {
   const Names found = voters_where(q, [&](const Promise* promise) {
     if (!answers(promise) || !has_data(*promise) || !led_last(q, *promise)) return false;
@@ -143,10 +153,12 @@ bool has_position(const Promise& promise) {
   return promise.known || promise.checkpoint >= promise.checkpoints_from;
 }
 
-// Returns the last leader if it shut down cleanly, wrote no checkpoints, and has no known offset
-// now. Positions cannot be compared then, but that leader's file should hold every write, so it
-// wins. Otherwise returns "". The result is also "" if another voter has an intact Redis or a later
-// checkpoint, because the leader's file may have been truncated since the shutdown.
+// Handles a last leader that shut down cleanly, wrote no checkpoints, and has no known offset now.
+// Its position cannot be compared, but its data file should hold every write. So this function
+// returns that leader as the winner. In all other cases it returns "".
+//
+// The result is also "" if another voter has an intact Redis or a later checkpoint, because the
+// leader's file may have been truncated since the shutdown.
 std::string rested_without_checkpoints(const Question& q) {
   std::string leader = rested_leader(q);
   if (leader.empty() || promise_of(q, leader).known) return {};
@@ -160,7 +172,7 @@ std::string rested_without_checkpoints(const Question& q) {
   return wins || defective(Defect::kAnyLeaderAofWins) ? leader : "";
 }
 
-// Returns how many bytes of the last leader's known writes a Redis at `position` lacks.
+// Returns how many bytes a Redis at `position` lags behind the last offset that a leader reported.
 std::uint64_t behind(const Question& q, Position position) {
   Position known;
   for (const auto& [voter, promise] : q.promises) known = std::max(known, promise.leader_at);
@@ -173,9 +185,9 @@ std::uint64_t behind(const Question& q, Position position) {
   return known.offset > common ? known.offset - common : 0;
 }
 
-// Whether the voter must be passed over because its Redis has failed to apply a write (I15). It is
-// passed over only if a healthy Redis can replace it. That Redis must have the failed write, and
-// lag by at most kElectionLagBytesMax.
+// Whether the voter must be passed over because its Redis has failed to apply a write (I15). That
+// happens only if another, healthy Redis can be elected instead. The healthy Redis must have the
+// failed write, and lag by at most kElectionLagBytesMax.
 bool is_outdone(const Question& q, const Promise& diverged) {
   const auto has_the_data = [&](const Promise* other) {
     return obeys(other) && other->diverged_at == Position{} && has_data(*other) &&
@@ -239,13 +251,14 @@ bool has_all(const Question& q, const Names& uncertain) {
   return whole > 0 && uncertain.size() < copies_for(q.electorate, members);
 }
 
-// --- who holds most ------------------------------------------------------------------------------
+// --- which voter holds the most data -------------------------------------------------------------
 
-// Returns the voter's sort key; the highest key wins. `whole` means that some voter is known to
-// hold every `quorum` write. It decides a tie between a Redis with a known offset and one that was
-// loaded from an AOF, whose position is only a lower bound. Normally the AOF wins, since it may
-// hold more. With `whole`, that extra data includes no `quorum` write, so the known offset wins,
-// which spares the others a full resync.
+// Returns the voter's sort key; the highest key wins.
+//
+// `whole` is true if some voter is known to hold every `quorum` write. It breaks the following tie.
+// Redis A has a known offset. Redis B was loaded from an AOF, and has the same position, but only
+// as a lower bound. Normally B wins, since it may hold more. If `whole` is true, B's extra data
+// includes no `quorum` write. A then wins, which spares the other members a full resync.
 auto rank(const Question& q, const std::string& voter, bool whole) {
   const Promise& promise = promise_of(q, voter);
   Position at = holds(promise);
@@ -276,8 +289,8 @@ std::string fullest(const Question& q, bool whole) {
 
 // Picks the winner after a network split in which no side had a majority. `best` is the voter with
 // the most data from before the split. A voter that took more writes during the split wins instead,
-// provided that it has every `quorum` write (I3). It has them all if the members ahead of it are
-// too few to hold all copies of a `quorum` write.
+// provided that it has every `quorum` write (I3). That is certain if the members with more data
+// from before the split are too few to hold all copies of a `quorum` write.
 std::string with_most_writes(const Question& q, std::string best) {
   const Names whole = voters_where(q, is_whole);
   if (whole.size() < members_of(q)) return best;
@@ -293,8 +306,8 @@ std::string with_most_writes(const Question& q, std::string best) {
   return best;
 }
 
-// --- what speaks against it ----------------------------------------------------------------------
-// Each check returns a message that says why `best` must not win, or an empty Why.
+// --- objections to the top-ranked voter ----------------------------------------------------------
+// Each check returns why the top-ranked voter, `best`, must not win, or an empty Why.
 
 // Returns a Choice without a winner. `without` becomes Choice::without_absent.
 Choice nobody(Why why, std::string without = {}) {
@@ -306,14 +319,15 @@ Why uncontrolled(const Question& q, WhyCode code, const Names& nodes) {
   return {code, nodes, {with_troubles(q, nodes)}};
 }
 
-// Returns the non-voters known to hold more than `best`, which may be "". The last one holds most.
+// Returns the non-voters that are known to hold more data than the voter `best`, sorted from least
+// to most data. `best` may be "".
 Names others_with_more(const Question& q, const std::string& best) {
   const Promise its = best.empty() ? Promise{} : promise_of(q, best);
   Names holders;
   if (!best.empty() && best == rested_without_checkpoints(q)) return holders;
   for (const auto& [node, other] : q.others) {
-    // A Redis's offset is always higher than its checkpoint. So if `best` has only a checkpoint,
-    // compare it with the other member's checkpoint.
+    // If only a checkpoint is known for `best`, compare it with the other member's checkpoint, not
+    // with that member's offset. An offset is always higher than the checkpoint in the same data.
     const bool by_checkpoint =
         is_unplaced(&its) && has_position(its) && other.at_least != Position{};
     if ((by_checkpoint ? other.at_least : holds(other)) > holds(its)) holders.push_back(node);
@@ -329,8 +343,8 @@ std::string advised(const Question& q, const std::string& best) {
   return more.empty() ? best : more.back();
 }
 
-// Objects if the Redis of `best` cannot be controlled. No healthy voter holds as much data then, or
-// it would have ranked higher.
+// Returns an objection if azimuth cannot control the Redis of `best`. No other voter can be elected
+// instead: a controllable one with as much data would have ranked above `best`.
 Why cannot_lead(const Question& q, const std::string& best) {
   if (promise_of(q, best).trouble.empty()) return {};
   return uncontrolled(q, WhyCode::kBestUncontrolled, {best})
@@ -338,8 +352,8 @@ Why cannot_lead(const Question& q, const std::string& best) {
 }
 
 // Whether a checkpoint covers every `quorum` write beyond `position`. It is enough to check the
-// `uncertain` members. If a leader wrote without checkpoints, then either that leader is among
-// them, or some candidate is already known to hold all of its writes.
+// `uncertain` members (see uncertain_members()). If a leader wrote without checkpoints, then either
+// that leader is among them, or some candidate is already known to hold all of its writes.
 bool is_covered_from(const Question& q, Position position, const Names& uncertain) {
   const auto has_gap = [&](const auto& entry) {
     const auto& [voter, promise] = entry;
@@ -349,18 +363,19 @@ bool is_covered_from(const Question& q, Position position, const Names& uncertai
   return std::ranges::none_of(q.promises, has_gap) || defective(Defect::kAnyCheckpointTrusted);
 }
 
-// Whether `best` has all the data in the file of `winner`. `winner` won the previous election but
-// died during its promotion, so its file holds only what earlier primaries wrote. If the Redis of
-// `best` has kept running, it has all of that. If it has restarted, it may have lost writes, so its
-// position must reach the offset of the snapshot that `winner` has loaded.
+// Whether `best` has all the data in the data file of `winner`. `winner` won the previous election
+// but died during its promotion, so that file holds only what earlier primaries wrote. If the Redis
+// of `best` has kept running, it has all of those writes. If that Redis has restarted, it may have
+// lost some. The position of `best` must then reach the offset of the snapshot that `winner` has
+// loaded.
 bool reaches_file(const Question& q, const std::string& best, const std::string& winner) {
   const Promise& its = promise_of(q, best);
   const Position end{q.forks.back().epoch, promise_of(q, winner).position.offset};
   return its.known && (!its.restarted || (end.offset != 0 && its.position >= end));
 }
 
-// Objects if a restarted voter's file may hold a `quorum` write that `best` lacks, and no
-// checkpoint can rule that out (I3).
+// Returns an objection if a restarted voter's AOF or snapshot may hold a `quorum` write that `best`
+// lacks, and no checkpoint can rule that out (I3).
 Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
   if (const std::string rested = rested_leader(q); !rested.empty()) {
     const Promise& its = promise_of(q, rested);
@@ -377,7 +392,8 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
     return voter == best || std::ranges::count(uncertain, voter) == 0 ||
            (covered && promise_of(q, voter).checkpoint != Position{});
   });
-  // A winner that died during its promotion has an unknown replication id, but took no writes.
+  // `never_ready` means that the only voter in `files` won the last election, but died during its
+  // promotion. Its Redis has an unknown replication id, but took no writes.
   const bool never_ready = files.size() == 1 && led_last(q, promise_of(q, files.front())) &&
                            !q.forks.empty() && q.forks.back().epoch < last_epoch(q);
   if (files.empty() || (never_ready && reaches_file(q, best, files.front()))) return {};
@@ -385,7 +401,8 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
   return {WhyCode::kUnknownAge, files, {best}, Remedy::kForceHolder, {likeliest}};
 }
 
-// Objects if a non-voter may hold more than `best`, since following `best` would erase that (I5).
+// Returns an objection if a non-voter may hold more data than `best`. Replicating from `best` would
+// erase the extra data (I5).
 Why held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
   const bool rested = !rested_leader(q).empty();
@@ -414,14 +431,14 @@ Why held_by_others(const Question& q, const std::string& best) {
     return has_data(its) ? why.advising(Remedy::kForceVoterOrHolder, {best, unknown.front()})
                          : why.advising(Remedy::kForceHolder, {unknown.front()});
   }
-  // Even after a clean shutdown, wait for non-voters if `best` has loaded a snapshot. The snapshot
-  // may be old, if Redis did not save when it stopped.
+  // Even if the last leader shut down cleanly (`rested`), wait for non-voters if `best` has loaded
+  // a snapshot. The snapshot may be old, if Redis did not save when it stopped.
   if (q.awaited.empty() || (rested && !(its.known && its.restarted))) return {};
   return {WhyCode::kAwaitsNonVoter, q.awaited, {lost}, Remedy::kForceWithoutNonVoters, {best}};
 }
 
-// Objects if `best` has failed to apply a write and has restarted, because it is then unknown where
-// its data began to diverge (I15).
+// Returns an objection if the Redis of `best` has failed to apply a write and has since restarted.
+// After the restart, it is unknown where that Redis's data began to diverge (I15).
 Why has_diverged(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
   const Names sound = voters_where(q, [](const Promise* other) {
@@ -468,7 +485,8 @@ Choice invite_or_ask_operator(const Question& q, const std::string& best, const 
 // voter that would win if both groups had lost their data.
 Choice await(const Question& q, std::string best, const Names& uncertain, const Names& missing,
              const Names& unseen) {
-  // Do not suggest `best` without a majority, or if it is empty while absent voters may have data.
+  // Do not advise the operator to force `best` if no majority has promised. Nor advise that if the
+  // Redis of `best` is empty, since absent voters may have data.
   if (!majority_promised(q) || (!best.empty() && !has_data(promise_of(q, best)))) best.clear();
   const Names disobedient = voters_where(q, disobeys);
   const bool is_certain =
@@ -497,7 +515,7 @@ Choice nobody_can_lead(const Question& q) {
   return nobody(uncontrolled(q, WhyCode::kAllUncontrolled, disobedient));
 }
 
-// --- the two exceptions --------------------------------------------------------------------------
+// --- a new cluster's first election, and forced elections ----------------------------------------
 
 // Whether the voter's Redis was already a replica before the cluster existed, and another voter has
 // all of its data. Among equal replicas, the one with the lowest id does not count as a copy.

@@ -10,6 +10,11 @@
 //   - A new cluster's first election and an operator's forced election are exempt from these rules.
 //
 // Pure.
+//
+// Terms:
+// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
+// - A position is an epoch plus a replication offset.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 
 #include <cstddef>
@@ -58,7 +63,7 @@ struct Question {
 };
 
 struct Choice {
-  std::string winner;  // empty: nobody yet
+  std::string winner;  // the node to become primary; empty if there is none yet
   Why why;             // why there is no winner; empty if there is one
   bool whole = false;  // the winner has every `quorum` write, so no more answers are needed
   // The voter that would win if the election stopped waiting for absent members. It is set only if

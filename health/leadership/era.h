@@ -13,7 +13,8 @@ namespace azimuth {
 // The number of epochs in an era. Each network split skips many epochs (conf/split_epoch.h), and
 // this leaves room for nearly 10,000 splits.
 inline constexpr std::uint64_t kEraEpochs = 10'000'000'000;
-// No split may begin within this many epochs of an era's end.
+// During a network split, no node starts to lead without a majority if fewer than this many epochs
+// of the era are left.
 inline constexpr std::uint64_t kEraReserve = kEraEpochs / 100;
 inline constexpr std::uint64_t kSecondEra = 100'000'000'000'000;
 // Epochs below this limit are exact as doubles, which JSON and metrics use.
@@ -25,7 +26,8 @@ constexpr std::uint64_t era_of(std::uint64_t epoch) noexcept {
 }
 
 // Returns the last epoch of the era that contains `epoch`. No leader ever has that last epoch, so
-// it serves as a signal: a client node reports it to ask the cluster to move to a later era.
+// it is free to serve as a signal. A client node (one with neither a Redis nor a vote) reports that
+// epoch to ask the cluster to move to a later era.
 constexpr std::uint64_t era_end(std::uint64_t epoch) noexcept {
   return std::max(era_of(epoch) + kEraEpochs, kSecondEra) - 1;
 }

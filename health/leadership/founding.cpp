@@ -11,8 +11,9 @@
 namespace azimuth::policy {
 namespace {
 
-// Returns why a new cluster must still wait for pods, or an empty Why. It needs every pod with an
-// ordinal below `founders`, so that pods added later cannot create a second cluster on their own.
+// Returns why a new cluster must still wait for pods, or an empty Why. The first election needs
+// every pod with an ordinal below `founders`, so that pods added later cannot create a second
+// cluster on their own.
 Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   const std::string& set = core.settings.stateful_set;
   const std::uint32_t founders =
@@ -65,9 +66,9 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
     if (core.settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
-    // A member that is not a pod of this StatefulSet and has bootstrap_expect 0 only wants to join
-    // an existing cluster. It is ignored here in two cases: it wants no vote, or this node is a
-    // pod. In any other case, the next check reports that the two bootstrap_expect settings differ.
+    // Some members only want to join an existing cluster: they have bootstrap_expect 0, and are not
+    // pods of this StatefulSet. Skip such a member if it wants no vote, or if this node is a pod.
+    // In any other case, the next check reports that the two bootstrap_expect settings differ.
     const bool apart = !facts.wants_vote || !core.settings.stateful_set.empty();
     if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
     if (!ordinal && facts.member && facts.bootstrap_expect != core.settings.bootstrap_expect) {

@@ -1,3 +1,7 @@
+// Encodes and parses a node's saved election state, and looks up offsets in its fork table.
+//
+// The fork table lists the replication id and first offset of each epoch. A checkpoint is a
+// replication position that the primary writes into the data.
 #include "health/leadership/group_state.h"
 
 #include <algorithm>
@@ -170,7 +174,8 @@ bool read_members_line(std::string_view line, MembersState& members) {
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
-// If `forks` ends with a run of split epochs, returns the start of that run; otherwise forks.end().
+// If the last epochs in `forks` were led without a majority during a network split, returns the
+// first of those epochs. Otherwise returns forks.end().
 std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks) {
   const auto of_majority = [](const Fork& fork) { return !is_split_epoch(fork.epoch); };
   return std::find_if(forks.rbegin(), forks.rend(), of_majority).base();

@@ -4,6 +4,14 @@
 // Invariants: the state is fsynced before any message that depends on it is sent (I1). Epochs only
 // grow. `forks` is sorted by epoch, without duplicates. A node does not vote if its file is
 // truncated, altered or from another cluster. Pure.
+//
+// Terms:
+// - A member is a node with a Redis. A witness is a voter without one.
+// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
+// - A position is an epoch plus a replication offset.
+// - A checkpoint is a position that the primary writes into the data, so that it survives a
+//   restart.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 
 #include <cstdint>
@@ -33,7 +41,7 @@ struct Fork {
 // of one version overlaps with any majority of the next.
 struct Electorate {
   std::uint64_t epoch = 0;          // the epoch of the leader that made this version
-  std::uint64_t version = 0;        // 0: the group does not exist yet
+  std::uint64_t version = 0;        // 0 if the cluster does not exist yet
   std::vector<std::string> voters;  // sorted
   // The nodes that an operator has removed. They stay out until an operator adds them again. The
   // list is sorted, and has at most kRemovedMax names with at most kRemovedBytesMax bytes in total.
@@ -55,8 +63,8 @@ struct Electorate {
   // Whether both lists are sorted and share no name, and all names are unique and consist of
   // printable ASCII without spaces.
   bool well_formed() const;
-  // The epoch is compared first, so that a new leader can overrule its predecessor's unfinished
-  // change.
+  // Whether this electorate supersedes `other`. The epoch is compared before the version, so that a
+  // new leader can overrule its predecessor's unfinished change of voters.
   bool newer_than(const Electorate& other) const noexcept {
     return epoch != other.epoch ? epoch > other.epoch : version > other.version;
   }
@@ -65,7 +73,8 @@ struct Electorate {
 // Whether `names` is within the size limits of Electorate::removed.
 bool fit_as_removed(const std::vector<std::string>& names);
 
-// What a node remembers of a split (splits.md). Empty again once it has rejoined a majority.
+// What a node remembers of a network split (splits.md). The fields are reset once the node has
+// rejoined a majority.
 struct SplitState {
   // During a split, `accepted` is the last epoch that this node accepted from a majority's leader.
   // `led` is true if this node was that leader, and has followed no other node since.
@@ -73,9 +82,12 @@ struct SplitState {
   bool led = false;
   // The previous fork table. When a new leader's table describes a different history, only the
   // previous table gives the local Redis's data a position. So it is kept here until Redis has
-  // synced with that leader. Besides a split, a restore or an election can also cause this.
+  // synced with that leader. The history can change after a network split, a restore or an
+  // election.
   std::vector<Fork> kept;
-  bool wrote = false;  // its Redis has been a primary, and may hold writes to merge
+  // The local Redis has been a primary, and may hold writes that must be merged into the new
+  // primary.
+  bool wrote = false;
 
   friend bool operator==(const SplitState&, const SplitState&) = default;
 };
@@ -110,22 +122,22 @@ struct MembersState {
   // An upper bound on the length of any unexpired lease that this node has granted. After a
   // restart, the node waits at least this long before it votes.
   std::uint32_t lease_ms = 0;
-  // A checkpoint is a replication position that the primary writes into the data. Every `quorum`
-  // write beyond `checkpoints_from` is covered by one, in the epochs that this node has accepted.
-  // kNoLimit means that this is not guaranteed even for the latest epoch.
+  // In the epochs that this node has accepted, every `quorum` write beyond this position is covered
+  // by a checkpoint. kNoLimit means that there is no such guarantee, not even for the latest epoch.
   Position checkpoints_from = kNoLimit;
 
   friend bool operator==(const MembersState&, const MembersState&) = default;
 };
 inline constexpr std::size_t kRememberedMax = 256;
 
-// Whether it is safe to leave `old` on disk if saving `now` fails.
+// Whether the previously saved state `old` may safely stay on disk if the new state `now` cannot be
+// saved.
 bool is_still_true(const MembersState& old, const MembersState& now);
 
 struct GroupState {
   std::string cluster, node;
   std::uint64_t promised = 0;  // this node refuses all epochs below this one
-  std::string promised_to;     // the coordinator that the promise was given to
+  std::string promised_to;     // the node that asked for the promise in `promised`
   std::uint64_t accepted = 0;  // the epoch that this node follows or leads
   std::string leader;          // the leader of the epoch `accepted`
   Electorate electorate;
@@ -152,8 +164,9 @@ struct GroupState {
   friend bool operator==(const GroupState&, const GroupState&) = default;
 };
 
-// Both files are lines of text with a final checksum. GroupState::members goes into a separate
-// file, because older releases treat an unknown line in the state file as damage.
+// These functions write and parse the state file and group.members. Both files are lines of text
+// with a final checksum. GroupState::members goes into a separate file, because older releases
+// treat an unknown line in the state file as damage.
 std::string encode(const GroupState& state);
 Result<GroupState> decode_group_state(std::string_view text);
 std::string encode(const MembersState& members);
@@ -175,11 +188,11 @@ std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalR
 // is none, or if the data may come from a backup whose restore has not completed.
 std::optional<Checkpoint> checkpoint_of(const GroupState& state, const LocalRedis& redis);
 
-// Returns `forks` cut off after the epoch of `from`, with `fork` appended. Without `from`, the
-// result holds only `fork`.
+// Returns `forks` cut off after the epoch of `from`, with `fork` appended. If `from` is nullopt,
+// the result holds only `fork`.
 std::vector<Fork> forked(std::vector<Fork> forks, const std::optional<Position>& from, Fork fork);
 
-// Equal tables have equal digests.
+// Returns a hash of the list, so that nodes can compare their lists without sending them.
 std::uint64_t digest(const std::vector<Fork>& forks);
 std::uint64_t digest(const std::vector<std::string>& names);
 

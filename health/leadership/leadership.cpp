@@ -1,3 +1,7 @@
+// Connects Consensus with the policies (policies.h), and carries out operators' commands.
+//
+// A hand-over is a planned switchover from the primary to another member, the successor. The
+// primary region is the region that an operator has chosen for the primary and the voters.
 #include "health/leadership/leadership.h"
 
 #include <algorithm>
@@ -31,8 +35,9 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
     each.votes = std::ranges::find(count, node) != count.end();
     each.alive = known.facts.alive;
     each.round_trip = known.round_trip.smoothed();
-    // A distant member's Grant is already old when it arrives, and its next Grants are more easily
-    // lost. So the longer the round trip is, the longer a Grant stays `valid`.
+    // A Grant is a member's answer to a lease renewal. A distant member's Grant is already old when
+    // it arrives, and its next Grants are more easily lost. So the longer the round trip is, the
+    // longer a Grant stays `valid`.
     const Duration valid =
         std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
     if (!known.grant || now - known.heard >= valid) continue;
@@ -113,9 +118,9 @@ void Leadership::move_progress(Instant now) {
   if (!move) return;
   if (!move->event.name.empty()) event(move->event.name, move->event.text, move->event.level);
   if (move->cause == policy::Move::Cause::kCutOff) return stand_aside(now, move->event.text);
-  // No client's running request may cancel an urgent hand-over. A hand-over into a new primary
-  // region is urgent, because the region move would otherwise stay half done, with voters in both
-  // regions.
+  // An ordinary hand-over is cancelled if a client's request runs for too long, but an urgent one
+  // goes on. A hand-over into a new primary region is urgent: if it were cancelled, the region move
+  // would stay half done, with voters in both regions.
   const bool urgent = move->cause == policy::Move::Cause::kUnreached ||
                       policy::is_outside(core_, core_.settings.node);
   const Transfer plan{.to = move->to, .urgent = urgent};
@@ -181,7 +186,8 @@ void Leadership::set_preference(Instant now, Preference preference) {
 }
 
 void Leadership::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
-  // `node` wants a full copy. Look for a nearer source, unless there is no data to copy.
+  // `node` wants a full resync. Let `tree_` look for a replica near `node` to send the data
+  // instead, unless there is no data to copy.
   if (core_.lead && !core_.redis.empty) tree_.on_copy_wanted(now, node, dataset_bytes);
   settle(now);
 }
@@ -302,9 +308,9 @@ std::string Leadership::why_no_hand_over(Instant now) const {
 
 // Returns why the hand-over cannot begin, or "". An empty `plan.to` means the best successor.
 std::string Leadership::begin_hand_over(Instant now, Transfer plan, Need need) {
-  // An earlier switchover may still be waiting for its successor to catch up (`catch_up_`). If that
-  // one was automatic, the new request replaces it. If an operator asked for it, only this node's
-  // shutdown replaces it, because a shutdown cannot wait.
+  // An earlier switchover may still be waiting for its successor to catch up (`catch_up_`). The new
+  // request replaces an automatic switchover. It replaces an operator's switchover only if this
+  // node is shutting down, because a shutdown cannot wait.
   const bool is_operators = catch_up_ && hands_over_for_;
   if (is_operators && (plan.by_hand || !core_.leaving)) return why_no_hand_over(now);
   const auto [to, obstacle] = successors_.choose(now, plan.to, need);
@@ -412,7 +418,8 @@ std::string Leadership::begin_force(Instant now, const Wish& wish) {
   }
   const Duration wait = force(now, wish.node);
   if (wait.ms <= 0) return {};
-  // The lease of a node that has agreed to `azimuth leave` never expires, so waiting does not help.
+  // A node that has agreed to `azimuth leave` treats the leader's lease as endless. So do not tell
+  // the operator to wait for that lease to expire.
   if (core_.is_pledged()) return policy::why_pledged(core_.state.leader);
   return "a lease may still live for " + std::to_string(wait.ms) + " ms: try again then";
 }

@@ -6,6 +6,9 @@
 // election needs a majority of voters that still have their saved state, and the highest data
 // position among them wins (I3, I5). Offsets of unrelated histories are never compared. Pure; owned
 // by the control thread.
+//
+// A member is a node with a Redis. The primary region is the region that an operator has chosen for
+// the primary and the voters.
 #pragma once
 
 #include "conf/result.h"
@@ -49,8 +52,9 @@ class Leadership final : public Consensus {
   // At the leader, returns a message that says why the primary has not moved to the member that
   // cluster.prefer ranks higher. The message is empty if there is no such member.
   const std::string& placing() const { return mover_.placement.why(); }
-  // Call when the Redis of `node` is waiting for a full resync from this node. A leader may direct
-  // it to another replica instead. Do not send a copy to the nodes in copied_elsewhere().
+  // Call when the Redis of `node` is waiting for a full resync from this node. If this node leads,
+  // it may tell `node` to copy from another replica instead. Do not send a copy to the nodes in
+  // copied_elsewhere().
   void on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes);
   std::set<std::string> copied_elsewhere() const;
   // The members whose Redis is too old to load a full copy from this node's Redis.
@@ -96,7 +100,7 @@ class Leadership final : public Consensus {
  private:
   using Need = policy::Successors::Need;
 
-  // --- what Consensus asks, and the steps of settle() ---
+  // --- overrides of Consensus's virtual methods, and the steps of settle() ---
 
   void settle(Instant now) override;
   void on_lead_begins(Instant now, bool by_hand) override;

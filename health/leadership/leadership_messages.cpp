@@ -1,3 +1,9 @@
+// Encodes and decodes the messages for leases and elections.
+//
+// Terms:
+// - The electorate is the versioned list of voters.
+// - A ballot is one attempt at an election. The node that runs it is the coordinator.
+// - A checkpoint is a replication position that the primary writes into the data.
 #include "health/leadership/leadership_messages.h"
 
 #include <utility>
@@ -60,10 +66,10 @@ void fields(auto& codec, MaybeConst<Provenance> auto& m) {
 namespace {
 
 void promise_fields(auto& codec, auto& m) {
-  // Release 0.4.0 cannot compare the data of a `hidden_from_older` member, so the encoding tells it
-  // that the member's Redis does not answer. A made-up `trouble` is sent as well. It keeps a 0.4.0
-  // coordinator from forcing an election without this member after cluster.force_after_ms. A newer
-  // release undoes both changes when it decodes the message.
+  // Release 0.4.0 cannot compare the data of a `hidden_from_older` member, so the encoded Promise
+  // says that the member's Redis does not answer. A made-up `trouble` is sent as well. It keeps a
+  // 0.4.0 coordinator from forcing an election without this member after cluster.force_after_ms. A
+  // newer release undoes both changes when it decodes the message.
   constexpr const char* kNewer = "a newer release";
   std::string trouble = m.hidden_from_older && m.trouble.empty() ? kNewer : m.trouble;
   bool alive = m.alive && !m.hidden_from_older;
@@ -74,9 +80,9 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more()) codec(m.copy_format);
   if (codec.more()) codec(m.restarted);
   if (codec.more()) codec(m.hidden_from_older, m.checkpoint);
-  // Only release 0.4.0 sets both flags, for a Redis that was loaded from an AOF. It then sends an
-  // estimated position in place of `checkpoint`. The estimate cannot be compared with real
-  // checkpoints, so the decoder discards it.
+  // Only release 0.4.0 sets both `alive` and `hidden_from_older`, for a Redis that was loaded from
+  // an AOF. It then sends an estimated position in place of `checkpoint`. The estimate cannot be
+  // compared with real checkpoints, so the decoder discards it.
   [[maybe_unused]] const bool is_older_aof = alive && m.hidden_from_older;
   if constexpr (kDecodes<decltype(codec)>) {
     if (is_older_aof) m.hidden_from_older = false, m.checkpoint = {}, m.restarted = true;
@@ -92,8 +98,9 @@ void promise_fields(auto& codec, auto& m) {
   bool keyless = false;
   codec(estimate, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
   codec.list(m.behind, kVotersMax, codec);
+  // Without an estimate, the sender's AOF may lack the data of its last full resync.
   if constexpr (kDecodes<decltype(codec)>)
-    if (is_older_aof && estimate == Position{}) m.rested = false;  // that AOF may lack a full copy
+    if (is_older_aof && estimate == Position{}) m.rested = false;
   const bool checkpoints = m.checkpoints_from != kNoLimit;
   const bool round = checkpoints || m.round != 0, boot = round || m.boot != 0;
   if (!codec.more(boot || m.diverged_at != Position{} || m.priority_zero)) return;

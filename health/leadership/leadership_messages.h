@@ -4,6 +4,16 @@
 // Invariants: an encoded message fits in kGroupMessageBytesMax. Fields appended by a newer release
 // are skipped. A message of an unknown kind, or with an oversized text, is rejected. Messages may
 // be lost, duplicated or reordered. Pure.
+//
+// Terms:
+// - A ballot is one attempt at an election. The node that runs it is the coordinator.
+// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
+// - A position is an epoch plus a replication offset.
+// - A checkpoint is a position that the primary writes into the data, so that it survives a
+//   restart.
+// - The fork table lists the replication id and first offset of each epoch.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
+// - A client node has neither a Redis nor a vote.
 #pragma once
 
 #include <cstdint>
@@ -40,8 +50,8 @@ struct Renew {
   std::string source;
   std::uint32_t founding = 0;  // the cluster's random id (GroupState::founding), in all messages
   bool restored = false;       // `forks` begins with a backup that an operator is restoring
-  // If the receiver lags, the position beyond which no `quorum` write relies on its copy
-  // (Behind::counted_to). Otherwise {}.
+  // If the receiver lags, this is the last position at which a `quorum` write may rely on the
+  // receiver's copy (Behind::counted_to). Otherwise it is {}.
   Position counted_to = {};
   std::vector<VersionRange> committed = {};  // as in MembersState; omitted if it does not fit
   Position checkpoints_from = kNoLimit;      // as in MembersState
@@ -50,7 +60,8 @@ struct Renew {
   friend bool operator==(const Renew&, const Renew&) = default;
 };
 
-// Follows a member's name in a message, to explain why the member asks not to lead.
+// In texts for operators, this phrase follows the name of a member that asks not to lead
+// (Grant::reluctant).
 inline constexpr const char* kReluctantText =
     " has failed as primary, lacks users, or its disk fails or lacks its data yet";
 
@@ -70,18 +81,18 @@ struct Grant {
   std::uint64_t forks_digest = 0;
   bool leaving = false;        // the sender is shutting down, so it must not become the successor
   bool knows_sources = false;  // the sender's release understands Renew::source
-  bool copying = false;        // a copy is on its way to its Redis
+  bool copying = false;        // its Redis is receiving a full resync
   // The last Renew::source_version that the sender has obeyed, and the node that it replicates
   // from.
   std::uint64_t source_version = 0;
   std::string source;
   bool waits = false;  // the sender is queued for a full resync from its source
-  // how many full resyncs have broken off since the sender started
+  // How many full resyncs have broken off since the sender started.
   std::uint64_t copies_broken = 0;
   std::uint32_t copy_format = 0;    // the snapshot format of its Redis (server_release.h)
   std::uint32_t prefer_digest = 0;  // a hash of the sender's cluster.prefer setting
   bool reluctant = false;           // the sender asks not to lead; kReluctantText lists why
-  std::uint32_t lease_ms = 0;       // how long the grant lasts; 0: an older release does not say
+  std::uint32_t lease_ms = 0;       // how long the grant lasts; older releases send no value
   bool priority_zero = false;       // its Redis has replica-priority 0
 
   friend bool operator==(const Grant&, const Grant&) = default;
@@ -117,7 +128,7 @@ struct ProbeReply {
   bool unplaced = false;
   // Why there is no leader. It is filled in only if the Probe came from a node without a vote.
   std::string why;
-  bool forgetful = false;  // it has lost its state, and promises nothing
+  bool forgetful = false;  // it has lost its saved state, and cannot vote
   std::uint32_t founding = 0;
   bool restarted = false;             // as in Promise
   Position leader_at = {};            // as in Promise
@@ -136,10 +147,11 @@ struct Prepare {
   std::uint64_t epoch = 0;
   std::uint64_t released = 0;  // the epoch whose lease the coordinator held and has given up
   bool forced = false;         // an operator has forced this election
-  bool bootstrap = false;      // there is no group yet: `electorate` is the one proposed
+  bool bootstrap = false;      // no cluster exists yet, and `electorate` is a proposal
   Electorate electorate;       // the voters as the coordinator knows them
   std::uint32_t founding = 0;
-  // How often the coordinator has repeated the ballot in this epoch, as it does for a slow disk.
+  // How often the coordinator has repeated the ballot in this epoch. A ballot is repeated, for
+  // example, when a slow disk has delayed the answers.
   std::uint32_t round = 0;
 
   friend bool operator==(const Prepare&, const Prepare&) = default;
@@ -149,8 +161,8 @@ struct Promise {
   std::uint64_t epoch = 0;
   bool has_redis = false;
   bool alive = false;
-  // Redis has no keys, and may have lost them. This is false if clients are known to have deleted
-  // all keys.
+  // True if the sender's Redis has no keys, possibly because it has lost its data. False if clients
+  // are known to have deleted all keys.
   bool empty = false;
   bool intact = false;  // Redis has lost no acknowledged write, and `position` is final
   bool known = false;   // Redis's replication id is in the fork table
@@ -159,7 +171,8 @@ struct Promise {
   Position position;
   std::uint64_t led = 0;  // equals `accepted` if the sender led that epoch; otherwise 0
   std::uint64_t accepted = 0;
-  // Why the sender's Redis cannot be the primary, or empty. Its data counts in the election anyway.
+  // Why the sender's Redis cannot be the primary, or empty. That Redis's data counts in the
+  // election anyway.
   std::string trouble;
   bool rested = false;  // the sender shut down cleanly as the leader of the epoch `led`
   // The sender asks not to be elected, because it is impaired, is shutting down, or has one of the
@@ -229,7 +242,7 @@ struct Elected {
   friend bool operator==(const Elected&, const Elected&) = default;
 };
 
-// A ballot ended without a winner.
+// The coordinator tells the voters that its ballot has ended without electing a leader.
 struct BallotOver {
   std::uint64_t epoch = 0;
   std::string why;
@@ -279,12 +292,13 @@ struct Wish {
 enum class WishStanding : std::uint8_t {
   kTaken,    // the command is not a change of members; see WishResult::accepted
   kDone,     // a majority has saved the change
-  kRefused,  // for the reason that the text says; nothing was changed
+  kRefused,  // nothing was changed; WishResult::text says why
   kAlready,  // the requested state already held, so nothing was changed
   kNotYet,   // the command cannot be decided yet, so the caller should resend it
 };
 
-// The prefix of the answer to a Wish::Kind::kLose that passes all checks. The preview follows it.
+// The answer to a dry run (Wish::Kind::kLose) begins with this text if all checks pass. The rest of
+// the answer says what the confirmed command would do.
 inline constexpr std::string_view kNotConfirmed = "not confirmed, so nothing was changed: ";
 
 struct WishResult {
@@ -371,7 +385,8 @@ struct Saving {
   friend bool operator==(const Saving&, const Saving&) = default;
 };
 
-// A release rejects only the messages whose kind it does not know, so new kinds can be appended.
+// Any of the messages above. New kinds can be appended: an older release rejects those messages,
+// but still reads all others.
 using GroupMessage =
     std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
                  WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached,

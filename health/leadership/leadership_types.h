@@ -1,4 +1,10 @@
 // The input and output types of Leadership. Pure.
+//
+// Terms:
+// - A member is a node with a Redis. A witness only votes. A client node has neither a Redis nor a
+//   vote.
+// - A hand-over is a planned switchover from the primary to another member, the successor.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +24,7 @@ namespace azimuth {
 
 // The setting cluster.prefer: where the primary should be (moves.cpp).
 struct Preference {
-  std::vector<std::string> names;  // of nodes, zones or regions, the best first
+  std::vector<std::string> names;  // names of nodes, zones or regions, the best first
   Duration after = seconds(10);    // a preferred member takes over after being in sync this long
 
   // The index of the first name that equals `node`, `zone` or `region`; names.size() if none does.
@@ -31,7 +37,7 @@ struct LeadershipSettings {
   std::string cluster, node;
   std::string zone, region;
   bool tunnel_tree = true;  // allows replicas to replicate from other replicas
-  bool has_redis = true;    // false: a sidecar
+  bool has_redis = true;    // false for a witness or a client node
   bool wants_vote = true;   // true for a voting member and for a witness
   std::uint32_t bootstrap_expect = 1;
   Duration lease = milliseconds(1000);
@@ -39,7 +45,7 @@ struct LeadershipSettings {
   // If absent voters block an election for this long, a leader is elected without them, and data
   // that only they hold is lost. 0 disables such forced elections.
   Duration force_after{0};
-  bool splits = false;  // whether every side of a split keeps taking writes (splits.md)
+  bool splits = false;  // whether all sides of a network split take writes
   Preference prefer = {};
   std::string stateful_set = {};  // this pod's StatefulSet; empty if there is none
 };
@@ -58,11 +64,11 @@ inline constexpr Duration kSaveHangs = seconds(5);
 
 // What gossip knows of another node of the cluster.
 struct PeerFacts {
-  bool alive = false;  // gossip does not suspect it
-  bool member = true;  // has a Redis
+  bool alive = false;  // gossip does not suspect the node
+  bool member = true;  // the node has a Redis
   bool wants_vote = true;
   bool has_state = false;    // the node has a saved cluster state, so it is not new
-  bool redis_ready = false;  // alive, not loading
+  bool redis_ready = false;  // the node's Redis answers, and is not loading
   bool redis_empty = true;
   std::uint64_t boot = 0;   // differs at each start of the process
   std::uint64_t epoch = 0;  // the epoch of the last leader that the node has heard of
@@ -96,7 +102,8 @@ struct GroupView {
   std::vector<std::string> counted;
   bool isolated = false;  // this node is a voter, but is cut off from a majority of the voters
   bool removed = false;   // this node and its Redis have been removed from the cluster
-  // The node that this follower should replicate from. Empty means the leader.
+  // The id of the node that this follower should replicate from. If it is empty, the follower
+  // replicates from the leader.
   std::string source;
   Electorate electorate;
   // For operators: why there is no leader, or what else is wrong. Empty if all is well.
@@ -121,7 +128,7 @@ struct GroupView {
 // (GroupState::restoring). The restore's own election fails if that Redis has lost the backup.
 struct RestoreProgress {
   enum class Stage : std::uint8_t {
-    kFencing,    // Redis may still follow the primary
+    kFencing,    // the restoring Redis may still be replicating
     kFenced,     // Redis has stopped replicating, so the caller may load the backup
     kAsking,     // the primary is asked to step down
     kSpreading,  // this node has been elected, and the others copy its data

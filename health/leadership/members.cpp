@@ -1,6 +1,11 @@
 // Decides which changes of voters and members to make. The leader adds and removes voters to match
 // the nodes' settings. An operator's command to remove or re-add a member is checked here too,
 // and so is one that moves the primary region.
+//
+// Terms:
+// - A member is a node with a Redis. A witness is a voter without one.
+// - The primary region is the region that an operator has chosen for the primary and the voters.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #include <algorithm>
 #include <utility>
 
@@ -134,8 +139,8 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
         "add NODE` to forget a node that was removed and is gone for good");
   }
   // Count the members that vote now, to see whether the move would leave fewer. During an
-  // unfinished earlier move, two regions vote, which inflates the count. So cap it at the number of
-  // members in the current primary region.
+  // unfinished earlier move, two regions vote, which inflates the count. So cap the count at the
+  // number of members in the current primary region.
   const std::size_t before =
       std::min(present.voters.size() - core.witnesses_of(present).size(),
                present.region.empty() ? kVotersMax : members_in(core, present.region).size());
@@ -152,8 +157,8 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
     if (std::string flaw = successors.unready(now, node); !flaw.empty()) return not_yet(flaw);
   }
   if (core.settings.region == region) return {};
-  // The region needs a member whose snapshots all others can load. This primary's Redis is exempt,
-  // since an operator can upgrade it after the move.
+  // The target region needs a member whose snapshots every other member's Redis can load. This
+  // primary's Redis need not be able to load them, since an operator can upgrade it after the move.
   std::string flaw;
   for (const std::string& node : members) {
     Names older = too_old_for(core, node);

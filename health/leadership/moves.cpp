@@ -1,5 +1,12 @@
 // Decides when and where the primary moves automatically. All reasons for a move share the same
 // preconditions, the same back-off and the same ranking of successors.
+//
+// Terms:
+// - A move makes another member the primary.
+// - A hand-over is a planned switchover from the primary to another member, the successor.
+// - An impaired node is alive, but slow to reach or losing packets.
+// - The primary region is the region that an operator has chosen for the primary and the voters.
+// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -55,7 +62,8 @@ bool answers_renewals(const Core& core, Instant now, const std::string& node) {
 
 std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   if (core_.follows(now) && !core_.lead) placement.release();
-  if (members_change) placement.reset_back_off();  // the operator's change may need a move at once
+  // An operator's change of members may require the primary to move at once.
+  if (members_change) placement.reset_back_off();
   if (core_.lead && !core_.lead->ready) unready_at_ = now;
   const Names missing = cut_off(now);
   cut_off_since_ = missing.empty() ? kNever : earlier_of(cut_off_since_, now);
@@ -71,8 +79,9 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // If a hand-over away from an unreachable primary has failed, stepping down is the second half of
-  // the same attempt. So it does not wait for the back-off between attempts.
+  // If a hand-over away from an unreachable primary has failed (`offered_`), the primary steps down
+  // instead. Stepping down completes the same attempt, so the back-off between attempts does not
+  // apply.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -197,9 +206,9 @@ Names Mover::cut_off(Instant now) const {
   return nodes;
 }
 
-// Whether `others` could elect a better primary on their own. They need a majority of the voters.
-// A voter does not count if its Redis may have lost data. They also need a candidate among those
-// voters, for which `is_better` holds, and which lags by at most kElectionLagBytesMax.
+// Whether the nodes in `others` could elect a better primary without this node. They must include a
+// majority of the voters, not counting a voter whose Redis may have lost data. One of the counted
+// voters must also satisfy `is_better`, and lag by at most kElectionLagBytesMax.
 bool Mover::others_can_elect(const Names& others,
                              const std::function<bool(const std::string&)>& is_better) const {
   std::size_t voters = 0;
@@ -245,8 +254,9 @@ std::string Placement::on_tick(Instant now, const Preference& preference,
     if (each.obstacle.empty()) fit[each.id] = fit_since_.try_emplace(each.id, now).first->second;
   }
   fit_since_ = std::move(fit);
-  // Choose the best-ranked member that can take over, even if another member has waited longer.
-  // Otherwise the primary would move twice: first to the other member, and then to the best one.
+  // Choose the best-ranked member that can take over, even if another member has been ready for
+  // longer. Otherwise the primary would move twice: first to the other member, and then to the best
+  // one.
   const Candidate& best = *std::ranges::min_element(better, {}, [this](const Candidate& each) {
     const auto since = fit_since_.find(each.id);
     const bool unfit = since == fit_since_.end();

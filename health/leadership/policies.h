@@ -1,6 +1,12 @@
 // The policies that steer Consensus. They decide which nodes should lead and vote, check operators'
 // commands, and compose messages for operators. A policy only reads the state of Consensus and
 // returns a decision, which Leadership carries out. Pure.
+//
+// Terms:
+// - A move makes another member the primary.
+// - A hand-over is a planned switchover from the primary to another member, the successor.
+// - An impaired node is alive, but slow to reach or losing packets.
+// - The primary region is the region that an operator has chosen for the primary and the voters.
 #pragma once
 
 #include <functional>
@@ -94,7 +100,7 @@ class Successors {
   std::uint64_t bytes_behind(const std::string& node) const;
 
   const Core& core_;
-  std::map<std::string, History> histories_;  // for each of Core::peers
+  std::map<std::string, History> histories_;  // one entry for each node in Core::peers
   Names unreached_;                           // the nodes that this node cannot reach
   std::map<std::string, Report> reports_;     // for each other node, the nodes that it cannot reach
   OffsetTrail offsets_;  // this primary's recent offsets, to measure replica lag
@@ -125,14 +131,16 @@ class Placement {
   // Call regularly while this node is the primary and free to hand over. Returns the node to hand
   // over to now, or an empty string. Returning a node counts as an attempted move.
   std::string on_tick(Instant now, const Preference& preference, std::vector<Candidate> better);
-  // Call instead of on_tick() while no move is allowed. Each candidate's wait then starts over.
+  // Call instead of on_tick() while no move is allowed. This resets the time for which each
+  // candidate has been ready to take over.
   void on_rest();
 
   // Call after attempting a move, unless on_tick() chose that move. Starts a pause (is_paused()).
   // The first pause lasts for `first`. Each further attempt doubles the pause.
   void pause_after_attempt(Instant now, Duration first);
-  // Extends the pause by `taken`, the duration of a failed attempt. The pause began together with
-  // the attempt, so a long attempt would otherwise leave no pause before the next one.
+  // Extends the pause between moves by `taken`, the duration of a failed attempt. The pause began
+  // together with the attempt, so a long attempt would otherwise leave no pause before the next
+  // one.
   void prolong_pause(Duration taken) { paused_until_ = paused_until_ + taken; }
   // Whether a move must still wait. An `urgent` move (one that ends an outage) waits 60 s at most.
   bool is_paused(Instant now, bool urgent) const {
@@ -143,7 +151,8 @@ class Placement {
   // Call after an operator's switchover. cluster.prefer is then ignored until release().
   void pin() { pinned_ = true; }
   void release() { pinned_ = false; }
-  // A message that says why the primary is not at the preferred member; empty if it is there.
+  // A message that says why the primary is not at the preferred member. Empty if that member is the
+  // primary.
   const std::string& why() const { return why_; }
 
  private:
@@ -193,8 +202,9 @@ class Mover {
   const Core& core_;
   const Successors& successors_;
   Instant cut_off_since_ = kNever, impaired_since_ = kNever;
-  // For each node that cannot reach this primary by TCP, the value of Peer::unanswered at its first
-  // such report. A rise since then shows that the path loses datagrams too.
+  // For each node that reports that it cannot reach this primary by TCP: how many lease renewals
+  // the node had left unanswered (Peer::unanswered) at its first report. If that number has risen
+  // since, the network path loses datagrams too.
   std::map<std::string, std::int64_t> unanswered_before_;
   bool offered_ = false;  // a hand-over was already tried because nodes cannot reach this primary
   Instant unready_at_ = kLongAgo;
@@ -226,7 +236,8 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
 class VoterChanges {
  public:
   std::optional<Electorate> wanted(const Core& core, Instant now) const;
-  // Whether to give up the current change of voters, because it is too slow or its node is dead.
+  // Whether to give up the current change of voters, because the change takes too long, or the node
+  // to add or remove is dead.
   bool gives_up(const Core& core, Instant now);
 
  private:
@@ -277,7 +288,8 @@ class Survey {
 
 // Returns why this replica cannot begin a restore; empty if it can.
 std::string why_no_restore(const Core& core, Instant now);
-// `node` has loaded a backup. Returns why this primary cannot make way for it; empty if it can.
+// Returns why this primary cannot step down in favour of `node`, which has loaded a backup. Returns
+// "" if there is no obstacle.
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
 // Tracks one restore (RestoreProgress). Runs at the replica that loads the backup.
@@ -301,7 +313,7 @@ class Restorer {
   std::string run_id_;
   Instant next_ask_{}, ask_until_{};
   bool agreed_ = false;  // a primary has begun to step down
-  std::string refusal_;  // the primary's last answer; empty if it agreed
+  std::string refusal_;  // why the primary last refused to step down, or empty
   // Each member's replication position. If this node is not the leader, holds() uses the position
   // to tell whether the member has the backup.
   std::map<std::string, Position> positions_;
@@ -318,7 +330,8 @@ std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if it can. The election may still have to wait for a
 // lease to run out.
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
-// Explains why a node that has agreed to `azimuth leave` under `primary` elects nobody.
+// Returns the message that explains why this node refuses to vote: it has agreed to dissolve the
+// cluster (`azimuth leave`), and waits for the node `primary` to report the outcome.
 std::string why_pledged(const std::string& primary);
 
 // Explains the cluster's problems to operators, in GroupView::why and in warnings for the log.

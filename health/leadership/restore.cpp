@@ -8,8 +8,8 @@
 namespace azimuth::policy {
 namespace {
 
-// How long to keep asking the primary to step down, in units of times.patience. This outlasts an
-// election.
+// How long to keep asking the primary to step down, in units of times.patience. That is longer than
+// an election takes.
 constexpr std::int64_t kRestoreAsks = 2;
 
 }  // namespace
@@ -31,9 +31,9 @@ std::string why_not_make_way(const Core& core, Instant now, const std::string& n
   const std::optional<Grant>& grant = core.known_of(node).grant;
   if (!grant || !core.state.electorate.has(node)) return node + " does not vote";
   if (grant->in_sync) return node + " follows the primary";
-  // A voter that has lost its saved state may have forgotten a promise, so its vote is unsafe.
-  // A restore uses a forced election, which would count that vote. So refuse the restore while
-  // such a voter is alive.
+  // A voter that has lost its saved state may have forgotten a vote that it gave, so its vote is
+  // unsafe. A restore uses a forced election, which would count that vote. So refuse the restore
+  // while such a voter is alive.
   for (const auto& [voter, each] : core.peers) {
     if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
       return voter + " has lost its state, and has not been admitted again";

@@ -67,8 +67,8 @@ LeadershipOutbox SaveBarrier::take() {
   return std::exchange(ready_, {});
 }
 
-// Applies lease changes to the published view without waiting for the disk. New grants extend the
-// lease, and giving it up ends it at once.
+// Applies changes of this leader's lease to the published view without waiting for the disk. The
+// lease is extended when voters renew it, and ends at once when this node stops leading.
 void SaveBarrier::follow_lease(const GroupView& latest) {
   if (!view_.leading) return;
   if (latest.leading && latest.epoch == view_.epoch) {
@@ -83,8 +83,9 @@ void SaveBarrier::follow_lease(const GroupView& latest) {
   if (order_->kind == OrderKind::kLead) order_ = order_->withheld();
 }
 
-// Sends the batch's Renews and Grants now, since they would be outdated after the save. If
-// cut_down() rejects one, it is dropped, and Leadership sends a new one after the save.
+// Sends the batch's lease messages (Renew and Grant) now, since they would be outdated after the
+// save. A message that cut_down() rejects is dropped, and Leadership sends a new one after the
+// save.
 void SaveBarrier::pass_lease(Batch& batch) {
   for (LeadershipOutbox::Send& send : std::exchange(batch.outbox.sends, {})) {
     bool passes = true;
@@ -118,8 +119,9 @@ bool SaveBarrier::cut_down(Renew& renew) const {
 }
 
 bool SaveBarrier::cut_down(Grant& grant, const GroupState& made_from) const {
-  // After a restart, this voter waits only for the lease length that is on its disk before it
-  // votes. So it must not grant a longer lease until the new length is saved.
+  // After a restart, this voter waits for its earlier grants to expire before it votes. It takes
+  // the length of that wait from the saved `lease_ms`. So it must not grant a longer lease until
+  // the new length is saved.
   if (!has_accepted(state_, grant.epoch) || state_.members.lease_ms < grant.lease_ms) return false;
   grant.granted = grant.granted && !state_.forgetful;
   grant.intact = grant.intact && made_from.intact_run_id == state_.intact_run_id;

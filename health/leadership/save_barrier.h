@@ -24,9 +24,9 @@ class SaveBarrier {
   // nullopt if there is nothing to save, or while an earlier save is running.
   std::optional<GroupState> take_save();
   // Ends the running save, if there is one. If the save has failed, the caller must not act on
-  // take() until a later one succeeds.
+  // take() until a later save succeeds.
   void end_save();
-  // Whether anything waits for the disk. Pass this on to Leadership::set_saving().
+  // Whether any output is waiting for a save to end. Pass the result to Leadership::set_saving().
   bool holds() const { return running_ || next_; }
 
   // Returns the actions that are safe now. `save` is never set. `view_changed` is also true if

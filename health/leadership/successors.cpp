@@ -4,6 +4,9 @@
 // could neither write to it nor replicate from it. So members are ranked by the number of nodes
 // that cannot reach them. A switchover to improve reachability always lowers that number, so the
 // primary cannot move in circles.
+//
+// A hand-over is a planned switchover from the primary to another member, the successor. An
+// impaired node is alive, but slow to reach or losing packets.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -17,9 +20,9 @@ namespace {
 // How long a peer's report of the nodes that it cannot reach stays valid. This covers three of the
 // peer's connection attempts, which are two seconds apart (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
-// A hand-over waits about a second for its successor, and a slow link cannot carry
-// kHandOverLagBytesMax in that time. So is_close() also requires that the successor lacks at most
-// kNextToNothing bytes of the writes that are older than kCloseAge.
+// The limits for is_close(). A hand-over waits only about a second for its successor to catch up,
+// and a slow link cannot carry kHandOverLagBytesMax in that time. So the successor must also have
+// nearly all writes older than kCloseAge: at most kNextToNothing bytes of them may be missing.
 constexpr Duration kCloseAge = milliseconds(300);
 constexpr std::uint64_t kNextToNothing = 64 * kKiB;
 // A member that was impaired counts as recovered once it has been well for kRecoveryLeast. Each
@@ -61,8 +64,8 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // Send the report to the voters. Also send it to each node named in this report or the last.
-    // Such a node has no other way to learn whether this node can reach it.
+    // Send the list of unreachable nodes to the voters. Also send it to each node on the new or the
+    // previous list. A listed node has no other way to learn whether it is reachable from here.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
     if (listens && (known.facts.wants_vote || named))
@@ -112,7 +115,7 @@ Duration Successors::recovery_of(Instant now, const std::string& node) const {
 
 // Returns how many bytes `node` lags behind this primary. An offset reported from another region is
 // already old when it arrives, and that delay must not count as lag. So such a report is compared
-// with the offset that this primary had when it asked (at `known.heard`).
+// with the offset that this primary had when it requested the report (at `known.heard`).
 std::uint64_t Successors::bytes_behind(const std::string& node) const {
   const Peer& known = core_.peers.at(node);
   const std::uint64_t due = core_.region_of(node) == core_.settings.region
@@ -212,7 +215,7 @@ Successors::Pick Successors::choose(Instant now, const std::string& to, Need nee
   if (std::string busy = why_no_hand_over(core_, now); !busy.empty()) return {{}, std::move(busy)};
   if (to.empty()) {
     // A primary that is shutting down, or whose disk fails, cannot wait for a lagging successor to
-    // catch up. So it first looks for a member that is already close.
+    // catch up. So it first looks for a member that has nearly caught up.
     const bool hurries = core_.leaving || !core_.redis.disk_trouble.empty();
     Pick pick = hurries ? best(now, need) : Pick{};
     return pick.node.empty() ? best(now, need, Lag::kAllowed) : pick;
@@ -221,7 +224,7 @@ Successors::Pick Successors::choose(Instant now, const std::string& to, Need nee
   if (std::string flaw = unfit(now, to, need, Lag::kAllowed); !flaw.empty())
     return {{}, std::move(flaw)};
   // Refuse `to` if another member's Redis is too old to load a full copy from `to`. This primary's
-  // Redis is exempt, since an operator can upgrade it after the switchover.
+  // own Redis may be too old, since an operator can upgrade it after the switchover.
   Names older = too_old_for(core_, to);
   std::erase(older, core_.settings.node);
   if (!older.empty()) return {{}, why_too_old(older, to) + " first, or switch over to it"};

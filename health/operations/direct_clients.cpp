@@ -35,7 +35,8 @@ DirectClients read_direct_clients(std::string_view list, const std::set<std::str
     // Skip closing connections, which Redis lists until the end of its event loop iteration, and
     // reset ones, which have no address. Either kind may have been azimuth's own.
     if (has('A') || has('c') || host == "?") continue;
-    // A new connection from this machine may be azimuth's own, opened after `own` was read.
+    // Skip a connection from this machine that is under two seconds old. It may be azimuth's own,
+    // opened after the caller collected `own`.
     const std::string_view age = named_part(line, "age", ' ');
     if (own_hosts.contains(host) && (age == "0" || age == "1")) continue;
     const bool sentinel = named_part(line, "name", ' ').starts_with("sentinel-");

@@ -31,8 +31,8 @@ Finding fine(std::string name, std::string subject, std::string text) {
   return {Finding::Level::kOk, std::move(name), std::move(subject), std::move(text)};
 }
 
-// Adds the advice to replace or remove the node `id`, unless `id` is empty. Both need a primary, so
-// `advice_without_primary` keeps the original advice.
+// Adds the advice to replace or remove the node `id`, unless `id` is empty. Both actions need a
+// primary, so `advice_without_primary` keeps the original advice.
 Finding or_remove(const std::string& id, Finding missing) {
   missing.advice_without_primary = missing.advice;
   if (id.empty()) return missing;

@@ -30,7 +30,7 @@ struct Finding {
 using Findings = std::vector<Finding>;
 Finding problem_of(std::string name, std::string subject, std::string text, std::string advice);
 Finding warning_of(std::string name, std::string subject, std::string text, std::string advice);
-// "ok", "warning" or "problem".
+// Returns "ok", "warning" or "problem".
 std::string_view to_string(Finding::Level level);
 // Append this hint when advising the operator to start a node.
 inline constexpr std::string_view kBySystemd = " (with systemd: `sudo systemctl start azimuth`)";
@@ -44,7 +44,7 @@ struct NodeAnswer {
   enum class Tcp : std::uint8_t {
     kUnreachable,  // no connection: no route, a firewall, or a name that does not resolve
     kNotListening,
-    kSilent,    // connected, and no answer in time
+    kSilent,    // the connection opened, but no answer came in time
     kOtherKey,  // an azimuth answers, but its cluster key differs from ours
     kRefuses,   // the handshake failed for another reason
     kAnswers,
@@ -62,7 +62,7 @@ struct NodeAnswer {
   std::vector<NodeRecord> records = {};
 };
 
-// `address` is "host:port".
+// Whether the host in `address` ("host:port") is a loopback address.
 bool is_loopback_address(const std::string& address);
 
 // Reports whether `node` is reachable and in our cluster. `cluster` is this node's cluster.name.
@@ -79,7 +79,7 @@ struct NetworkSight {
   std::vector<NodeAnswer> others = {};
   // Voters that this node has not heard from, so their address is unknown.
   std::vector<std::string> unheard = {};
-  // nodes that report that they cannot connect to this one
+  // The nodes that report that they cannot connect to this node.
   std::vector<std::string> unreached_by = {};
   std::vector<NodeRecord> records = {};  // the latest gossip records of this node and of `others`
 };
@@ -94,14 +94,16 @@ void add_record_findings(const NodeRecord& record, Findings& all);
 
 // --- Redis ---------------------------------------------------------------------------------------
 
-// `is_untrusted` is whether Redis has presented a certificate that azimuth does not accept.
-// `listening` is another local address at which something listens on the same port, or empty.
+// Reports that azimuth cannot connect to the Redis at `address`. `is_untrusted` is true if Redis
+// has presented a certificate that azimuth does not accept. `listening` is another local address at
+// which something listens on the same port, or empty.
 Finding redis_unreachable(const std::string& address, const std::string& error, bool is_untrusted,
                           const std::string& listening);
 // Reports that the Redis that this node starts itself (redis.command) does not answer. `found` is
 // true if `program` exists and can be run.
 Finding own_redis_down(const std::string& program, bool found, bool node_runs);
-// `error` is Redis's reply. `member` is true for a cluster member, which needs the login to work.
+// Reports that Redis has refused azimuth's login with the reply `error`. `member` is true if this
+// node is a cluster member, which cannot work without that login.
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // Reports that the listener at `address` has no working Redis password. `fault` is a sentence that
 // says what is wrong with its password_file or password_command.
@@ -114,8 +116,8 @@ Finding stray_redis(const std::string& address, std::uint64_t keys);
 Finding shard_down(const std::string& why);
 // Reports that the primary's Redis answered `error` to a login that the local Redis accepts.
 Finding password_differs(const std::string& primary, const std::string& error);
-// Reports a replica that has failed to apply a write. `lack` says why it may be unable to load a
-// full copy (why_no_copy), and is empty if no obstacle is known.
+// Reports a replica that has failed to apply a write. `lack` says why the replica may be unable to
+// load a full copy (why_no_copy), and is empty if no obstacle is known.
 Finding replica_diverged(const std::string& replica, const std::string& lack = {});
 // Reports that Redis refuses a command that azimuth needs. `refusal` comes from explain_refusal().
 Finding command_refused(const RedisTrouble& refusal);
@@ -151,7 +153,8 @@ Finding cannot_save(const RedisSight& sight);
 // Reports that the setting `what` is `here` on this node, but `there` on `node`.
 Finding members_differ(const std::string& what, const std::string& here, const std::string& node,
                        const std::string& there);
-// `difference` is a sentence from the cluster's comparison of its members (health/config).
+// Reports a difference between members. `difference` is the sentence in which health/config
+// describes it.
 Finding members_differ(const std::string& difference);
 
 // --- the node ------------------------------------------------------------------------------------
@@ -177,7 +180,8 @@ struct FileDenial {
   std::vector<std::string> own_paths = {};  // the files and folders that only this node uses
 };
 Finding file_denied(const FileDenial& denial);
-// `fault` is the finding's text: a sentence that says which certificate has expired.
+// Reports an expired certificate. `fault` is a sentence that names the certificate, and becomes the
+// finding's text.
 Finding certificate_expired(const std::string& fault);
 // Reports that this node cannot serve clients. Suggests `azimuth doctor` if `advice` is empty.
 Finding not_ready(const std::string& reason, const std::string& advice);

@@ -6,7 +6,8 @@ namespace azimuth {
 
 std::optional<Finding> fsync_finding(const RedisSight& sight, std::string_view fsync,
                                      std::string_view skips_on_rewrite) {
-  // Redis reports no append-only file while it loads.
+  // Skip the check while Redis is loading, because INFO then always reports the append-only file as
+  // off.
   if (fsync != "always" || sight.state.loading) return std::nullopt;
   const std::string redis = "Redis at " + sight.address;
   const auto defeated = [&](const char* by, const std::string& remedy) {

@@ -9,9 +9,10 @@
 
 namespace azimuth {
 
-// `fsync` and `skips_on_rewrite` are the values of appendfsync and no-appendfsync-on-rewrite.
-// Returns nullopt unless `fsync` is "always", which is how an operator asks for the guarantee.
-// Differences between members are reported by health/config.
+// Returns the finding on whether Redis syncs each write to its disk. `fsync` and `skips_on_rewrite`
+// are the values of appendfsync and no-appendfsync-on-rewrite. Returns nullopt unless `fsync` is
+// "always", since only that value asks for writes to survive a power cut. Differences between
+// members are reported by health/config.
 std::optional<Finding> fsync_finding(const RedisSight& sight, std::string_view fsync,
                                      std::string_view skips_on_rewrite);
 

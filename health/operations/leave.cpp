@@ -1,3 +1,6 @@
+// The two-phase commit by which `azimuth leave` dissolves a cluster. An attempt is one run of that
+// protocol. A pledge is a node's saved promise to elect nobody until it knows the attempt's
+// outcome.
 #include "health/operations/leave.h"
 
 #include <algorithm>
@@ -10,8 +13,8 @@
 namespace azimuth::leave {
 namespace {
 
-// The time limit for each step of an attempt. The limit matters because nodes that have pledged
-// take part in no election until the attempt ends.
+// The time limit for each step of an attempt to dissolve the cluster. The limit matters because
+// nodes that have pledged take part in no election until the attempt ends.
 constexpr Duration kStepWithin = seconds(8);
 constexpr Duration kBusyInterval = milliseconds(20);
 constexpr Duration kWaitingInterval = milliseconds(250);
@@ -43,7 +46,7 @@ std::string preview_of(const Plan& plan) {
 
 }  // namespace
 
-// --- bytes
+// --- encoding and decoding
 
 void fields(auto& codec, MaybeConst<Plan> auto& m) {
   codec(m.id, m.epoch);
@@ -80,7 +83,7 @@ std::optional<Question> decode_question(std::string_view bytes) {
 }
 std::optional<Answer> decode_answer(std::string_view bytes) { return from_wire<Answer>(bytes); }
 
-// --- the state
+// --- the saved state
 
 Machine::Machine(std::string node, State saved, Disk disk)
     : node_(std::move(node)), disk_(std::move(disk)), state_(std::move(saved)) {}
@@ -91,7 +94,7 @@ std::string Machine::save(State state) {
   return {};
 }
 
-// --- questions
+// --- requests between nodes
 
 Answer Machine::answer(Instant now, const Question& question, const Sight& sight,
                        std::uint64_t random) {
@@ -100,8 +103,8 @@ Answer Machine::answer(Instant now, const Question& question, const Sight& sight
     case Question::Kind::kPreview:
     case Question::Kind::kWish:
       return answer_wish(now, question, sight, random);
-    // This request is never answered with yes. If the cluster is dissolved, the asking node learns
-    // that from a kLeave request instead.
+    // kOutcome is never answered with yes. If the cluster is dissolved, the asking node learns that
+    // from a kLeave request instead.
     case Question::Kind::kOutcome:
       return has_left() || is_attempting() ? not_yet() : no({});
     case Question::Kind::kCheck:
@@ -145,8 +148,8 @@ Answer Machine::answer_check(const Question& question, const Sight& sight) {
 
 Answer Machine::answer_leave(const Plan& plan, const Sight& sight) {
   if (!has_left()) {
-    // Do not leave while this node follows a later primary. It had pledged to elect nobody, so an
-    // operator must have forced that election.
+    // Do not leave while this node follows the primary of a later epoch than `plan.epoch`. This
+    // node had pledged to elect nobody, so an operator must have forced that primary's election.
     if (sight.epoch > plan.epoch && !sight.leader.empty()) {
       return not_yet(node_ + " follows " + sight.leader + ", a later primary");
     }
@@ -180,7 +183,7 @@ void Machine::ask(const std::string& node, Question question, Outbox& out) {
   if (asking_.insert(node).second) out.questions.emplace_back(node, std::move(question));
 }
 
-// --- jobs
+// --- jobs on the local Redis
 
 void Machine::start(Job job, Outbox& out) {
   if (!std::exchange(working_, true)) out.job = std::move(job);
@@ -206,7 +209,7 @@ void Machine::on_job(Instant now, const Job& job) {
   trouble_ = save(std::move(done));
 }
 
-// --- the turn
+// --- advancing the protocol
 
 Outbox Machine::turn(Instant now, const Sight& sight) {
   Outbox out;
@@ -225,7 +228,8 @@ Outbox Machine::turn(Instant now, const Sight& sight) {
   return out;
 }
 
-// Returns an obstacle that the primary's node can see without asking the others, or "".
+// Returns a reason not to dissolve the cluster, or "". It covers only what the primary's node can
+// see without asking the other nodes.
 std::string Machine::obstacle(const Plan& plan, const Sight& sight) const {
   if (!sight.why_not.empty()) return sight.why_not;
   if (sight.leader != node_ || sight.epoch != plan.epoch) return "the primary has moved";
@@ -286,8 +290,8 @@ void Machine::next_step(Instant now) {
   } else if (attempt.step == Attempt::Step::kChecks) {
     attempt.step = Attempt::Step::kPledges;
   } else {
-    // The decision is final even if saving it fails, since a failed save may still have reached the
-    // disk.
+    // All nodes have pledged, so decide to dissolve the cluster. The decision is final even if
+    // saving it fails, since a failed save may still have reached the disk.
     attempt.step = Attempt::Step::kOver;
     state_ = {Stage::kLeft, attempt.plan};
     unsaved_ = true;

@@ -76,7 +76,7 @@ struct Question {
 struct Answer {
   enum class Kind : std::uint8_t { kWait, kYes, kNo };
   Kind kind = Kind::kWait;
-  std::string text = {};  // for people
+  std::string text = {};  // a reason or a report for the operator
 };
 
 std::string encode(const State& state);
@@ -120,8 +120,9 @@ struct Sight {
 };
 
 struct Outbox {
-  std::vector<std::pair<std::string, Question>> questions;  // each is answered by on_answer()
-  std::optional<Job> job;                                   // answered by on_job(); one at a time
+  // The requests to send, each with the receiver's id. Pass each answer to on_answer().
+  std::vector<std::pair<std::string, Question>> questions;
+  std::optional<Job> job;  // pass the result to on_job(); only one job runs at a time
 };
 
 class Machine {
@@ -131,12 +132,15 @@ class Machine {
 
   Machine(std::string node, State saved, Disk disk);
 
-  // If `question` begins an attempt, `random` becomes that attempt's id.
+  // Answers a request. If `question` begins an attempt to dissolve the cluster, `random` becomes
+  // that attempt's id.
   Answer answer(Instant now, const Question& question, const Sight& sight, std::uint64_t random);
-  // `answer` is nullopt if the node did not answer.
+  // Takes the answer of `node` to the request `asked`. `answer` is nullopt if the node did not
+  // answer.
   void on_answer(const std::string& node, const Question& asked, std::optional<Answer> answer);
   void on_job(Instant now, const Job& job);
-  // Call at next_wakeup().
+  // Advances the protocol, and returns the requests and the job that are due. Call at
+  // next_wakeup().
   [[nodiscard]] Outbox turn(Instant now, const Sight& sight);
   Instant next_wakeup() const { return wakeup_; }
 
@@ -179,13 +183,14 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  // True if this node pledged to leave again while it waited for the primary to answer kOutcome.
-  // A "no" (attempt given up) may then be about the old pledge, so it must not cancel the new one.
+  // True if this node has made a new pledge while its kOutcome request about an earlier pledge was
+  // unanswered. A "no" (attempt given up) may then refer to the earlier pledge, and must not cancel
+  // the new one.
   bool pledged_anew_ = false;
   Instant wakeup_{};
 
   std::optional<Attempt> attempt_;
-  std::set<std::string> asking_;           // nodes with an open question
+  std::set<std::string> asking_;           // the nodes that have yet to answer a Question
   std::map<std::string, Answer> answers_;  // each node's answer in the current step
 
   std::optional<Plan> to_check_;

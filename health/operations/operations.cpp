@@ -18,17 +18,19 @@ struct OperationTimes {
 };
 
 constexpr Duration kNoTimeLimit{kNever.ms};
-// A region move may need ten changes of voters and a hand-over, all between distant nodes.
+// The time limit for moving the primary to another region. Such a move may need ten changes of
+// voters and a switchover, all between distant nodes.
 constexpr Duration kMovePatience = seconds(60);
 
 OperationTimes times_of(OperationKind kind) {
   switch (kind) {
-    // `retry_for` gives a new member a few lease renewals to report that it is in sync.
-    // `patience` covers a hand-over plus an election. It restarts with each request.
+    // `retry_for` (1.5 s) gives a new member a few lease renewals to report that it is in sync.
+    // `patience` (10 s) covers a switchover including its election, and restarts with each request.
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
-    // `retry_for` covers an election. `patience` also covers a hand-over and a replica's catch-up.
+    // `retry_for` (6 s) is long enough for an election. `patience` (12 s) also allows for a
+    // switchover and for a replica to catch up.
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:
       return {milliseconds(200), seconds(6), seconds(12), true};
@@ -36,7 +38,7 @@ OperationTimes times_of(OperationKind kind) {
       return {milliseconds(200), {}, kNoTimeLimit, true};
     case OperationKind::kRestore:
       return {milliseconds(10), seconds(15), kNoTimeLimit};
-    // A leave gives up when the primary's node has not replied for the duration `retry_for`.
+    // `azimuth leave` gives up when the primary's node has not replied for `retry_for` (5 s).
     case OperationKind::kLeave:
       return {milliseconds(10), seconds(5), seconds(30)};
     case OperationKind::kTakeover:
@@ -211,8 +213,9 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // Keep postponing the deadline of `azimuth takeover` while the cluster has a primary. The
-  // takeover's last step (blocking writes at the source Redis) has its own time limit.
+  // Keep postponing the deadline of `azimuth takeover` once the cluster has a primary. The
+  // remaining step blocks writes at the external Redis that was taken over, and has its own time
+  // limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

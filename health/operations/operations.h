@@ -88,8 +88,8 @@ class Operations {
     Instant ask_at;
     Instant retry_until;  // a refusal after this time ends the operation
     Instant deadline;
-    // The number of requests without a reply, including the current one. If it is above 1, a
-    // primary may have carried out an earlier request and died before it replied.
+    // The number of requests without a reply, including the current one. If the number is above 1,
+    // a primary may have carried out an earlier request and died before it replied.
     unsigned unanswered = 0;
     std::string obstacle = {};      // why the last request did not succeed
     std::string first_leader = {};  // the first primary seen, to detect a change of primary

@@ -1,3 +1,5 @@
+// Keeps the cluster's members in line with a Kubernetes StatefulSet. In this file, `replicas` is
+// the StatefulSet's wanted number of pods, and "the API" is the Kubernetes API.
 #include "health/operations/scaling.h"
 
 #include <algorithm>
@@ -9,12 +11,12 @@
 namespace azimuth {
 namespace {
 
-// How often to ask the Kubernetes API. The primary and pods that see trouble use the short
-// interval.
+// How often to ask the Kubernetes API for the StatefulSet's `replicas`. The short interval is used
+// by the primary, and by a pod that sees trouble, such as a dead voter or no primary.
 constexpr Duration kScaleAskOften = seconds(2);
 constexpr Duration kScaleAskSeldom = seconds(20);
-// If the primary has not matched `replicas` after this long, the other pods request the change, and
-// the status shows a warning.
+// The primary normally adds or removes members to match `replicas`. If it has not done so after
+// this long, the other pods request the change, and the status shows a warning.
 constexpr Duration kScaleOverdue = seconds(4);
 constexpr Duration kScaleWishAgain = milliseconds(200);
 constexpr Duration kScaleRefusedAgain = seconds(2);
@@ -31,9 +33,9 @@ PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
   return found == pods.end() ? PodLife{} : found->second;
 }
 
-// Returns the pods whose ordinal is `replicas` or higher.
-// Dead pods come first, because they endanger the majority and block a region move.
-// The primary is left out until the others are removed. It then hands over to a pod that stays.
+// Returns the pods whose ordinal is `replicas` or higher. Dead pods come first, because they
+// endanger the majority and block a region move. The primary is left out until the others are
+// removed. The primary then hands over to a pod that stays.
 std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
                                         PodLives pods, const GroupView& view) {
   bool one_votes = false, one_stays = false;
@@ -48,7 +50,8 @@ std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer&
   for (const auto& [ordinal, life] : pods) {
     const std::string node = pod_name(set, ordinal);
     if (ordinal < answer.replicas || view.electorate.removes(node)) continue;
-    if (life.since >= answer.asked) return {};  // `replicas` may have been raised for this pod
+    // This pod appeared after `replicas` was fetched, so the StatefulSet may have grown since.
+    if (life.since >= answer.asked) return {};
     surplus.insert(life.alive ? surplus.end() : surplus.begin(), node);
   }
   if (surplus.size() > 1) std::erase(surplus, view.leader);
@@ -94,7 +97,8 @@ void Scaling::on_node(Instant now, std::string_view node, std::uint64_t boot, bo
 }
 
 void Scaling::on_view(Instant now, const GroupView& view) {
-  // Ignore API answers from before this epoch: the previous primary may have acted on a newer one.
+  // Note when the epoch began. Values of `replicas` that were fetched earlier are ignored, because
+  // the previous primary may have acted on a newer value.
   if (view.epoch != view_.epoch) epoch_since_ = now;
   view_ = view;
   // Forget a dead pod once it is removed. The cluster may later drop it from its list of removed
@@ -104,7 +108,7 @@ void Scaling::on_view(Instant now, const GroupView& view) {
   });
   due_.clear();
   if (answer_ && answer_->asked >= epoch_since_) due_ = changes_due(set_, *answer_, pods_, view_);
-  // If the leader is a pod, leave it to the leader to add pods back. A leader of an older release
+  // If the leader is a pod, only the leader adds removed pods back. A leader of an older release
   // may have accepted an operator's `member remove`, which this pod must not undo.
   if (!view_.leading && pod_ordinal(set_, view_.leader)) {
     std::erase_if(due_, [](const Wish& each) { return each.kind == Wish::Kind::kAdd; });
@@ -155,9 +159,9 @@ void Scaling::on_answer(ScaleAnswer answer) {
 }
 
 // The founders are the pods that must all be up to create a new cluster. Their number is normally
-// `replicas`. If the API fails, cluster.bootstrap_expect is used instead, unless it is 1. The
-// StatefulSet may have grown since that setting was written, and one pod on its own could then
-// create a second cluster.
+// `replicas`. If the API fails, cluster.bootstrap_expect is used instead, unless it is 1. A value
+// of 1 is unsafe: the StatefulSet may have grown since that setting was written, and one pod on its
+// own could then create a second cluster.
 PodCount Scaling::count(Instant now) const {
   PodCount count{answer_ ? answer_->replicas : 0, last_replicas_};
   if (count.founders == 1 && now < started_ + kListenAlone) count.founders = 0;
@@ -203,7 +207,7 @@ bool Scaling::may_stop(Instant now) const {
   return is_answered || ordinal_ == 0 || now >= *stop_since_ + kStopQuestionWithin;
 }
 
-// --- what is shown -------------------------------------------------------------------------------
+// --- readiness and findings ----------------------------------------------------------------------
 
 // After a scale-down, a dead pod whose ordinal is at least `replicas` may still be a voter. The
 // PodDisruptionBudget does not count that pod as missing, so it could allow an eviction that ends

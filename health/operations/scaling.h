@@ -25,7 +25,7 @@ struct ScaleAnswer {
   Instant asked{};
   std::uint32_t replicas = 0;  // 0 if the request failed
   std::string trouble = {};    // why the request failed; empty on success
-  std::string advice = {};     // set with `trouble`
+  std::string advice = {};     // what the operator can do about `trouble`
 };
 
 struct PodLife {
@@ -51,7 +51,8 @@ class Scaling {
   // Call at least once a second, and whenever the view changes.
   void on_view(Instant now, const GroupView& view);
 
-  // Returns true if the caller should ask the API now, cancelling any request still open.
+  // Returns true if the caller should ask the Kubernetes API for `replicas` now, cancelling any
+  // request still open.
   bool take_question(Instant now);
   void on_answer(ScaleAnswer answer);
   PodCount count(Instant now) const;
@@ -95,7 +96,7 @@ class Scaling {
   Instant unsettled_since_ = kNever;  // since when the members have differed from `replicas`
   Instant next_wish_{};
   std::size_t failures_ = 0;  // failed changes in a row; each failure moves on to the next in due_
-  std::string obstacle_;      // the last failure
+  std::string obstacle_;      // why the last change of members failed
   std::optional<Instant> stop_since_;
 };
 

@@ -109,8 +109,8 @@ std::vector<std::vector<std::string>> commands_for_users(const UserRules& copied
         commands.emplace_back(std::vector<std::string>{"ACL", "SETUSER", name, "reset"});
     command.insert(command.end(), rules.begin(), rules.end());
     // A user without channel rules comes from Redis 6.0, which allows all channels. If the local
-    // Redis has channel rules, it must be told so explicitly. has_reset() serves as the test, since
-    // RESET and channel rules both came with Redis 6.2.
+    // Redis supports channel rules, add `allchannels` to give the user the same rights. has_reset()
+    // tests for that support, since RESET and channel rules both came with Redis 6.2.
     const bool names_channels = std::ranges::any_of(rules, [](const std::string& rule) {
       return rule == "resetchannels" || rule.starts_with('&');
     });

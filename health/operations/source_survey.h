@@ -1,6 +1,6 @@
 // Interprets the replies of the source, an external Redis that the cluster copies before taking
-// over. They show whether it can be copied, which other clients use it, and which ACL users the
-// members need. Pure. Based on CLIENT LIST and ACL LIST of Redis 6.0 to 8.
+// over. The replies show whether the source can be copied, which other clients use it, and which
+// ACL users the members need. Pure. Based on CLIENT LIST and ACL LIST of Redis 6.0 to 8.
 #pragma once
 
 #include <cstdint>

@@ -17,17 +17,18 @@ constexpr std::array<std::string_view, 8> kTakeoverStageNames = {
     "waiting", "copying", "cut off", "following", "holding", "drained", "caught up", "committed"};
 constexpr Duration kNoticeEvery = milliseconds(250);
 constexpr Duration kNoticeEveryHeld = milliseconds(20);
-// After an attempt has paused writes, they run for at least this long before the takeover is
-// retried automatically.
+// Each takeover attempt pauses the clients' writes. So an automatic retry waits until writes have
+// flowed for at least this long.
 constexpr Duration kResumeAfter = seconds(3);
 
 bool is_held(TakeoverStage stage) {
   return stage >= TakeoverStage::kHolding && stage < TakeoverStage::kCommitted;
 }
 
-// Returns why `node` is unfit for the takeover; empty if it is fit.
-// Normally, a node is fit only if it follows the source Redis.
-// --without-source declares the source lost. With that option, a node that follows it is unfit.
+// Returns why `node` is unfit for the takeover, or "". Normally, a node is fit only if it
+// replicates from the source (the external Redis that is being taken over). The option
+// --without-source declares the source lost. With that option, a node that still replicates from
+// the source is unfit.
 std::string why_unfit(const std::string& node, TakeoverStage stage, const std::string& why,
                       const TakeoverTerms& terms) {
   if (!terms.without_source) return stage < TakeoverStage::kFollowing ? node + ": " + why : "";
@@ -119,7 +120,8 @@ void Takeover::resume(const TakeoverTerms& terms) {
   own_.terms = terms;
 }
 
-// With `without_source`, skip straight to kCaughtUp, because a lost source will never answer.
+// Joins the takeover attempt `attempt`. `without_source` means that the external Redis is lost and
+// will never answer. There is nothing to wait for then, so skip straight to kCaughtUp.
 void Takeover::enter(Instant now, std::uint64_t attempt, const TakeoverTerms& terms) {
   if (!holds()) held_since_ = now;
   own_.stage = terms.without_source ? TakeoverStage::kCaughtUp

@@ -44,7 +44,7 @@ struct TakeoverTerms {
   // Take over even if the source still has direct clients, or differs from the members' Redis in a
   // way that would make clients fail (Sight::unlike).
   bool force = false;
-  bool without_source = false;  // the source is lost: the copies are taken as they are
+  bool without_source = false;  // the source is lost, so use the members' data as it is
   bool keep_source = false;     // do not block writes at the source afterwards
 
   friend bool operator==(const TakeoverTerms&, const TakeoverTerms&) = default;
@@ -58,8 +58,9 @@ struct TakeoverNotice {
   TakeoverStage stage = TakeoverStage::kWaiting;
   std::uint64_t attempt = 0;  // the last attempt that the sender joined or refused
   TakeoverTerms terms;
-  // Before kFollowing, this says why the sender does not replicate from the source. From kFollowing
-  // on, it says why the sender gave up `attempt`, if it did. It has at most kReasonBytesMax bytes.
+  // While `stage` is earlier than kFollowing, this text says why the sender does not replicate from
+  // the source. In later stages, it says why the sender gave up `attempt`, or is empty. The text
+  // has at most kReasonBytesMax bytes.
   std::string why;
   // The local ports of the sender's connections to the source. Set from kDrained on.
   std::vector<std::uint16_t> ports;
@@ -84,8 +85,8 @@ class Takeover {
     std::uint64_t offset = 0;
     std::vector<std::string> others = {};  // the other voting members
     std::string absent = {};    // why the first election could not be held now; empty if it could
-    std::uint32_t members = 0;  // how many members the first ballot needs
-    bool voted = false;         // this member has made a promise in a ballot
+    std::uint32_t members = 0;  // how many members the first election needs
+    bool voted = false;         // this member has voted in an election
     bool leaves = false;        // this member is a pod that is being scaled away
   };
 
@@ -98,16 +99,17 @@ class Takeover {
   std::string obstacle(const TakeoverTerms& terms) const;
   // Begins a new attempt to take over. Call it only if obstacle() returns "".
   void begin(Instant now, const TakeoverTerms& terms);
-  // Call after a restart if this member had committed on `terms`. It may already have voted.
+  // Call after a restart if this member had reached kCommitted with `terms`. The member returns to
+  // that stage, because it may already have voted.
   void resume(const TakeoverTerms& terms);
   // Call once the source has answered all requests from this member.
   void on_drained(std::vector<std::uint16_t> ports);
-  // If the caller should now ask the source for its final offset, returns the attempt; otherwise 0.
+  // If the caller should now ask the source for its final offset, returns the current attempt's
+  // number; otherwise 0.
   std::uint64_t wants_end() const;
   // Reports the source's final offset. `attempt` is what wants_end() returned before the request.
   void on_end(std::uint64_t attempt, std::string replid, std::uint64_t offset);
-  // Abandons the current attempt. Does nothing unless this member is pausing writes for one
-  // (holds()).
+  // Abandons the current attempt. Does nothing unless this member is pausing writes (holds()).
   void give_up(std::string why);
 
   bool holds() const;

@@ -98,9 +98,9 @@ std::string_view rdb_fields(std::uint8_t type) {
     case 15: return "s(ss)nnn(snn[888n][s8{88}])";                    // stream, with its groups
     case 247: return "nm";                                            // a module's own data
     case 248: case 254: return "n";                                   // idle time, database
-    case 249: return "1";                                             // frequency
+    case 249: return "1";  // LFU counter
     case 250: return "ss";                                            // auxiliary field
-    case 251: return "nn";                                            // sizes of the tables
+    case 251: return "nn";  // hash table sizes
     case 252: return "8";                                             // expiry
     default: return "";
   }

@@ -60,9 +60,11 @@ class BacklogSizer {
   // Call when Redis has restarted, since the new process has the size from its configuration.
   void forget();
   // Reports the current repl-backlog-size. `resizable` is true if this Redis keeps the backlog's
-  // contents on a resize. A size that azimuth has not set is taken as the operator's minimum. But
-  // the first size reported may have been set by an earlier azimuth process. So it becomes the
-  // minimum only if azimuth could not have chosen that value.
+  // contents on a resize.
+  //
+  // If the operator has set the size, the backlog never shrinks below it. The first size reported
+  // may come from an earlier azimuth process instead. That size counts as the operator's only if
+  // azimuth could not have chosen it.
   void on_size(std::uint64_t bytes, bool resizable);
   void on_rate(Instant now, double bytes_per_s, std::uint64_t maxmemory);
 

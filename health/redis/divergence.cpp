@@ -10,9 +10,9 @@
 namespace azimuth {
 namespace {
 
-// Counts the failed calls that do not show divergence. These are the calls of module commands,
-// which have a dot in their name, and of CLUSTER SETSLOT. Valkey replicates that command, and it
-// fails at a replica that does not know the new node yet.
+// Counts the failed calls that do not mean that a replica's data differs from the primary's. These
+// are the calls of module commands, which have a dot in their name, and of CLUSTER SETSLOT. Valkey
+// replicates SETSLOT, which fails at a replica that does not know the new node yet.
 std::uint64_t failed_module_calls(const InfoFields& info) {
   std::uint64_t sum = 0;
   for (const auto& [key, value] : info.all()) {
@@ -43,8 +43,9 @@ bool Divergence::has_copied(const InfoFields& info) const {
   if (linked && run_id == copying_run_id_) return true;
   const std::uint64_t held = info.number("repl_backlog_histlen");
   const bool untrimmed = held < info.number("repl_backlog_size");
-  // A restarted server has taken a copy if it has received more bytes than the replication stream
-  // explains. Redis reports that number since version 7.
+  // A restarted server has done a full resync if it has received more replication bytes than its
+  // backlog and its unapplied input account for. Redis reports `total_net_repl_input_bytes` since
+  // version 7.
   if (run_id != run_id_) {
     const std::uint64_t unapplied =
         info.number("slave_read_repl_offset") - info.number("slave_repl_offset");
@@ -80,8 +81,9 @@ void Divergence::observe(const InfoFields& info, bool leads) {
   has_modules_ = replica && (info.has("module") || info.number("cluster_enabled") != 0);
   if (!has_modules_ || info.has("cmdstat_info")) {
     const std::uint64_t module_errors = failed_module_calls(info);
-    // CONFIG RESETSTAT sets both counters to 0, which is not a rise. A module's error is ignored,
-    // because modules also replicate commands that have failed at the primary.
+    // Any change of an error counter counts as a new error, except a change to 0, which comes from
+    // CONFIG RESETSTAT. A module's error is ignored, because modules also replicate commands that
+    // have failed at the primary.
     const bool rose = std::exchange(errors_, errors) != errors && errors != 0;
     const bool by_module = std::exchange(module_errors_, module_errors) != module_errors;
     if (replica && rose && !(by_module && module_errors != 0)) found_ = true;

@@ -29,7 +29,8 @@ class Divergence {
   // Returns the INFO command to send for the next observe(). Passing observe() the reply to another
   // INFO command is harmless.
   std::vector<std::string_view> question() const;
-  // Evaluates an INFO reply. Pass `leads` for the primary, whose data is right by definition.
+  // Evaluates an INFO reply. `leads` is true if the server is the primary, whose data is right by
+  // definition.
   void observe(const InfoFields& info, bool leads);
   bool found() const { return found_; }
   // Returns the state to persist. It changes when found() changes, when the server restarts, and

@@ -55,8 +55,8 @@ enum class OrderKind : std::uint8_t {
 };
 std::string_view to_string(OrderKind kind);
 
-// The pseudo-epoch of an order to replicate from the external Redis that is being taken over
-// (takeover.h). That replication has a tunnel of its own.
+// The value of RedisOrder::epoch in an order to replicate from an external Redis that the cluster
+// is taking over (takeover.h). It is no real epoch, so that replication gets a tunnel of its own.
 inline constexpr std::uint64_t kSourceEpoch = UINT64_MAX;
 
 struct RedisOrder {
@@ -72,7 +72,8 @@ struct RedisOrder {
   // replica, so that no write is refused in between.
   bool spare = false;
 
-  // Returns the kFence order that replaces this order while it must not be carried out.
+  // Returns a kFence order for the same epoch. Callers use it instead of this order while this
+  // order has to wait, for example for a save.
   RedisOrder withheld() const { return {OrderKind::kFence, epoch, {}, {}, spare}; }
   friend bool operator==(const RedisOrder&, const RedisOrder&) = default;
 };
@@ -91,7 +92,7 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   bool alive = false;    // Redis answers, perhaps with an error
   bool loading = false;  // Redis is loading its data from disk, or from a full copy
   bool master = false;
-  bool link_up = false;  // a replica that hears from its primary
+  bool link_up = false;  // Redis is a replica, and its link to the primary is up
   bool empty = true;     // Redis has no key and no function, except for `checkpoints`
   bool fenced = true;    // min-replicas-to-write keeps writes out
   // Redis is left writable on purpose: RedisOrder::spare is set, and Redis had no fence before.
@@ -106,7 +107,8 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   // `loading` stays true after an interrupted copy. `copies_broken` counts the interrupted copies.
   bool copying = false;
   std::uint64_t copies_broken = 0;
-  // Redis is queued for a full copy at its source (catch_up.h). The pilot does not set this field.
+  // Redis is waiting its turn for a full copy from the node that it replicates from (catch_up.h).
+  // The pilot does not set this field.
   bool waits = false;
   // Why azimuth cannot control Redis (an ACL, a renamed command), with advice; otherwise empty. The
   // data of such a Redis still counts in an election.
@@ -141,7 +143,7 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   // Redis has an append-only file (AOF), but no write reaches the file until a rewrite has ended.
   // This happens after a full copy, and after the AOF is switched on.
   bool aof_pending = false;
-  bool fsyncs_always = false;  // appendfsync always
+  bool fsyncs_always = false;  // Redis has `appendfsync always`
   // The order that Redis has carried out, according to a poll made after the order was given:
   // - kLead: Redis is promoted, the tap is attached, and the fence is lifted.
   // - kFollow: Redis has synced through the tunnel of `done_epoch`.
@@ -154,8 +156,9 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   AskedAt asked;
 
   Provenance provenance() const { return {replid, offset, primary, link_up, use}; }
-  // Whether this Redis counts as a copy of a `quorum` write. With `appendfsync always`, an operator
-  // expects each copy to be on a disk.
+  // Whether this Redis counts towards the number of copies that a `quorum` write needs. With
+  // `appendfsync always`, an operator expects each copy to be on a disk. So such a Redis does not
+  // count while its writes do not reach the AOF.
   bool counts_as_copy() const { return !(aof_pending && fsyncs_always); }
   // Whether a load or copy is in progress, so that `loading` will end by itself.
   bool is_reading_data() const { return alive && loading && copying; }

@@ -12,8 +12,8 @@
 
 namespace azimuth {
 
-// The unreachable address, as spelled on the command line, by CONFIG GET replicaof, and in
-// LocalRedis::primary.
+// The address of a parked Redis's dummy primary, in three spellings: for the command line, as
+// CONFIG GET replicaof returns it, and as in LocalRedis::primary.
 inline constexpr std::array kParkedOption = {"--replicaof", "127.0.0.1", "0"};
 inline constexpr std::string_view kParkedSetting = "127.0.0.1 0";
 inline constexpr std::string_view kParkedPrimary = "127.0.0.1:0";

@@ -10,8 +10,8 @@ namespace azimuth {
 
 namespace {
 
-// The two CPU times may differ, because the kernel counts in ticks of 10 ms, and Redis keeps
-// running between the two readings.
+// How much the CPU time in INFO may differ from the kernel's figure for the same process. The
+// kernel counts in ticks of 10 ms, and Redis keeps running between the two readings.
 constexpr std::uint64_t kCpuDifferenceMsMost = 100;
 // The kernel truncates a process name to this length.
 constexpr std::size_t kNameBytes = 15;

@@ -1,3 +1,12 @@
+// The connection and the polling of RedisPilot (the pilot), which controls this node's Redis. The
+// pilot's owner is the caller that does the I/O for it.
+//
+// Terms:
+// - An order (RedisOrder) names the role that Redis should have.
+// - A round is one poll of Redis: INFO, ROLE and some settings.
+// - The fence is a min-replicas-to-write so high that Redis refuses all writes.
+// - The tap is azimuth's own connection to Redis as a replica.
+// - A full copy is a full resync.
 #include "health/redis/redis_pilot.h"
 
 #include <algorithm>
@@ -14,8 +23,9 @@ namespace {
 
 constexpr Duration kConnectTimeout = milliseconds(2000);
 constexpr Duration kGiveUpAfter = milliseconds(15000);
-// How often the settings are read, to undo a client's CONFIG SET. The shorter interval applies
-// while the order is not carried out, since a changed setting may be the cause.
+// How often the pilot reads Redis's settings, in order to undo a client's CONFIG SET. The shorter
+// interval applies while Redis has not reached the ordered state, since a changed setting may be
+// the cause.
 constexpr Duration kSettingsInterval = seconds(10);
 constexpr Duration kSettingsAgain = seconds(1);
 constexpr Duration kRecountAfter = milliseconds(500);
@@ -60,13 +70,13 @@ RedisPilot::RedisPilot(std::string announce_host, std::uint16_t announce_port, I
                  PilotSettings::Rule::kAtLeast);
   settings_.need("repl-diskless-sync", "yes");
   settings_.need("repl-diskless-sync-delay", "0");
-  // Redis 8 and Valkey 8 can send a full copy over a second connection. That would bypass the code
-  // that checks, counts and queues copies.
+  // Redis 8 and Valkey 8 can send a full copy over a second connection. Turn that off, because such
+  // a copy would bypass azimuth's code that checks, counts and queues copies.
   settings_.need("repl-rdb-channel", "no");
   settings_.need("dual-channel-replication-enabled", "no");
   settings_.need("rdb-del-sync-files", "yes");
-  // Azimuth's replica connection never acknowledges an offset, so SHUTDOWN would wait for it in
-  // vain.
+  // SHUTDOWN normally waits for replicas to catch up. The tap never acknowledges an offset, so that
+  // wait would be in vain.
   settings_.need("shutdown-timeout", "0");
 }
 
@@ -168,7 +178,7 @@ Instant RedisPilot::next_wakeup() const {
   return leaving_ ? earlier_of(next, leave_until_) : next;
 }
 
-// --- questions ---------------------------------------------------------------------------------
+// --- commands to Redis -------------------------------------------------------------------------
 
 void RedisPilot::send(Instant now, std::vector<std::string> words, Asked question) {
   if (asked_.empty()) progress_ = now;
@@ -200,9 +210,10 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
   for (const char* const name : {kPriorityName, kLagName, kFenceName}) ask(name);
 }
 
-// Makes Redis count its good replicas now. After being busy, Redis counts them before it reads
-// their ACKs, finds none, and refuses writes for a second. Setting min-replicas-max-lag forces a
-// count. The value goes to 2 and back, because Redis 7.0 ignores a CONFIG SET that changes nothing.
+// Makes Redis recount the replicas that satisfy min-replicas-to-write. After being busy, Redis
+// counts them before it reads their ACKs, finds none, and refuses writes for a second. Setting
+// min-replicas-max-lag forces a count. The value goes to 2 and back, because Redis 7.0 ignores a
+// CONFIG SET that changes nothing.
 void RedisPilot::recount(Instant now) {
   if (phase_ != Phase::kOpen || !leads()) return;
   for (const char* const lag_s : {"2", "1"}) send_setting(now, Question::kChange, kLagName, lag_s);
@@ -226,7 +237,7 @@ void RedisPilot::nudge(Instant now) {
   out_.commands.push_back({"REPLCONF", "GETACK", "*"});
 }
 
-// --- answers -----------------------------------------------------------------------------------
+// --- replies from Redis ------------------------------------------------------------------------
 
 void RedisPilot::on_reply(Instant now, const RedisReply& reply) {
   if (phase_ != Phase::kOpen) return;
@@ -312,8 +323,9 @@ void RedisPilot::answer_info(const RedisReply& reply) {
 }
 
 // Turns off repl-compression, because azimuth (SyncGate) must be able to read the format of each
-// full copy. The value for "off" differs between Redis and Valkey, so the setting can be added only
-// after INFO. An extra round then reads its current value before any order is carried out.
+// full copy. The value for "off" differs between Redis and Valkey, so the pilot can choose it only
+// after INFO has named the server. An extra round then reads the setting's current value before any
+// order is carried out.
 void RedisPilot::need_plain_stream(Instant now) {
   const std::string_view off = repl_compression_off(known_.release());
   if (off.empty() || leaving_) return;
@@ -350,9 +362,9 @@ void RedisPilot::finish_round(Instant now) {
     const bool busy = refusal != refusals_.end() && refusal->second.trouble.empty();
     if (!busy) set_fact(facts_.alive, false);
     if (now - round_due_ >= silence_max_) on_stuck(now, "it refuses INFO");
-    // Kill a busy script only if another node is the primary. A kFence order that names a leader
-    // also means that: this Redis is a former primary whose unreplicated writes have yet to be
-    // read.
+    // Kill a busy script only if another node is the primary. That includes the case of a kFence
+    // order that names a leader. This Redis is then a former primary, whose unreplicated writes
+    // azimuth has yet to read.
     const bool another_leads = known_.role == RedisRole::kReplica ||
                                effective() == OrderKind::kFollow ||
                                (order_.kind == OrderKind::kFence && !order_.leader.empty());
@@ -385,9 +397,10 @@ void RedisPilot::update_facts(Instant now) {
   if (!link_up) link_up_since_ = kNever;
   if (link_up && link_up_since_ == kNever) link_up_since_ = now;
   // Detect an interrupted full copy. Redis discards its data before it loads a copy, so an
-  // interrupted load leaves an empty data set under the old replid and offset. So remember those
-  // two when the load begins. The copy is complete once the link is up, or once they have changed.
-  // The second test is needed because Redis loads a fully received copy even if the link is lost.
+  // interrupted load leaves an empty data set under the old replid and offset. Remember the replid
+  // and offset when the load begins. The copy is complete once the link is up, or once either value
+  // has changed. The second test is needed because Redis loads a fully received copy even if the
+  // link is lost.
   if (loading && replica && has_served_ && !std::exchange(copy_broken_, true)) {
     copied_replid_ = known_.replid;
     copied_offset_ = known_.offset;
@@ -421,7 +434,8 @@ void RedisPilot::update_facts(Instant now) {
   next.run_id = known_.run_id;
   if (replica) next.primary = known_.master_host + ":" + std::to_string(known_.master_port);
   if (next.master && spares()) {
-    std::int64_t changes = 0, save_took_s = -1;  // as in a process that has just started
+    // The defaults are the values that a newly started Redis reports.
+    std::int64_t changes = 0, save_took_s = -1;
     extras_.read("rdb_changes_since_last_save", changes);
     extras_.read("rdb_last_bgsave_time_sec", save_took_s);
     const bool written = changes != 0 || save_took_s != -1 || known_.connected_replicas > 0;
@@ -443,7 +457,8 @@ void RedisPilot::update_facts(Instant now) {
   if (!next.master) lead_done_ = false;
   if (leads()) lead_done_ = true;
   judge_done(next);
-  // Call watch_aof() before watch_divergence(), since it needs `divergence_` as of the last round.
+  // Call watch_aof() before watch_divergence(), since watch_aof() needs `divergence_` as of the
+  // last round.
   watch_aof(next);
   watch_divergence(now, next);
   tell_persistence();
@@ -471,10 +486,11 @@ Duration RedisPilot::poll_interval(Instant now) const {
   return nudging ? kNudgeInterval : kCalmInterval;
 }
 
-// --- the owner's side --------------------------------------------------------------------------
+// --- calls from the pilot's owner --------------------------------------------------------------
 
 void RedisPilot::set_login(std::string username, std::string password) {
-  // Set both even if they are empty, because the primary would refuse a leftover login.
+  // Set masteruser and masterauth even if they are empty, because the primary would refuse a login
+  // that is left over in Redis's settings.
   settings_.need("masteruser", std::move(username));
   settings_.need("masterauth", std::move(password), PilotSettings::Rule::kEqual, true);
   // Read the settings again soon, as a CONFIG SET with the old password may be in flight.

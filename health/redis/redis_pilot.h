@@ -43,9 +43,9 @@ struct PilotOutbox {
   bool connect = false;  // connect to Redis now; after a disconnect, the pilot backs off first
   bool close = false;
   std::vector<std::vector<std::string>> commands;
-  // Whether the tap should be open. Every outbox states this, not only after a change. The tap
-  // shows what Redis applies. It also keeps a primary's offset counting, since Redis has no backlog
-  // without a replica.
+  // Whether the tap should be open. The field is set in every outbox, not only after a change. The
+  // tap shows which writes Redis has applied. A primary also needs the tap for its offset to
+  // advance: without any replica, Redis has no backlog and does not count the offset.
   bool want_tap = false;
   bool close_tap = false;  // Redis has dropped the tap, although its socket is still open
   // The epoch of the tunnel that Redis should replicate through. 0 means to close any tunnel.
@@ -91,7 +91,7 @@ class RedisPilot {
   // See BacklogSizer::stretch().
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
   // Call if Redis was started with its AOF off (parked.h), and the AOF will be switched on after
-  // the load. The pilot then waits for that before it lets Redis replicate.
+  // the load. The pilot then waits until the AOF is on before it lets Redis replicate.
   void expect_aof() { expects_aof_ = true; }
   // These two methods preserve across restarts whether Redis has failed to apply a write. The owner
   // saves divergence(), and passes the saved text to set_divergence() before the first connection.
@@ -116,15 +116,16 @@ class RedisPilot {
   void on_tap_trouble(Instant now, const RedisTrouble& trouble);
   // Reports the primary's latest known position. The position shows whether this replica is still
   // catching up, in which case its offset does not reflect the write rate. `needs` says what a
-  // Redis must have to load the primary's data. The pilot forces a full copy on a diverged Redis
-  // only if that Redis meets `needs`.
+  // Redis must have to load the primary's data. The pilot forces a full copy on a Redis that has
+  // failed to apply a write, but only if that Redis meets `needs`.
   void on_primary(std::string_view replid, std::uint64_t offset, const CopyNeeds& needs = {});
   // Call when the tap (azimuth's replica connection) shows that Redis has applied writes up to
   // `offset`. The tap shows this sooner and more exactly than INFO does.
   void on_applied(Instant now, std::uint64_t offset);
   void on_tick(Instant now, std::uint64_t random);
   // Runs CONFIG REWRITE. The file always gets the min-replicas-to-write that blocks writes (the
-  // fence), even if Redis is taking writes now. A Redis that restarts from it thus starts fenced.
+  // fence), even if Redis is taking writes now. A Redis that restarts from that file thus starts
+  // fenced.
   void rewrite_config(Instant now);
   // Sends the final commands, which restore the changed settings where that is safe. Keep calling
   // on_reply() until left().
@@ -147,9 +148,9 @@ class RedisPilot {
   const RedisTrouble& trouble() const { return trouble_; }
 
  private:
-  // The two values of min-replicas-to-write. The fence demands more replicas than there will ever
-  // be. A leading Redis demands one. The tap and all replicas connect through this azimuth, so
-  // Redis stops taking writes if azimuth dies.
+  // The two values that the pilot gives min-replicas-to-write. kFencedCount demands more replicas
+  // than there will ever be, and so blocks writes. kLeadingCount is for the primary. The tap and
+  // all replicas connect through this azimuth, so the primary stops taking writes if azimuth dies.
   static constexpr std::int64_t kFencedCount = 999999;
   static constexpr std::int64_t kLeadingCount = 1;
   static constexpr const char* kFenceName = "min-replicas-to-write";
@@ -267,8 +268,9 @@ class RedisPilot {
   std::uint64_t primary_offset_ = 0;
   CopyNeeds primary_needs_;
   Divergence divergence_;
-  // The back-off between the full copies that the pilot forces on a diverged Redis. There is a
-  // pause even before the first copy, which gives gossip time to update `primary_needs_`.
+  // The back-off between the full copies that the pilot forces on a Redis that has failed to apply
+  // a write (has diverged). There is a pause even before the first copy, which gives gossip time to
+  // update `primary_needs_`.
   Backoff copy_pauses_{seconds(4), kCopyPauseMax};
   Instant copy_at_{};  // when a diverged Redis may take its next full copy
   PilotOutbox out_;
@@ -277,7 +279,7 @@ class RedisPilot {
   std::map<std::string, Instant> told_troubles_;  // when each text was last logged
   Duration silence_max_ = milliseconds(1000);
   bool stands_still_ = false;
-  // The time for which the last successful round of polling scheduled the next round.
+  // When the next round of polling was due. Only a successful round updates this time.
   Instant round_due_{};
   Instant was_busy_until_{};
 
@@ -308,12 +310,13 @@ class RedisPilot {
   // The last min-replicas-to-write sent on this connection.
   std::optional<std::int64_t> fence_sent_;
 
-  // The operator's own min-replicas-to-write. It is updated until azimuth first changes the
-  // setting.
+  // The operator's own min-replicas-to-write. This field tracks Redis's value until azimuth first
+  // changes the setting.
   std::optional<std::int64_t> found_fence_;
   bool fence_moved_ = false;
-  // True if Redis was fenced because it seemed empty when RedisOrder::spare ended, and has neither
-  // followed nor led since. That fence may be lifted again if Redis turns out to have data.
+  // True if the pilot fenced a Redis that seemed empty, because the order no longer had `spare`
+  // set. That fence may be lifted if Redis turns out to have data. Any order but kFence resets the
+  // flag.
   bool fenced_as_empty_ = false;
   bool recalled_ = false;
 

@@ -1,5 +1,12 @@
-// What RedisPilot derives from Redis's answers: the AOF's state, failed writes, the backlog's size,
-// and trouble.
+// The part of RedisPilot (the pilot) that interprets Redis's replies. It derives the AOF's state,
+// detects writes that a replica failed to apply, sizes the backlog, and tracks refused commands.
+//
+// Terms:
+// - An order (RedisOrder) names the role that Redis should have.
+// - The tap is azimuth's own connection to Redis as a replica.
+// - A parked Redis was started as the replica of a dummy address, with its AOF off (parked.h).
+// - A checkpoint is a replication position that the primary writes into the data.
+// - A full copy is a full resync.
 #include <algorithm>
 #include <utility>
 
@@ -42,16 +49,17 @@ bool RedisPilot::awaits_aof() const {
          round_asked_ < unserved_at_ + kAofSwitchedOnWithin;
 }
 
-// Whether a parked Redis still waits for its first AOF rewrite. It appends nothing until then, so
-// it may replicate but must not be elected. A failed rewrite ends the wait, which could otherwise
-// last for ever.
+// Whether a parked Redis still waits for its first AOF rewrite. Until that rewrite ends, Redis
+// appends nothing to the AOF, so Redis may replicate but must not be elected. A failed rewrite ends
+// the wait, which could otherwise last for ever.
 bool RedisPilot::prepares_aof() const {
   return awaits_aof() || (parked() && extras_.number("aof_rewrite_in_progress") != 0 &&
                           extras_.text("aof_last_bgrewrite_status") == "ok");
 }
 
 bool RedisPilot::needs_checkpoints() const {
-  if (known_.loading) return facts_.needs_checkpoints;  // Redis reports aof_enabled:0 meanwhile
+  // Keep the previous result while Redis loads, because INFO then reports aof_enabled:0.
+  if (known_.loading) return facts_.needs_checkpoints;
   return extras_.number("aof_enabled") != 0 || awaits_aof() ||
          (known_.release().major == 6 && saves_.value_or(false));
 }
@@ -78,10 +86,10 @@ bool RedisPilot::awaits_checkpoints(Instant now) {
   return checkpoints_asked_ = checkpoints_.waits();
 }
 
-// Whether Redis may have taken a full copy since the last INFO. A copy disconnects the tap
-// (azimuth's replica connection), and a small one can finish between two polls. So with
-// `appendfsync always`, Redis does not count for `quorum` writes from the tap's reconnect until the
-// next INFO.
+// Whether Redis may have taken a full copy since the last INFO. A small copy can finish between two
+// polls, and the only sign is that the tap has reconnected. After a copy, writes do not reach the
+// AOF until it is rewritten. So with `appendfsync always`, Redis does not count for `quorum` writes
+// from the tap's reconnect until the next INFO.
 bool RedisPilot::may_have_copied_unseen() const {
   return appends_ && fsyncs_always_ && !facts_.master && tap_attached_ && round_asked_ < tap_since_;
 }
@@ -193,7 +201,8 @@ void RedisPilot::accepted(Instant now, const std::string& what) {
 }
 
 void RedisPilot::tell_trouble(Instant now) {
-  // No order can be carried out if Redis refuses one of these. Other settings are optional.
+  // No order can be carried out if Redis refuses one of the commands or settings in kVital. Other
+  // settings are optional.
   constexpr std::string_view kVital[] = {"INFO",   "ROLE",     "CONFIG GET", "REPLICAOF",
                                          kTapName, kFenceName, kLagName,     kReleaseName};
   RedisTrouble first, vital;
@@ -208,7 +217,7 @@ void RedisPilot::tell_trouble(Instant now) {
   out_.facts_changed = true;
   std::erase_if(told_troubles_,
                 [&](const auto& told) { return now >= told.second + kTellTroubleAgain; });
-  // Do not log flapping trouble again within kTellTroubleAgain.
+  // If the same problem comes and goes, log it at most once per kTellTroubleAgain.
   if (!told_troubles_.emplace(text, now).second) return;
   emit(text.empty() ? "redis_trouble_over" : "redis_trouble", text,
        text.empty() ? LogLevel::kInfo : LogLevel::kError);
@@ -225,8 +234,8 @@ void RedisPilot::tell_persistence() {
        LogLevel::kWarn);
 }
 
-// Warns if somebody else has sent REPLICAOF. The sign is that a completed order is undone although
-// Redis has not restarted.
+// Warns if a client other than azimuth has sent REPLICAOF. The sign is that Redis has left the role
+// that the pilot gave it, although Redis has not restarted.
 void RedisPilot::notice_foreign_replicaof() {
   if (facts_.run_id != known_.run_id || facts_.done_epoch != order_.epoch) return;
   const bool replica = known_.role == RedisRole::kReplica;
@@ -255,7 +264,8 @@ void RedisPilot::notice_dropped_tap() {
   out_.close_tap = true;
 }
 
-// A failed snapshot blocks writes only if Redis has save points and stop-writes-on-bgsave-error.
+// A failed snapshot blocks writes only if Redis has save points and stop-writes-on-bgsave-error is
+// yes.
 std::string RedisPilot::disk_trouble() const {
   const bool matters = known_.append_failed || (saves_.value_or(false) && stops_unsaved_);
   return matters ? trouble_with_disk(known_).text() : std::string();

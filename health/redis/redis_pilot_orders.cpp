@@ -1,3 +1,11 @@
+// The part of RedisPilot (the pilot) that brings this node's Redis into the ordered state.
+//
+// Terms:
+// - An order (RedisOrder) names the role that Redis should have.
+// - The fence is a min-replicas-to-write so high that Redis refuses all writes.
+// - The tap is azimuth's own connection to Redis as a replica.
+// - The tunnel is a local port through which Redis replicates from the primary.
+// - A full copy is a full resync.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -16,7 +24,7 @@ constexpr std::string_view kLoopback = "127.0.0.1";
 
 }  // namespace
 
-// --- what is wanted ----------------------------------------------------------------------------
+// --- the wanted state --------------------------------------------------------------------------
 
 OrderKind RedisPilot::effective() const {
   if (leaving_) return OrderKind::kFence;
@@ -58,8 +66,8 @@ bool RedisPilot::wants_tap() const {
   if (spares() && effective() == OrderKind::kFence)
     return tap_attached_ && min_replicas_ != wanted_fence();
   if (spares() && !tap_attached_ && !may_attach_tap()) return false;
-  // While Redis's state is unknown, neither open nor close the tap. It is a separate connection,
-  // which may work even when the pilot's does not.
+  // While Redis's state is unknown, neither open nor close the tap. The tap may still work when the
+  // pilot's command connection does not.
   if (phase_ != Phase::kOpen || !facts_.alive || facts_.loading) return tap_attached_;
   // A replica that has lost its primary keeps an attached tap, but refuses a new PSYNC. A Redis in
   // the master role gets a tap only while this node leads. Otherwise its PINGs to the tap would
@@ -74,10 +82,10 @@ bool RedisPilot::fenced() const {
   return min_replicas_.value_or(0) >= kFencedCount && max_lag_.value_or(0) > 0;
 }
 
-// Whether Redis counts the tap (azimuth's replica connection) as a replica. Redis must have created
-// its backlog for that. Until then its offset does not advance, and its replication id will still
-// change. If Redis must stay writable (spares()), ROLE must also list the tap, which has port 0.
-// Only a listed replica counts for min-replicas-to-write.
+// Whether Redis counts the tap (azimuth's replica connection) as a replica. That requires Redis to
+// have created its backlog. Without a backlog, Redis's offset does not advance, and its replication
+// id will still change. If Redis must stay writable (spares()), ROLE must also list the tap, which
+// has port 0. Only a listed replica counts for min-replicas-to-write.
 bool RedisPilot::counts_tap() const {
   const bool online = std::ranges::count(known_.replicas, 0, &RedisReplica::port) != 0;
   return tap_attached_ && known_.backlog_active && (online || !spares());
@@ -88,8 +96,8 @@ bool RedisPilot::dials_tunnel() const {
          known_.master_host == kLoopback && known_.master_port == tunnel_.port;
 }
 
-// Whether kLead is carried out. Losing the tap later does not change the result, since Redis just
-// refuses writes until the tap is back.
+// Whether Redis has carried out the order kLead, and so is a writable primary. Losing the tap later
+// does not change the result, since Redis just refuses writes until the tap is back.
 bool RedisPilot::leads() const {
   const bool lifted = min_replicas_ == kLeadingCount && max_lag_.value_or(0) > 0;
   if (effective() != OrderKind::kLead || known_.role != RedisRole::kMaster || !lifted) return false;
@@ -123,7 +131,7 @@ void RedisPilot::judge_done(LocalRedis& now_known) const {
   now_known.done_epoch = order_.epoch;
 }
 
-// --- what to do --------------------------------------------------------------------------------
+// --- commands that change Redis ----------------------------------------------------------------
 
 void RedisPilot::set_order(Instant now, const RedisOrder& order) {
   if (order == order_) return;
@@ -132,7 +140,8 @@ void RedisPilot::set_order(Instant now, const RedisOrder& order) {
     lead_epoch_ = order.epoch;
     lead_run_id_ = facts_.run_id;
   }
-  // If only `spare` changes, a completed kLead order stays completed.
+  // If a kLead order changes only in its field `spare`, do not count it as a new order. It thus
+  // stays reported as carried out.
   const bool leads_on =
       order.kind == OrderKind::kLead && order_.kind == order.kind && order_.epoch == order.epoch;
   fenced_as_empty_ |= spares() && facts_.empty && !order.spare;
@@ -217,9 +226,9 @@ bool RedisPilot::follow(Instant now) {
   if (effective() != OrderKind::kFollow || !fenced()) return false;
   if (tunnel_.epoch != order_.epoch || tunnel_.port == 0 || dials_tunnel()) return false;
   if (known_.loading || awaits_aof() || pending_refusal(now, "REPLICAOF")) return false;
-  // A diverged Redis that has restarted as a primary has a new replication id, so REPLICAOF would
-  // cause a full copy. Do not send it if Redis may be unable to load that copy, as Redis would lose
-  // its data.
+  // A Redis that has failed to apply a write (`diverged`) may have restarted as a primary. It then
+  // has a new replication id, so REPLICAOF would cause a full copy. Do not send REPLICAOF if Redis
+  // may be unable to load that copy, as Redis would lose its data.
   const bool would_copy = facts_.diverged && facts_.master && !facts_.empty;
   if (would_copy && !why_no_copy(primary_needs_, facts_.needs).empty()) return false;
   const std::string port = std::to_string(tunnel_.port);
@@ -230,8 +239,9 @@ bool RedisPilot::follow(Instant now) {
   return true;
 }
 
-// Forces a full copy for a diverged replica. A brief promotion gives Redis a replication id that no
-// source knows. Redis keeps its data until the copy arrives, and keeps its position under replid2.
+// Forces a full copy for a replica that has failed to apply a write. A brief promotion gives Redis
+// a replication id that no other server knows, which rules out a partial resync. Redis keeps its
+// data until the copy arrives, and keeps its position under replid2.
 bool RedisPilot::copy_anew(Instant now) {
   if (!facts_.diverged || facts_.done != OrderKind::kFollow || now < copy_at_) return false;
   if (primary_replid_ != facts_.replid || !why_no_copy(primary_needs_, facts_.needs).empty())
@@ -252,9 +262,9 @@ bool RedisPilot::promote(Instant now) {
   return true;
 }
 
-// If Redis takes writes, this blocks them, rewrites the file, and unblocks them again, so that the
-// file gets the blocking min-replicas-to-write. The three commands are sent in one write, so no
-// client's command runs in between and is refused.
+// The configuration file must get the min-replicas-to-write that blocks writes. So if Redis is
+// taking writes, set the fence, run CONFIG REWRITE, and lift the fence. The three commands are sent
+// in one write, so no client's command runs in between and is refused.
 void RedisPilot::rewrite_config(Instant now) {
   if (phase_ != Phase::kOpen || leaving_) {
     out_.rewritten = "ERR azimuth is not connected";

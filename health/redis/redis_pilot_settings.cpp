@@ -24,9 +24,10 @@ constexpr std::pair<std::string_view, const char*> kRemedies[] = {
 }  // namespace
 
 RedisTrouble explain_refusal(std::string_view what, std::string_view error) {
-  // Redis 6 says this instead of LOADING.
+  // Redis 6 answers CONFIG SET with this error instead of LOADING. The error is temporary.
   if (error.starts_with("ERR Only CONFIG GET is allowed during loading")) return {};
-  // Drop the quoted arguments, which do not help and differ between attempts.
+  // Cut off the command's arguments, which Redis quotes in the error. They do not help the
+  // operator, and differ between attempts.
   error = error.substr(0, error.find(", with args"));
   const std::string fact =
       fmt::format("Redis refuses {} ({})", what, error.substr(0, kErrorBytesMax));

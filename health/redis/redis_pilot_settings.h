@@ -58,8 +58,8 @@ class PilotSettings {
     std::string name, needed;
     Rule rule = Rule::kEqual;
     bool secret = false;
-    std::optional<std::string> value;   // as last read
-    std::optional<std::string> former;  // before the first change
+    std::optional<std::string> value;   // the value that was last read from Redis
+    std::optional<std::string> former;  // the value before azimuth first changed it
   };
   Setting* find(std::string_view name) { return find_by(settings_, &Setting::name, name); }
 

@@ -15,7 +15,7 @@ constexpr std::array<std::string_view, 12> kEventNames = {
     "redis_loading", "redis_loaded",   "redis_role_changed", "redis_lineage_changed",
     "redis_refused", "redis_accepted", "redis_writes_fail",  "redis_writes_pass"};
 
-// The pause between the end of one round and the start of the next.
+// The pause between the end of one poll of Redis and the start of the next.
 constexpr Duration kProbeInterval = seconds(1);
 constexpr Duration kProbeStuckAfter = seconds(2);
 constexpr Duration kProbeGiveUpAfter = seconds(15);  // the probe reconnects after this silence

@@ -32,13 +32,13 @@ std::string_view to_string(RedisStatus status);
 
 enum class RedisEventKind : uint8_t {
   kUp,              // Redis answers, for the first time or again
-  kDown,            // no connection
-  kStuck,           // a connection, and no answers
-  kRestarted,       // another run_id than before
+  kDown,            // there is no connection to Redis
+  kStuck,           // Redis is connected, but does not answer
+  kRestarted,       // Redis's run_id has changed
   kLoading,         // Redis is loading its data set and serves nothing
   kLoaded,          // Redis has finished loading
-  kRoleChanged,     // master <-> replica
-  kLineageChanged,  // another replid than before
+  kRoleChanged,     // a master has become a replica, or the reverse
+  kLineageChanged,  // Redis's replication id has changed
   kRefused,         // Redis answers the probe with errors
   kAccepted,        // Redis accepts the probe's commands again
   kWritesFail,      // Redis refuses writes for lack of memory or disk space
@@ -48,7 +48,7 @@ std::string_view to_string(RedisEventKind kind);
 
 struct RedisEvent {
   RedisEventKind kind;
-  std::string reason;  // a phrase for people
+  std::string reason;  // a phrase for the log
 };
 
 // The commands of one round, to be sent in one write and in this order. Each INFO names one
@@ -64,7 +64,7 @@ struct ProbeOutbox {
   bool close = false;
   bool connect = false;  // open a new connection, and log in
   bool ask = false;      // send kProbeCommands
-  bool ping = false;     // send PING, as the last question of this round
+  bool ping = false;     // send PING, as the last command of this round
   std::vector<RedisEvent> events;
 };
 
@@ -76,10 +76,10 @@ class RedisProbe {
   // depends on the role, and the server may be another product that speaks Redis's protocol.
   void accept_any_role() { accepts_any_role_ = true; }
 
-  // `random`: any 64 random bits, for the jitter of the next try.
+  // Call at next_wakeup(). `random` is any 64 random bits, for the jitter of the next reconnect.
   void on_tick(Instant now, uint64_t random);
   void on_connected(Instant now);
-  // The connection was refused or lost; `reason` names it.
+  // Call when the connection was refused or lost. `reason` says why.
   void on_disconnected(Instant now, std::string_view reason, uint64_t random);
   // Like on_disconnected(), but the loss of a working connection is reported only if the reconnect
   // fails. Such a loss is often harmless: managed services close connections routinely, and a
@@ -88,8 +88,8 @@ class RedisProbe {
   // Takes the next reply. An unexpected or malformed reply closes the connection.
   void on_reply(Instant now, const RedisReply& reply, uint64_t random);
 
-  // Returns when to call on_tick(). For a new probe this is in the past, so that it connects at
-  // once.
+  // Returns when to call on_tick(). For a new probe that time is in the past, so that the probe
+  // connects at once.
   Instant next_wakeup() const { return wakeup_; }
   [[nodiscard]] ProbeOutbox take_outbox();
 
@@ -128,9 +128,9 @@ class RedisProbe {
   RedisRefusal round_refusal_ = RedisRefusal::kNone;
   std::string round_error_;
   bool was_loading_ = false;
-  bool has_worked_ = false;  // this connection has answered a round
+  bool has_worked_ = false;  // Redis has answered a whole round on this connection
   RedisState state_;
-  RedisState last_;  // after the last complete round
+  RedisState last_;  // `state_` as it was after the last complete round
   Backoff backoff_;
   ProbeOutbox outbox_;
 };

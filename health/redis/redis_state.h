@@ -25,18 +25,18 @@ enum class RedisLink : uint8_t { kNone, kHandshake, kConnect, kConnecting, kSync
 // Why a live Redis refused a command, by the prefix of its error.
 enum class RedisRefusal : uint8_t {
   kNone,
-  kLoading,     // its data set is being loaded
-  kNoAuth,      // it wants a password: NOAUTH, WRONGPASS
-  kNoPerm,      // its ACL does not let our user ask
-  kMasterDown,  // a replica without its master, which serves no stale data
-  kBusy,        // a script or function runs
-  kMisconf,     // it cannot persist, and so takes no writes
+  kLoading,     // Redis is loading its data set
+  kNoAuth,      // the password is missing or wrong (NOAUTH, WRONGPASS)
+  kNoPerm,      // the ACL forbids azimuth's user to run the command
+  kMasterDown,  // the replica has lost its master, and serves no stale data
+  kBusy,        // a script or function is running
+  kMisconf,     // Redis cannot persist, and so takes no writes
   kOther,
 };
 
 std::string_view to_string(RedisRole role);
 
-// `error` as Redis sent it, with or without the leading '-'.
+// Classifies the error reply `error`, which may have its leading '-' or not.
 RedisRefusal refusal_of(std::string_view error);
 // Whether `error` says that a login is wrong, missing, or not wanted.
 bool is_login_refusal(std::string_view error);
@@ -49,23 +49,23 @@ struct RedisReplica {
 };
 
 struct RedisState {
-  // INFO server
-  // For example "7.0.15". Valkey reports the Redis version that it is compatible with.
+  // The fields from INFO server. `version` is, for example, "7.0.15". In that field, Valkey reports
+  // the Redis version that it is compatible with.
   std::string version;
   std::string server_name, valkey_version;  // such as "valkey" and "8.1.1"; empty for Redis
   std::string mode;                         // "standalone", "cluster", "sentinel"
   std::string run_id;                       // changes with each start of the process
-  // INFO persistence
+  // The fields from INFO persistence.
   bool loading = false;
   bool async_loading = false;    // a replica that serves its old data while it loads the new
   bool snapshot_failed = false;  // the last BGSAVE has failed
   bool append_failed = false;    // the last write to the append-only file has failed
-  // INFO memory
+  // The fields from INFO memory.
   uint64_t memory_max = 0;     // maxmemory; 0: none
   uint64_t memory_used = 0;    // the bytes that count against maxmemory
   bool evicts = true;          // maxmemory-policy is not noeviction
   bool evicts_unused = false;  // the policy is LRU or LFU
-  // INFO replication
+  // The fields from INFO replication.
   RedisRole role = RedisRole::kUnknown;
   std::string replid, replid2;
   int64_t second_offset = -1;  // one past the last offset that is shared with replid2
@@ -82,7 +82,8 @@ struct RedisState {
   bool sync_in_progress = false;
   // A master's online replicas, from ROLE.
   std::vector<RedisReplica> replicas;
-  // The last refusal of a probe's command; kNone after a round without one.
+  // Why Redis last refused one of RedisProbe's commands. It is kNone after a poll in which Redis
+  // refused none.
   RedisRefusal refusal = RedisRefusal::kNone;
   // The error with which Redis has answered PING. The probe sends PING only after a disk failure,
   // to learn whether that failure blocks writes.
@@ -90,7 +91,7 @@ struct RedisState {
 
   uint64_t offset_or_zero() const { return offset > 0 ? static_cast<uint64_t>(offset) : 0; }
   ServerRelease release() const { return server_release(version, server_name, valkey_version); }
-  // For people: "version 7.0.15", "version 7.2.4 (Valkey 8.1.1)".
+  // Returns the version for messages, as in "version 7.0.15" or "version 7.2.4 (Valkey 8.1.1)".
   std::string version_text() const;
 };
 
@@ -106,9 +107,9 @@ void apply_info(RedisState& state, std::string_view text);
 struct RedisReply {
   enum class Kind : std::uint8_t { kText, kInteger, kList, kError, kNull };
   Kind kind = Kind::kNull;
-  std::string text;  // kText, kError
+  std::string text;  // set for kText and kError
   std::int64_t integer = 0;
-  // For kList. Nested lists are flattened, and integers become text.
+  // The elements of a kList reply. Nested lists are flattened, and integers become text.
   std::vector<std::string> elements;
 };
 

@@ -14,7 +14,8 @@ constexpr std::string_view kWorksWith = "azimuth works with Redis 6.0 or newer, 
 struct Format {
   unsigned major, minor, number;
 };
-// Each row gives the RDB version from that release on. The last row is the newest known release.
+// Each row gives a release (major, minor), and the RDB version that is used from that release on.
+// The last row is the newest known release.
 constexpr std::array<Format, 6> kOfRedis = {
     {{6, 0, 9}, {7, 0, 10}, {7, 2, 11}, {7, 4, 12}, {8, 6, 13}, {8, 8, 14}}};
 constexpr std::array<Format, 3> kOfValkey = {{{7, 2, 11}, {9, 0, 80}, {9, 2, 81}}};

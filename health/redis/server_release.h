@@ -32,8 +32,8 @@ std::string why_unsupported(const ServerRelease& release);
 // Whether the server has RESET, which logs a connection out. Redis 6.0 lacks it.
 bool has_reset(const ServerRelease& release);
 
-// Returns the value of `repl-compression` that turns it off, or an empty text if the server is too
-// old to have that setting. It came with Redis 8.10 and Valkey 9.2.
+// Returns the value of `repl-compression` that turns compression off, or an empty text if the
+// server is too old to have that setting. The setting came with Redis 8.10 and Valkey 9.2.
 std::string_view repl_compression_off(const ServerRelease& release);
 
 // Returns the newest RDB version that the server writes and loads, or 0 if that is unknown.

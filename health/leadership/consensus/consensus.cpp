@@ -1,4 +1,10 @@
 // Handles the inputs of Consensus, and computes the RedisOrder, the GroupView and the next wake-up.
+//
+// Terms:
+// - A ballot is one attempt at an election. The node that runs it is the coordinator.
+// - A checkpoint is a replication position that the primary writes into the data.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
+// - A client node has neither a Redis nor a vote.
 #include "health/leadership/consensus/consensus.h"
 
 #include <utility>
@@ -122,7 +128,8 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
   } else {
     PeerFacts& known = peers[std::string(node)].facts;
-    // When a voter returns, retry the election sooner: it may have failed for lack of that voter.
+    // When a voter returns, retry the election sooner. The last ballot may have failed for lack of
+    // that voter.
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
@@ -170,8 +177,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // In a split, a client node may report the other side's epoch. Do not store that in `followed_`,
-  // or the two sides would keep raising their epochs to overtake each other.
+  // During a network split, a client node may report the other side's epoch. Do not store that in
+  // `followed_`, or the two sides would keep raising their epochs to overtake each other.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -182,9 +189,9 @@ void Consensus::on_followed(Instant now, std::uint64_t epoch) {
 void Consensus::on_rest(Instant now) {
   const bool whole =
       ready_redis() && redis.run_id == state.intact_run_id && !redis.spared && !redis.aof_pending;
-  // The leader is shutting down, so record in `behind` that no `quorum` write after its last
-  // checkpoint relies on another voter's copy. If this node returns with that checkpoint in its
-  // data, the next election then need not wait for the other voters.
+  // The leader is shutting down, so it acknowledges no `quorum` write beyond its last checkpoint.
+  // Record that limit in `behind` for each other voter. If this node returns with that checkpoint
+  // in its data, the next election need not wait for the other voters.
   if (lead && !in_split() && redis.last_checkpoint.epoch == lead->epoch) {
     for (const std::string& voter : other_voters()) {
       if (counted_to(voter) == Position{})
@@ -215,7 +222,9 @@ void Consensus::election_progress(Instant now) {
   ballot_progress(now);
   search_progress(now);
   bootstrap_progress(now);
-  answer_pending(now);  // again, so that this node answers a ballot that it has just begun
+  // Lease_progress() has called this already. Repeat the call, so that this node answers a ballot
+  // that it has just begun.
+  answer_pending(now);
   ballot_progress(now);
   order = wanted_order(now);
   const bool may_spare = order.kind == OrderKind::kFence || order.kind == OrderKind::kLead;
@@ -292,15 +301,16 @@ GroupView Consensus::present_view(Instant now) const {
   if (const Fork* fork = fork_of(state.accepted)) seen.replid = fork->replid;
 
   seen.quorum_copies = quorum_copies();
-  // If the primary's own copy does not count, one more replica must acknowledge instead.
+  // The primary's own copy does not count while its writes fail to reach the AOF in spite of
+  // `appendfsync always`. One more replica must then acknowledge each `quorum` write.
   if (lead && !redis.counts_as_copy()) ++seen.quorum_copies;
   if (lead) seen.counted = counted();
   std::erase_if(seen.counted, [&](const std::string& node) {
     const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;
     return is_behind && !defective(Defect::kBehindStillCounted);
   });
-  // During a split, no `quorum` write may be acknowledged (I3). So make the quorum unreachable:
-  // require at least two copies, but count no replica.
+  // During a network split, no `quorum` write may be acknowledged (I3). So make the quorum
+  // unreachable: require at least two copies, but count no replica.
   if (in_split() && !defective(Defect::kQuorumInSplit)) {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();
@@ -382,7 +392,7 @@ void Consensus::check_invariants() const {
 LeadershipOutbox Consensus::take_outbox() {
   check_invariants();
   // Until this node is in a cluster, a change of `members` alone must not create a state file. So
-  // treat that part as saved.
+  // treat `members` as saved.
   if (!in_group()) saved_.members = state.members;
   if (state != saved_) outbox_.save = saved_ = state;
   outbox_.order = order;

@@ -6,6 +6,15 @@
 // promised epoch never decreases. check_invariants() asserts these last two rules, even in a
 // release build. The methods in the section "commands" do nothing if the call would be unsafe.
 // Pure.
+//
+// Terms:
+// - The coordinator is the node that runs a ballot.
+// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
+// - A position is an epoch plus a replication offset.
+// - A checkpoint is a position that the primary writes into the data, so that it survives a
+//   restart.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
+// - A client node has neither a Redis nor a vote.
 #pragma once
 
 #include <algorithm>
@@ -22,7 +31,7 @@ class Consensus : private ConsensusState {
   Consensus(const Consensus&) = delete;
   virtual ~Consensus() = default;
 
-  // `random`: 64 random bits.
+  // Call at next_wakeup(). `random` is 64 random bits.
   void on_tick(Instant now, std::uint64_t random);
   void on_peer(Instant now, std::string_view node, const PeerFacts& facts);
   void on_redis(Instant now, const LocalRedis& facts);
@@ -40,12 +49,13 @@ class Consensus : private ConsensusState {
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
   // Returns the offset that another replica must have reached before this node may take a full copy
-  // from it. A copy with less would erase `quorum` writes that this voter's Redis has loaded from
-  // its files (I5). The result is one past Redis's latest checkpoint. It is 0 unless this node is a
-  // voter whose Redis has restarted and is not in sync yet.
+  // from it. A copy that ends before that offset would erase `quorum` writes that this voter's
+  // Redis has loaded from its files (I5). The result is one past Redis's latest checkpoint. It is 0
+  // unless this node is a voter whose Redis has restarted and is not in sync yet.
   std::uint64_t offset_to_keep() const;
   // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
-  // Client nodes never go back to a lower epoch, so a leader that is behind starts a higher one.
+  // Client nodes never go back to a lower epoch, so a leader whose epoch is below `epoch` starts a
+  // higher one.
   void on_followed(Instant now, std::uint64_t epoch);
   // Records a pledge: this node has agreed to `azimuth leave` (leave.h) under the leader of
   // `epoch`. Pass 0 to cancel the pledge. A pledged node treats that leader's lease as endless.
@@ -61,9 +71,10 @@ class Consensus : private ConsensusState {
   // Reports this node's own health, as its gossip record shows it. The arguments mean the same as
   // PeerFacts::impaired and PeerFacts::slow_save.
   void set_condition(Instant now, bool is_impaired, Duration save_takes);
-  // Call after each take_outbox(). `waits` is true while output is held back until a save ends
-  // (SaveBarrier). `saved_promise` is GroupState::promised in the last state whose output was
-  // released. Returns true if the caller should call take_outbox() again.
+  // Tells Consensus about a running save. Call after each take_outbox(). `waits` is true while
+  // SaveBarrier holds back output until a save ends. `saved_promise` is the GroupState::promised of
+  // the last state that SaveBarrier has released. Returns true if the caller should call
+  // take_outbox() again.
   bool set_saving(Instant now, bool waits, std::uint64_t saved_promise);
 
   Instant next_wakeup() const;
@@ -152,7 +163,7 @@ class Consensus : private ConsensusState {
 
   struct OwnSave {
     Instant since = kNever;    // since when this node has been waiting for its disk, if it is
-    Instant tell_at = kNever;  // when to send the next Saving
+    Instant tell_at = kNever;  // when to send the next Saving message
     // The promised epoch that is on disk. Messages of later epochs are still held back.
     std::uint64_t saved_promise = 0;
   } saving_;
@@ -170,7 +181,7 @@ class Consensus : private ConsensusState {
   Position diverged_at_;           // the position at which Redis failed to apply a write, or {}
   Instant in_sync_at_ = started_;  // when Redis was last in sync
 
-  // --- a follower ---
+  // --- this node's state as a follower ---
 
   Instant held_until_{};    // the end of the lease that this node granted to state.leader
   Position leader_at_;      // the epoch and offset that a leader last reported to this node
@@ -180,7 +191,7 @@ class Consensus : private ConsensusState {
     std::string node;
   } carried_;
 
-  // --- a voter that has promised ---
+  // --- this node's state as a voter that has promised ---
 
   struct Pending {
     Prepare prepare;
@@ -196,7 +207,7 @@ class Consensus : private ConsensusState {
   Instant quiet_until_{};           // this node starts no election before this time
   Instant aside_until_ = kLongAgo;  // this node does not vote before this time (stand_aside())
 
-  // --- a coordinator ---
+  // --- this node's state as the coordinator of a ballot ---
 
   Instant last_re_election_ = kLongAgo;
   // Until this time, this node asks not to be elected, for example because its promotion failed.
@@ -215,8 +226,8 @@ class Consensus : private ConsensusState {
     bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
     bool restores = false;  // `forced` wins only if it still holds the backup
     Electorate electorate = {};
-    // The voters that are expected to promise, because their ProbeReply said that they are free.
-    // Empty if the ballot began without a Probe.
+    // The voters that are expected to promise, because their ProbeReply said that they are free to
+    // vote. Empty if the ballot began without a Probe.
     std::set<std::string, std::less<>> expected = {};
     unsigned attempt = 0;  // how often this ballot was repeated because a rival ballot blocked it
     // These two are set only after a hand-over. `handed_over` is the old primary's final position.
@@ -256,13 +267,14 @@ class Consensus : private ConsensusState {
   Instant absent_since_ = kNever;  // when absent voters became the election's only obstacle
   Instant next_bootstrap_{};
 
-  // --- a node on a side without a majority ---
+  // --- this node's state while a network split cuts it off from the majority ---
 
   struct Side {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
     Instant outbid_until = kLongAgo;  // until then, this node defers to a better candidate
-    // Once may_follow_split() returns true, it stores the epoch here, to avoid checking again.
+    // The last epoch for which may_follow_split() returned true. That check is not repeated within
+    // an epoch.
     std::uint64_t joined = 0;
   } side_;
 
@@ -319,8 +331,9 @@ class Consensus : private ConsensusState {
   Position counted_to(std::string_view node) const;
   void note_committed();
   // Whether another node disagrees with this node about who the voters were. That happens when some
-  // data_dir was restored from an old copy. The arguments are the other node's current voters
-  // (version 0 if it sent none) and its record of the electorates that a majority has saved.
+  // data_dir was restored from an old copy. `electorate` is the other node's current list of
+  // voters, with version 0 if it sent none. `committed` is that node's record of the lists that a
+  // majority has saved.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 

@@ -1,5 +1,12 @@
 // The state of Consensus. Code outside this folder gets only a const reference to it, and so cannot
 // change a promise, the lease or the voters. Pure.
+//
+// Terms:
+// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
+// - The electorate is the versioned list of voters.
+// - A position is an epoch plus a replication offset.
+// - A boot id identifies one run of a node's process.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 
 #include <algorithm>
@@ -50,9 +57,10 @@ struct LeaseTimes {
   Duration readmission{ballot.ms * 13 / 10};
   // A long timeout with many uses, such as how long elections avoid a node whose promotion failed.
   Duration patience{ballot.ms * 5};
-  // How long one side of a split waits for a majority before it continues alone.
+  // How long one side of a network split waits for a majority before it picks a leader of its own.
   Duration split{lease.ms * 2};
-  // In a split, how long a node waits for a better candidate's Claim before it leads its side.
+  // During a network split, how long a node waits for a better candidate's offer to lead (a Claim)
+  // before it takes the lead itself.
   Duration claims{lease.ms * 6 / 10};
 };
 
@@ -70,7 +78,7 @@ struct Transfer {
   bool named = false;     // `to` was requested by name, so no other member may take its place
   bool by_hand = false;   // an operator asked, so cluster.prefer must not undo the move
   bool restores = false;  // `to` takes over with a restored backup, so it need not catch up
-  bool urgent = false;    // the primary has to move, so no client's work may prevent it
+  bool urgent = false;    // a client's slow request must not cancel the hand-over
 };
 
 struct ConsensusState {
@@ -112,13 +120,14 @@ struct ConsensusState {
     std::optional<Position> from;
     std::vector<Fork> history;  // the fork table (where each epoch began) that `from` refers to
     Instant promote_by = kNever;
-    // Sets how often Renews are sent. Derived from the shortest lease that any node has reported.
+    // The timeouts that set how often this leader sends Renews. They are derived from the shortest
+    // lease that any node has reported.
     LeaseTimes pace{Duration{}};
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the voters before this leader last changed them
-    // After a forced election, the reason why the cluster had no primary before it. Otherwise
-    // empty.
+    // If an operator or a timeout forced this leader's election: why the cluster had no primary
+    // until then. Otherwise empty.
     Why forced_while;
     bool invited = false;  // this node is no voter, and won only because it held the most data
   };
@@ -147,7 +156,8 @@ struct ConsensusState {
 
   // What a follower remembers of the leader's last Renew, and of the Grant that it sent back.
   struct News {
-    // A boot id that the leader had before a restart. Its SourceOrders are ignored for a while.
+    // A boot id that the leader had before a restart. SourceOrders that carry this boot id are
+    // ignored before the time `until`.
     struct BootLeft {
       std::uint64_t boot = 0;
       Instant until{};
@@ -200,8 +210,8 @@ struct ConsensusState {
   std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0
   bool leaving = false;
   Instant work_deadline = kNever;  // see set_work_deadline()
-  bool impaired = false;           // as in PeerFacts, but of this node
-  Duration slow_save{};            // as in PeerFacts, but of this node
+  bool impaired = false;           // this node is slow to reach, or loses packets
+  Duration slow_save{};            // how long a save takes, if this node's disk is slow
   bool stays_out = false;  // Redis has data that the cluster lacks, so it must not replicate
   Why why;                 // why there is no primary, such as the last ballot's failure
   RedisOrder order;
@@ -221,7 +231,8 @@ struct ConsensusState {
   bool leads_undisturbed(Instant now) const {
     return leading(now) && lead->ready && !hand_over && !in_split();
   }
-  // Whether this node follows another node, and has received a Renew from it within the last lease.
+  // Whether this node follows another node, and has received a Renew from it within about one lease
+  // length.
   bool follows(Instant now) const {
     return state.promised == state.accepted && news.epoch == state.accepted &&
            now < news.valid_until;
@@ -246,8 +257,8 @@ struct ConsensusState {
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
   std::vector<std::string> silent_voters() const;
   bool hears_majority() const;
-  // Whether `node` has lost its saved state and must be readmitted. This is false for a node that
-  // neither is a voter nor is meant to become one (`is_to_vote`).
+  // Whether `node` has lost its saved state, and so needs the leader's permission to vote again.
+  // The result is false unless `node` is a voter or is meant to become one (`is_to_vote`).
   bool has_forgotten(std::string_view node, const Peer& known, bool is_to_vote) const;
   std::string other_group(const std::vector<std::string>& nodes) const;
   std::string put_back_in_words() const;

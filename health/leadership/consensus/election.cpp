@@ -1,5 +1,11 @@
 // Elections. In each attempt (a ballot), one node (the coordinator) asks the voters to promise to
 // ignore older epochs. A follower starts a ballot only after a majority has lost the leader too.
+//
+// Terms:
+// - A position is an epoch plus a replication offset.
+// - The electorate is the versioned list of voters.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
+// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>
 #include <utility>
 
@@ -16,8 +22,8 @@ constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
 // How many times a coordinator may retry at once when a rival coordinator blocks its ballot.
 constexpr unsigned kAttempts = 3;
-// A forced election skips this many epochs and electorate versions, so that none is used twice.
-// The voters may have lost their disks, and with them the highest numbers used so far.
+// A forced election skips this many epochs and electorate versions, so that no number is used
+// twice. The voters may have lost their disks, and with them the highest numbers used so far.
 constexpr std::uint64_t kForcedStep = 100;
 // How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
@@ -76,8 +82,8 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   std::ranges::sort(free);
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // Too many voters still honour the leader's lease. Ask them again when it is due to expire,
-    // because the leader may have renewed it by then.
+    // Too many voters still honour the leader's lease. When the lease is due to expire, probe them
+    // again rather than start a ballot, because the leader may renew the lease meanwhile.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
@@ -228,9 +234,9 @@ void Consensus::ballot_progress(Instant now) {
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
-  // A non-voter that holds the most data is asked for a promise, so that it can win. It may be far
-  // away, so restart the ballot's timeout with a new round. No new round is started if any node
-  // runs an older release, since that node's promise counts only in the first round.
+  // A non-voter that holds the most data is asked for a promise, so that it can win. That member
+  // may be far away, so restart the ballot's timeout with a new round. No new round is started if
+  // any node runs an older release, since that node's promise counts only in the first round.
   if (!choice.invited.empty() && choice.invited != ballot_->named) {
     ballot_->promises.erase(std::exchange(ballot_->named, choice.invited));
     const bool all_new = std::ranges::all_of(others_asked(), [&](const std::string& node) {
@@ -265,9 +271,9 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // This ballot may advise the operator to force the wrong node if a voter has promised a rival
-    // coordinator, because that voter's data position is then unknown here. In that case, keep the
-    // previous advice (in `why`), or give none.
+    // If a voter has promised a rival coordinator, this ballot does not know that voter's position.
+    // `choice.why` could then advise the operator to force the election of the wrong node. So keep
+    // the previous advice (in `why`), or give none.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.advises_force() ? why : choice.why.advising(Remedy::kNone));
     return fail_ballot(now, choice.why);
@@ -283,9 +289,10 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether the voter may send a second Promise that shows more data. It does so if its Redis was too
-// busy to report a final position in time. Its first Promise then says `alive` but not `intact`.
-// A voter whose Redis has restarted says the same, so this also returns true for such a voter.
+// Whether the sender of `promise` may send a second Promise that shows more data. A voter does so
+// if its Redis was too busy to report a final position in time. The first Promise then says `alive`
+// but not `intact`. A voter whose Redis has restarted sends the same flags, so the result is true
+// for that voter too.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
@@ -317,10 +324,10 @@ std::string Consensus::lowest_rival() const {
   return lowest;
 }
 
-// Whether to repeat the ballot although it has a winner. The reason to repeat is a live voter that
-// has promised this epoch to a rival coordinator: it may hold more data than the winner, and can
-// promise to this node only in a later epoch.
-// If the winner surely holds every `quorum` write (`whole`), the ballot is repeated at most once.
+// Whether to repeat the ballot although it has a winner. A live voter may have promised this epoch
+// to a rival coordinator. That voter may hold more data than the winner, but can answer this node
+// only in a later epoch. If the winner surely holds every `quorum` write (`whole`), the ballot is
+// repeated at most once.
 bool Consensus::rival_may_know(bool whole) const {
   const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
   return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
@@ -459,8 +466,8 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
     quiet_until_ = later_of(quiet_until_, now + times.ballot);
     return;
   }
-  // It is safe to ignore the result. The coordinator's ballot then times out, and the next ballot
-  // compares the members' data again.
+  // Refuse to lead if this node or its Redis may have restarted since the promise. The
+  // coordinator's ballot then times out, and the next ballot compares the members' data again.
   if (!still_holds(elected)) return;
   adopt(elected.electorate);
   if (in_group()) become_leader(now, elected);
@@ -471,10 +478,11 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
     return;
   const Reasons told = received_reasons(over.why_codes, over.why);
   why = told.empty() ? Why{} : *told.begin();
-  // The sender's ballot failed. Shorten this node's wait, but leave the sender time to retry first.
+  // The sender's ballot failed. Let this node start its own ballot sooner, but leave the sender
+  // time to retry first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
-  // A coordinator of an older release cannot compare this node's data, and would fail every time.
-  // So this node starts the next ballot.
+  // If this node's data has no known offset (`hidden`), a coordinator of an older release cannot
+  // rank that data, and all of its ballots would fail. So this node starts the next ballot itself.
   const bool hidden = pending_ && pending_->answer && pending_->answer->hidden_from_older;
   if (hidden && !known_of(from).facts.knows_checkpoints) quiet_until_ = search_.ballot_at = now;
 }
@@ -486,10 +494,10 @@ bool Consensus::adopt(const Electorate& electorate) {
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // `adopted` allows the cluster to overwrite this node's Redis, and must stay set for a removed
-  // pod. But if the pod was removed before `stateful_set` was configured, an earlier call has
-  // cleared the flag (see below). Set it again, provided that the pod's Redis was once in the
-  // cluster, which `intact_run_id` shows.
+  // `adopted` allows the cluster to overwrite this node's Redis. The end of this function clears
+  // the flag for a removed node, unless the node is a pod. A pod that was removed before
+  // `stateful_set` was configured has thus lost the flag by mistake. Restore the flag if the pod's
+  // Redis was once in the cluster, which `intact_run_id` shows.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // An operator may reuse a removed node's Redis, so forbid the cluster to overwrite it. A pod

@@ -1,5 +1,12 @@
 // The electorate is the set of voters. This file computes how many copies a `quorum` write needs,
 // adds or removes one voter at a time, and replaces lost voters (../lost_voters.md).
+//
+// Terms:
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
+// - A ballot is one attempt at an election. The node that runs it is the coordinator.
+// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
+// - An era is a large range of epochs. A new one begins when lost voters are replaced (../era.h).
+// - A client node has neither a Redis nor a vote.
 #include <algorithm>
 #include <iterator>
 #include <type_traits>
@@ -114,7 +121,8 @@ bool Consensus::copies_are_there(Instant now) {
   std::size_t live = copies;
   bool fit = true;
   for (const auto& [node, known] : peers) {
-    // Count a node only if it has granted a Renew that was sent after `copied_at` was set above.
+    // Count a node only if it has granted a lease renewal that was sent after `copied_at` was set
+    // above.
     const bool answers = known.grant && known.grant->granted && known.heard > change->counted_from;
     const bool copied = answers && known.grant->has_redis && known.grant->in_sync &&
                         known.grant->offset >= *change->copied_at;
@@ -166,8 +174,9 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Two nodes must not pick the same era (era.h). So each hashes the list of the nodes that it knows.
-// Two nodes may have the same list, so each also adds its own place in that list.
+// Two nodes must not pick the same era. So the choice depends on a hash of the ids of all nodes
+// that this node knows. Two nodes may know the same ids, so each node also adds its own index among
+// the sorted ids.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -189,9 +198,9 @@ void Consensus::outrun_sidecars(Instant now) {
   enter_era(now, same);
 }
 
-// Enters a new era (a range of epochs, era.h) with `electorate` as its voters. Two rules prevent a
-// second leader. This node stops granting the old leader's lease. It also waits for its last grant
-// to expire before it votes.
+// Enters a new era with `electorate` as its voters. Two rules prevent a second leader. This node
+// stops granting the old leader's lease. It also waits for its last grant to expire before it
+// votes.
 void Consensus::enter_era(Instant now, const Electorate& electorate) {
   end_lead(now, "an operator has given up the voters");
   ballot_.reset();
@@ -208,9 +217,9 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// An era (era.h) is a range of epochs, and a new era's electorate versions start at its first
-// epoch. The sender's era is read from `electorate.version` rather than from `epoch`, because an
-// older release can send an epoch of a later era while it still has the old voters.
+// Reads the sender's era from `electorate.version`. That works because the versions in a new era
+// start at that era's first epoch. The message's `epoch` would be unreliable: an older release can
+// send an epoch of a later era while it still has the old voters.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {

@@ -3,6 +3,11 @@
 //   Stage::kDraining: new writes are held, and the writes in flight end
 //   Stage::kStanding: Redis is fenced (refuses writes), and the successor catches up with it
 //   Stage::kDemoting: Redis becomes a replica to freeze its offset; the successor catches up again
+//
+// Terms:
+// - A ballot is one attempt at an election. The node that runs it is the coordinator.
+// - An impaired node is alive, but slow to reach or losing packets.
+// - A position is an epoch plus a replication offset.
 #include <algorithm>
 
 #include "conf/limits.h"
@@ -14,27 +19,29 @@ void Consensus::transfer(Instant now, const Transfer& plan) {
   if (!leads_undisturbed(now)) return;
   hand_over = HandOver{plan, Stage::kDraining, now};
   // New writes are paused from now on, and may wait for at most `settings.hold`. That time must
-  // cover the election too, so the requests that are already running get only two fifths of it.
+  // cover the election too, so the requests that are already running get only two fifths of
+  // `settings.hold`.
   hand_over->work_until =
       now + std::min(milliseconds(kOpenWorkMsMax), Duration{settings.hold.ms * 2 / 5});
 }
 
-// Steps down and stays out of elections for about three leases, so that another node wins.
+// Steps down and stays out of elections for about three lease lengths, so that another node wins.
 void Consensus::stand_aside(Instant now, std::string_view reason) {
   end_lead(now, reason);
   aside_until_ = now + times.grant + times.lease + times.lease;
 }
 
 // Keeps an impaired follower out of the election after its impaired leader has stepped down
-// (stand_aside()). The sign is that the leader is alive but no longer renews its lease. The
-// follower may hold more data than the healthy members. If it took part, it would win, and the new
-// primary would be impaired too.
+// (stand_aside()). The follower infers that step when the leader is alive but no longer renews its
+// lease. The follower may hold more data than the healthy members. If the follower took part, it
+// would win, and the new primary would be impaired too.
 void Consensus::stand_aside_with_leader(Instant now) {
   if (is_self(state.leader)) return;
   const PeerFacts& leader = known_of(state.leader).facts;
   if (!impaired || !leader.impaired || !leader.alive)
-    // Take part in elections as usual. If the leader is dead, it cannot merge its last writes
-    // later, so this node's copy of them must count in the election.
+    // Take part in elections as usual. Even an impaired follower takes part if the leader is dead.
+    // A dead leader cannot pass its last writes to the new primary later, so this node's copy of
+    // them must count.
     aside_until_ = kLongAgo;
   else if (now >= held_until_ - times.renew)
     aside_until_ = later_of(aside_until_, held_until_ + times.lease + times.lease);
@@ -90,8 +97,9 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // The successor reports its offset in each Grant, and an old report may no longer be true.
-  // So stage kStanding accepts only a Grant that answers a Renew sent during that stage.
+  // The successor reports its offset in each answer to a lease renewal (a Grant), and an old report
+  // may no longer be true. So stage kStanding accepts only the answer to a renewal that was sent
+  // during that stage.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
   // Once Redis is a replica, its offset is final, so raise the target to that offset. The offset
   // may have grown since kStanding, because even a fenced primary sends pings to its replicas.

@@ -1,5 +1,14 @@
 // The leader's lease. The leader requests it with a Renew, and each voter answers with a Grant.
 // Each node measures the lease on its own clock.
+//
+// Terms:
+// - The electorate is the versioned list of voters.
+// - A ballot is one attempt at an election. The node that runs it is the coordinator.
+// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
+// - A checkpoint is a replication position that the primary writes into the data.
+// - A boot id identifies one run of a node's process.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
+// - A client node has neither a Redis nor a vote.
 #include <algorithm>
 #include <functional>
 #include <utility>
@@ -80,9 +89,10 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // Client nodes refuse epochs below `followed_`, so the leader needs a higher epoch. If
-  // `followed_` is the last epoch of an era (era.h), the leader must begin a new era. That makes
-  // its voter list override all others, so wait until a majority has saved the list (committed()).
+  // `followed_` is the highest epoch that a client node has followed. Client nodes refuse lower
+  // epochs, so a leader below `followed_` must start a higher one. If `followed_` is the last epoch
+  // of an era (a range of epochs: era.h), the leader must begin a new era. A new era's voter list
+  // overrides all others, so wait until a majority has saved the current list (committed()).
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -104,7 +114,8 @@ std::string Consensus::redis_lost() const {
 void Consensus::renew_lease(Instant now) {
   std::vector<Instant> ends;
   for (const std::string& voter : state.electorate.voters) {
-    const bool is_sure = is_self(voter) || in_split();  // in a split, the leader needs no grants
+    // The leader of a minority side of a network split needs no grants.
+    const bool is_sure = is_self(voter) || in_split();
     ends.push_back(is_sure ? now + times.lease : known_of(voter).granted_until);
   }
   if (defective(Defect::kRemovedVoterCounts)) {
@@ -277,7 +288,8 @@ bool ConsensusState::in_sync() const {
 
 std::uint64_t Consensus::offset_to_keep() const {
   if (in_sync() || intact() || !state.electorate.has(settings.node)) return 0;
-  // A checkpoint is written after the offset that it records, so a copy must exceed that offset.
+  // Writing a checkpoint advances the offset. So another replica has the checkpoint only if its
+  // offset is greater than the one that the checkpoint records.
   const std::optional<Checkpoint> kept = checkpoint_of(state, redis);
   return kept ? kept->position.offset + 1 : 0;
 }
@@ -332,14 +344,14 @@ void Consensus::tell_sync() {
 bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!in_group()) {
     if (renew.electorate.version == 0) return false;
-    // If the leader lists this node, but the node remembers no promise, it has lost its saved
-    // state.
+    // If the leader's electorate lists this node, the node was in the cluster before. If it
+    // nevertheless remembers no promise, it must have lost its saved state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
     // `adopted` lets the cluster overwrite this voter's Redis. A Redis that may still take clients'
-    // writes (`open`) needs care. If the first election saw it empty, it may have gained data
-    // since, which must not be erased. So it is adopted only if that election was forced, or
-    // already knew that it had data (`agreed`).
+    // writes (`open`) needs care: it may have been empty in the cluster's first election, and have
+    // gained data since. Such data must not be erased. So an `open` Redis is adopted only if that
+    // election was forced, or if the Redis reported data in that election (`agreed`).
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -356,7 +368,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     }
     accept(renew.epoch, from);
     news = {};
-    // The election is over, so shorten the wait before this node may start one of its own.
+    // The election is over, so shorten the wait before this node may start an election itself.
     quiet_until_ = earlier_of(quiet_until_, now + times.lease);
     ballots_failed_ = 0;
     absent_since_ = kNever;
@@ -367,17 +379,18 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
   // The leader sends the list of electorate versions that a majority has saved. Store that list
-  // only if this node already has the newest electorate in it. Otherwise contradicts() would reject
-  // that electorate when it arrives.
+  // only if this node already has the newest electorate that the list names. Otherwise
+  // contradicts() would reject that electorate when it arrives.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     committed = renew.committed;
-  // Ignore `counted_to` in a delayed Renew: the leader may be counting this Redis's copy again.
+  // `counted_to` is the position beyond which `quorum` writes do not count this Redis's copy.
+  // Ignore the value in a delayed Renew, because the leader may have lifted that limit since.
   const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
   if (is_newest && now > in_sync_at_ + times.grace) news.counted_to = renew.counted_to;
-  // Update the position from which checkpoints cover all `quorum` writes. For the leader's own
-  // epoch, the leader's value is right. But this node may know of writes without checkpoints in an
-  // earlier epoch, so it lowers its own value no further than to the start of the leader's epoch.
+  // Update the position from which checkpoints cover all `quorum` writes. The leader's value is
+  // reliable only for the leader's own epoch, because this node may know of earlier writes without
+  // checkpoints. So never lower `own` past the start of the leader's epoch.
   if (Position& own = state.members.checkpoints_from; is_newest && !in_split())
     own = std::max(std::min(own, {renew.epoch, 0}), renew.checkpoints_from);
   if (state.forgetful && renew.readmitted == boot_) {
@@ -399,10 +412,12 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Applies the SourceOrder in a Renew, unless a newer order has arrived first.
-// When the leader's boot id changes, orders with the previous id are ignored (`boots_left`).
-// A late datagram from the leader's old process also looks like such a change, and gets the
-// current id ignored by mistake. Entries in `boots_left` therefore expire.
+// Applies the SourceOrder in a Renew, which tells this node where to replicate from. An order is
+// ignored if a newer one has arrived first.
+//
+// When the leader restarts and its boot id changes from A to B, A goes into `boots_left`, and
+// orders from A are ignored. But a late datagram from A can also look like a change from B to A,
+// which puts B into the list by mistake. Entries in `boots_left` therefore expire.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.ordered.version) return;
@@ -415,7 +430,8 @@ void Consensus::take_source(Instant now, const Renew& renew) {
     news.source_boot = renew.boot;
   }
   news.ordered.version = renew.source_version;
-  if (renew.source_version == 0) return;  // the leader has just started, and has no order yet
+  // The leader has just started, and has not chosen replication sources yet.
+  if (renew.source_version == 0) return;
   news.ordered.source = renew.source == settings.node ? std::string() : renew.source;
 }
 
@@ -432,9 +448,10 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
   if (known) --known->unanswered;
   if (!known || known->heard > asked) return;  // a Grant for a later Renew has arrived first
   // The voter has a newer list of voters from this epoch. Only this leader can have made that list,
-  // so its data_dir must be an old copy, and it would count the wrong voters' grants and copies.
-  // Call an election, in which the voter's Promise brings the newer list back. That works only if
-  // the sender is on this node's list, since other nodes are not asked for a Promise.
+  // so this leader's data_dir must have been restored from an old copy. With the old list, the
+  // leader would count the wrong voters' grants and copies. Call an election, in which the voter's
+  // Promise brings the newer list back. That works only if the sender is on this node's list, since
+  // other nodes are not asked for a Promise.
   if (grant.electorate_epoch == lead->epoch &&
       grant.electorate_version > state.electorate.version && state.electorate.has(from))
     return re_elect(now, "its data_dir is from before its last change of voters");
@@ -485,8 +502,9 @@ void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));
   why = coded(WhyCode::kSteppedDown, std::string(reason), {settings.node});
-  // A leader without a lease may have been replaced already, so it only steps down. So does a
-  // leader that won as a non-voter (`invited`), since its own ballot would ignore its data.
+  // Some leaders only step down, and start no ballot. A leader without a lease may have been
+  // replaced already. And a leader that won as a non-voter (`invited`) would not have its data
+  // counted in its own ballot.
   if (!leading(now) || in_split() || (lead->invited && !votes())) return end_lead(now, reason);
   const bool willing = now >= reluctant_until_ && !redis.priority_zero && !impaired;
   start_ballot(now, {.preferred = willing ? settings.node : std::string()});

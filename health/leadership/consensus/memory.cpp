@@ -1,5 +1,10 @@
 // Maintains MembersState, which is what a node saves about the other nodes. An election uses it to
 // wait only for the members that may hold acknowledged writes.
+//
+// Terms:
+// - A checkpoint is a replication position that the primary writes into the data.
+// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
+// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>
 
 #include "health/leadership/consensus/consensus.h"
@@ -51,9 +56,9 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 
 // --- checkpoints ---------------------------------------------------------------------------------
 
-// Updates `checkpoints_from` when the primary starts or stops writing checkpoints. When it stops,
-// that fact must reach the disk before any write without a checkpoint is acknowledged. Otherwise an
-// election would trust checkpoints that do not cover all writes.
+// Updates `checkpoints_from` when the primary starts or stops writing checkpoints. The record that
+// it has stopped must reach the disk before any write without a checkpoint is acknowledged.
+// Otherwise an election would trust checkpoints that do not cover all writes.
 void Consensus::watch_checkpoints(Instant now) {
   Position& from = state.members.checkpoints_from;
   const Position last = redis.last_checkpoint;
@@ -82,8 +87,9 @@ void Consensus::watch_behind(Instant now) {
     } else if (!known.uncounted) {
       known.uncounted = now;
     } else if (redis.asked.at > *known.uncounted + times.again && counted_to(voter) == Position{}) {
-      // Prefer the last checkpoint to the offset. Replication pings also advance the offset, so a
-      // Redis that restarts from its file could never prove that it has reached that offset.
+      // Record the primary's last checkpoint rather than its offset, if possible. A Redis that
+      // restarts from its file can prove only that it has a checkpoint. The offset may lie beyond
+      // every checkpoint, because replication pings advance it too.
       const Position last = redis.last_checkpoint;
       behind.push_back(
           {voter, last.epoch == lead->epoch ? last : Position{lead->epoch, redis.offset}});
@@ -96,7 +102,7 @@ Position Consensus::counted_to(std::string_view node) const {
   return found == state.members.behind.end() ? Position{} : found->counted_to;
 }
 
-// --- disks that were put back in time ------------------------------------------------------------
+// --- a data_dir that was restored from an old copy -----------------------------------------------
 
 void Consensus::note_committed() {
   std::vector<VersionRange>& ranges = state.members.committed;
@@ -115,7 +121,8 @@ void Consensus::note_committed() {
 
 // An electorate (a list of voters) is committed once a majority has saved it. Returns whether
 // another node's electorates conflict with the committed ones that this node knows. A leader with
-// such a conflict was elected by voters with outdated disks. Following it would erase writes (I5).
+// such a conflict was elected by voters with outdated disks. Following that leader would erase
+// writes (I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;

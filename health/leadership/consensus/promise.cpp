@@ -1,4 +1,12 @@
 // A voter's side of an election: its promise, and its report on the local Redis.
+//
+// Terms:
+// - A ballot is one attempt at an election. The node that runs it is the coordinator.
+// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
+// - A position is an epoch plus a replication offset.
+// - A checkpoint is a position that the primary writes into the data, so that it survives a
+//   restart.
+// - The fork table lists the replication id and first offset of each epoch.
 #include <algorithm>
 #include <utility>
 
@@ -28,9 +36,10 @@ bool Consensus::intact() const {
          own_position();
 }
 
-// Whether Redis has restarted and not synced since. It then holds only the data from its disk.
-// There are two signs of this. Its replication id may be missing from the fork table. Or it may
-// still be "parked" as the replica of a dummy address (health/redis/parked.h).
+// Whether Redis has restarted and not synced since, so that it holds only the data from its disk.
+// Besides a new run id, one of two signs is needed. Either Redis's replication id is missing from
+// the fork table, or Redis is still the replica of the dummy address with which azimuth started it
+// (health/redis/parked.h).
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -54,11 +63,13 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // A restart may lose writes. Redis has them all back, and becomes intact(), once it reaches an
-  // offset that the leader reported after the sync (`whole_at`). That offset comes from the second
-  // Renew since the sync, because the leader may have sent the first one before the sync.
+  // A restart may lose writes. Redis becomes intact() again once it has synced and has reached
+  // `whole_at`, an offset that the leader reported after that sync. That offset comes from the
+  // second lease renewal since the sync, because the leader may have sent the first one before the
+  // sync.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
-  // Never become intact() in a split, because this side's leader may lack acknowledged writes.
+  // Redis must not become intact() on a minority side of a network split, because that side's
+  // leader may lack acknowledged writes.
   if (!in_split()) state.intact_run_id = redis.run_id;
 }
 
@@ -154,7 +165,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
   // A node that is in no cluster may have lost its saved state, so it reports `forgetful`. The
-  // exception is a node with a saved promise: it only missed the result of the first election.
+  // exception is a node with a saved promise: it only missed the result of the cluster's first
+  // election.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -197,7 +209,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
       (prepare.epoch == state.promised && state.promised_to != from &&
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
-  // The coordinator has resent a Prepare that this node has already promised, so accept it again.
+  // The coordinator has resent a Prepare for an epoch that this node has already promised to that
+  // coordinator. There is no objection to repeating the promise.
   if (prepare.epoch == state.promised) return std::nullopt;
   // A voter that `forgot` its state may have granted a lease before it restarted. It must wait
   // until that lease has expired.
@@ -205,9 +218,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
   const Duration wait = busy(now, from, prepare.released);
-  // This node is staying out of elections on purpose. That can end at any moment, if its leader
-  // turns out to be dead (stand_aside_with_leader()). So reply with a short wait, which makes the
-  // coordinator ask again soon.
+  // This node is staying out of elections on purpose. It may rejoin them at any moment, if the
+  // leader turns out to be dead (stand_aside_with_leader()). So reply with a short wait, which
+  // makes the coordinator ask again soon.
   if (wait.ms > 0 && now < aside_until_) return reject(RejectReason::kWaiting, times.again);
   if (wait.ms > 0)
     return reject(now < resting_until ? RejectReason::kWaiting : RejectReason::kLease, wait);
@@ -263,7 +276,8 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
 void Consensus::send_answer() {
   Promise answer = *pending_->answer;
   answer.round = pending_->prepare.round;
-  if (!fits(answer)) answer.round = 0;  // very long names may leave no room
+  // Very long node names may leave no room for `round` in the datagram.
+  if (!fits(answer)) answer.round = 0;
   send(pending_->coordinator, std::move(answer));
 }
 
@@ -298,8 +312,8 @@ Promise Consensus::stated(bool shown) const {
   promise.known = at.has_value();
   if (!at) promise.checkpoint = checkpoint();
   promise.checkpoints_from = state.members.checkpoints_from;
-  // A Redis without keys has either lost its data, or clients have deleted it (`emptied`). Only a
-  // checkpoint, or an AOF that contains commands, shows that it was deleted.
+  // A Redis may have no keys because it has lost its data, or because clients have deleted all keys
+  // (`emptied`). Only a checkpoint, or an AOF that contains commands, proves the second case.
   const bool emptied =
       promise.checkpoint != Position{} || (redis.has_appended && state.adopted && restarted());
   promise.empty = (redis.empty && (!emptied || defective(Defect::kEmptyIsLost))) || holds_untaken();

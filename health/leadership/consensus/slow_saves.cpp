@@ -1,6 +1,9 @@
 // Keeps elections from timing out on slow disks. Each step of an election must be saved before the
 // next can begin. A node that is waiting for its disk sends the message Saving, and the receivers
 // then restart their timeouts for that election.
+//
+// A ballot is one attempt at an election. The node that runs it is the coordinator. A promise is a
+// vote: the voter agrees to refuse older epochs, and reports how much data it has.
 #include <utility>
 
 #include "health/leadership/consensus/consensus.h"
@@ -28,11 +31,11 @@ bool Consensus::set_saving(Instant now, bool waits, std::uint64_t saved_promise)
   saving_ = {.saved_promise = saved_promise};
   if (waits) {
     saving_.since = now;
-    // A coordinator sends its notice at once, before another node begins a rival ballot.
+    // A coordinator sends its Saving message at once, before another node begins a rival ballot.
     saving_.tell_at = ballot_ ? now : now + kTellSavingEvery;
   }
-  // The Renews and Grants that were sent during the save left out all unsaved facts (SaveBarrier).
-  // So send complete ones as soon as the save has ended.
+  // The lease messages (Renew and Grant) that were sent during the save left out all unsaved facts
+  // (SaveBarrier). So send complete ones as soon as the save has ended.
   if (!waits && lead) lead->next_round = now;
   if (!waits && follows(now)) send_grant(state.leader, state.accepted, true);
   settle(now);

@@ -1,5 +1,10 @@
 // Lets a side of a network split elect a leader without a majority (`partition = "merge"`). See
 // ../splits.md.
+//
+// Terms:
+// - The fork table lists the replication id and first offset of each epoch.
+// - A position is an epoch plus a replication offset.
+// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>
 #include <string>
 #include <tuple>
@@ -54,14 +59,15 @@ void Consensus::split_progress(Instant now) {
     lead_split(now);
 }
 
-// Returns this node's offer to lead its side, or nullopt if it cannot lead.
+// Returns this node's offer to lead its side of the network split, or nullopt if it cannot lead.
 std::optional<Claim> Consensus::own_claim(Instant now) const {
   if (!votes() || !intact() || !redis.trouble.empty() || leaving || now < reluctant_until_)
     return std::nullopt;
   if (redis.diverged || (redis.priority_zero && !redis.master)) return std::nullopt;
   if (is_beyond_era(highest_ + kEraReserve)) return std::nullopt;
   // Do not lead if this Redis is a former primary that a majority has since replaced. Its
-  // unreplicated writes may already be partly merged into the new primary, so it must not add more.
+  // unreplicated writes may already be partly merged into the new primary, so this Redis must not
+  // take further writes.
   const std::uint64_t wrote = redis.master ? epoch_of(history(), redis.replid) : 0;
   if (wrote != 0 && wrote < majority_epoch()) return std::nullopt;
   const std::optional<Position> at = own_position();
@@ -94,12 +100,13 @@ void Consensus::lead_split(Instant now) {
 
 void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
-  // When two sides of a split meet, the leader with the later epoch wins. Drop the losing leader's
-  // Renew silently, because a Refuse would make that leader try again with a higher epoch.
+  // When two minority sides of a network split meet, the leader with the later epoch stays the
+  // leader. Drop the other leader's Renew silently, because a Refuse would make that leader try
+  // again with a higher epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // A node stores at most two fork tables (histories of epochs): `forks` and `kept`. To store a
-  // third, it must drop the one that does not describe its Redis's data. It cannot tell which that
-  // is until Redis is ready, so until then it ignores a Renew that brings a new table.
+  // A node stores at most two fork tables: `forks` and `kept`. To make room for a new table, the
+  // node must drop the one that does not describe its Redis's data. Only a ready Redis shows which
+  // table that is. So until Redis is ready, ignore a Renew that brings a new table.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);
@@ -122,7 +129,7 @@ bool Consensus::may_follow_split() {
   return true;
 }
 
-// --- what is remembered --------------------------------------------------------------------------
+// --- the saved record of epochs ------------------------------------------------------------------
 
 void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   SplitState& split = state.split;
@@ -144,9 +151,9 @@ void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   state.leader = leader;
 }
 
-// Adopts the leader's fork table, which lists where each epoch began. The new table may describe a
-// different history than the old one. That happens after a restore, after the election of a Redis
-// that loaded an AOF, or if the winner's data branched off in an earlier epoch.
+// Adopts the leader's fork table. The new table may describe a different history than the old one.
+// That happens after a restore, after the election of a Redis that loaded an AOF, or if the
+// winner's data branched off in an earlier epoch.
 //
 // The old table then goes into `kept` until the local Redis has synced. Redis's data thus keeps a
 // position, which an election needs if the new leader's data is lost first. The data of a failed
@@ -172,7 +179,8 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
   state.restoring = false;
 }
 
-// Forgets the old history once Redis is in sync, since Redis then holds only the leader's data.
+// Forgets the previous fork table (`kept`) once Redis is in sync, since Redis then holds only the
+// leader's data.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
   state.split.kept.clear();
