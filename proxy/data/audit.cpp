@@ -43,7 +43,8 @@ bool changes_cluster(std::span<const std::string_view> args) {
                              same_word(args[1], "member") || same_word(args[1], "region"));
 }
 
-// Returns the table row of a renamed command, or null if `args` names no renamed command.
+// Returns the command table's row for a renamed command, or null if `args` names no renamed
+// command.
 const CommandRow* renamed_row(const Identity& identity, std::span<const std::string_view> args) {
   if (identity.names.empty()) return nullptr;
   const auto found = identity.names.find(lower_case(args[0]));
@@ -54,7 +55,7 @@ const CommandRow* renamed_row(const Identity& identity, std::span<const std::str
 }
 
 // The users, settings or node that an operator's command names, separated by spaces; empty if it
-// names none. `args` are all of the request's.
+// names none. `args` holds all of the request's arguments.
 std::string admin_subject(const CommandRow& row, std::span<const std::string_view> args) {
   std::string subject;
   const auto add = [&subject](std::string_view word) {
@@ -117,8 +118,8 @@ void Audit::on_error(const Client& client, uint16_t command, std::string_view re
   }
   if (client.identity == nullptr) return;
   if (begins("-WRONGPASS ")) {
-    // A failed AUTH or HELLO is reported elsewhere, with the name that was tried. Otherwise Redis
-    // has refused a client that had logged in before.
+    // A failed AUTH or HELLO is reported elsewhere, with the name that was tried. After any other
+    // command, -WRONGPASS means that Redis now refuses a client that had logged in before.
     const bool logs_in = client.last_was(CommandId::kAuth) || client.last_was(CommandId::kHello);
     if (!logs_in) on_failed_login(client, client.identity->user);
     return;

@@ -27,7 +27,8 @@ class Audit {
   // Call when the client gets an error for the command with this id. `reply` begins with that
   // error.
   void on_error(const Client& client, uint16_t command, std::string_view reply);
-  // `user` is the name that was tried; empty if it cannot be told from the password.
+  // `user` is the name that was tried; it is empty if azimuth cannot tell which argument is the
+  // name and which the password.
   void on_failed_login(const Client& client, std::string_view user);
 
  private:

@@ -1,3 +1,6 @@
+// Implements Backend, a worker's access to the primary. The primary may be used only while its
+// node, the leader, holds a lease. A "sidecar" is a node without a Redis. A "stream" carries one
+// connection to Redis over the link between two nodes.
 #include "proxy/data/backend.h"
 
 #include <algorithm>
@@ -72,7 +75,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   if (lapsed_ms_ != 0 && !same_epoch) end_lapse();
   if (!target_of(*topology).same_place(target_)) {
     // Measure the pause in writes only if its start is known. If the primary fell silent while no
-    // request was waiting for it, this worker cannot tell when that happened.
+    // request was waiting for it, this worker cannot tell when the silence began.
     const uint64_t since_ms = stalled_since_ms();
     const bool stalled = holding_ || since_ms < worker_.now_ms();
     if (stalled && target_.kind != TargetKind::kNone) pause_.begin(since_ms);
@@ -85,7 +88,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   }
   const bool was_heard = !topology_->region_cut_off;
   topology_ = std::move(topology);
-  // Until this topology, the region's members could still hear the primary.
+  // According to the previous topology, this region's members could still reach the primary.
   if (was_heard) judge_.on_primary_heard();
   redis_address_ = dials_source() ? target_of(*topology_).address : redis_address;
   hand_over_ = hand_over;
@@ -100,8 +103,8 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   if (!target_.same_place(before)) {
     if (target_.kind == TargetKind::kNone) judge_.on_vacant();
     login_.doubt();
-    // The new primary may lack the cached scripts. Losing a connection marks them as doubtful too,
-    // but a sidecar may have no connection to lose.
+    // The new primary may lack the cached scripts. The scripts are also marked as doubtful whenever
+    // a connection is lost, but a sidecar may have no connection to lose.
     scripts_.doubt_all();
     away_since_ms_ = 0;  // the new primary gets the full hold timeout
     logged_losses_.clear();
@@ -110,7 +113,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   }
   if (topology_->followed && !topology_->shards) losses_.follow(before, target_);
   // The measured pause normally ends when a connection to the new primary is ready. If no request
-  // is waiting, none may be opened for a long time, so end the pause now.
+  // is waiting, a long time may pass before a connection is opened, so end the pause now.
   const auto waits = [](Upstream& each) { return !each.ready() && each.outstanding() != 0; };
   if (target_.kind != TargetKind::kNone && !pool_.any_of(waits)) end_pause();
   replica_.set_topology(*topology_);
@@ -118,8 +121,9 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   voters_.count();
 }
 
-// Connections now wait for the primary's lapsed lease to return. A leader gives up after one more
-// lease period. A remote leader then ends its streams, so only a local one needs a time limit here.
+// Makes the connections wait for the leader to regain its lapsed lease. A leader gives up after one
+// more lease period. A remote leader that gives up closes its streams, which ends the wait. So a
+// time limit is needed here only if this node is the leader.
 void Backend::begin_lapse() {
   const bool own = target_.kind == TargetKind::kNear;
   lapsed_ms_ = worker_.now_ms();
@@ -128,7 +132,7 @@ void Backend::begin_lapse() {
 }
 
 // Stops waiting for the lease. The connections that have waited now treat the primary as lost, as
-// the others did when the lease lapsed.
+// the other connections did when the lease lapsed.
 void Backend::end_lapse() {
   std::vector<Upstream*> waited;
   pool_.for_each([&](Upstream& each) {
@@ -159,7 +163,8 @@ void Backend::set_holding(bool holding) {
 }
 
 bool Backend::awaits_work() {
-  // The source of a takeover cannot reject a late write, so the hand-over waits for every stream.
+  // The source (an existing Redis that the cluster takes over) cannot reject a late write. So a
+  // hand-over from the source waits for every stream.
   const bool awaits_all = topology_->source || worker_.now_ms() - hold_.since_ms < kStragglersMsMax;
   if (!awaits_all && !topology_->awaits_work) return false;
   const Relays* const relays = worker_.peers().relays();
@@ -208,7 +213,8 @@ void Backend::end_move() {
 void Backend::enter(Client& client) {
   client.sightings = replica_.generation();
   pool_.adopt(client, pool_.default_identity());
-  // A Sentinel listener has its own login, and answers while Redis is away.
+  // A listener that speaks Sentinel's protocol checks logins itself, and answers even while Redis
+  // is unreachable.
   if (worker_.settings().listen[client.listener].protocol == Protocol::kSentinel) return;
   login_.begin(client);
 }
@@ -268,7 +274,8 @@ uint64_t Backend::away_since_ms() const {
   return away_since_ms_ != 0 ? std::max(away_since_ms_, reached_ms_) : worker_.now_ms();
 }
 
-// One connection may be lost long before the others, so the outage counts from the last of them.
+// One connection may be lost long before the others, so the outage counts from the loss of the last
+// connection.
 void Backend::measure_outage(uint64_t now_ms) {
   const auto reaches = [](Upstream& each) {
     return each.ready() && !each.traits().at_replica && !each.waits_for_lease();

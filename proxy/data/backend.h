@@ -2,9 +2,11 @@
 // that depend on its state. In front of a Redis Cluster, the Backend leads to the home server,
 // which is the primary that answers commands without keys.
 //
-// Invariant: target() is derived from the topology. When it changes, every connection moves to the
-// new target, except those that wait for the old primary to regain a lapsed lease (cluster.md).
-// Owned by one worker.
+// A "hand-over" is a planned change of primary. Each term of a primary has a number, its "epoch".
+//
+// Invariant: target() is derived from the topology. When the target changes, every connection moves
+// to the new target, except those that wait for the old primary to regain a lapsed lease
+// (cluster.md). Owned by one worker.
 //
 // Large because it is the single access point to a worker's Redis components, and tracks outages
 // for all of them.
@@ -67,7 +69,8 @@ class Backend {
   // Makes the first connections, so that the first client need not wait for them.
   void start();
   void on_tick(uint64_t now_ms);
-  // Looks at connections and refusals again after at most `delay_ms`, ahead of the next tick.
+  // Checks the connections, and the requests that Redis has temporarily refused, after at most
+  // `delay_ms`, ahead of the next tick.
   void retry_in(uint64_t delay_ms) { retry_.start_within(delay_ms); }
   void close();
 
@@ -87,28 +90,32 @@ class Backend {
   Succession& succession() { return succession_; }
 
   // --- where the primary is
-  // If the topology pauses requests for a hand-over (a planned change of primary), `hand_over` is
-  // that hand-over's number. The worker quotes it in its reports to the control thread.
+  // If the topology pauses requests for a hand-over, `hand_over` is that hand-over's number. The
+  // worker quotes it in its reports to the control thread.
   void set_topology(std::shared_ptr<const Topology> topology, const SocketAddress& redis_address,
                     uint64_t hand_over);
   const Topology& topology() const { return *topology_; }
   const Target& target() const { return target_; }
-  // The address of this node's own Redis, of a followed primary, or of the source (the existing
-  // Redis that the cluster is taking over).
+  // The address of the Redis that this node dials directly. That is the node's own Redis, a primary
+  // run by Sentinel or a managed service, or the "source" (the existing Redis that the cluster is
+  // taking over).
   const SocketAddress& redis_address() const { return redis_address_; }
   const Endpoint& redis_endpoint() const;
   bool dials_source() const { return topology_->source && topology_->local >= 0; }
-  // Whether the data set is replicated, with epochs and positions. False for a single Redis.
+  // Whether the data set is replicated, with epochs and replication offsets. False for a single
+  // Redis.
   bool clustered() const { return topology_->epoch != 0; }
   // Like clustered(), but also true on a node that has just started and knows no epoch yet.
   bool may_be_clustered() const { return clustered() || topology_->vacant(); }
-  // This node's Redis is the primary, and the lease holds at this moment (I2).
+  // Whether this node's Redis is the primary, and this node holds the leader's lease at this moment
+  // (I2).
   bool leads() const { return target_.kind == TargetKind::kNear && lease_.holds(target_.epoch); }
-  // The primary is reached by a link to another region.
+  // Whether the primary is reached by a link to another region.
   bool distant() const { return distant_; }
-  // This node is a sidecar. It may be one of thousands, so it keeps no spare connections.
+  // Whether this node is a sidecar (a node without a Redis). A sidecar may be one of thousands, so
+  // it keeps no spare connections.
   bool sparing() const;
-  // A hand-over is under way, and nothing new is sent.
+  // Whether new requests are held back because a hand-over is under way.
   bool holding() const { return holding_; }
   // Call when the host name of a single Redis resolves to a new redis_address(). Connections to the
   // old address stop sending, wait for their replies, and then reconnect as in a failover.
@@ -119,7 +126,7 @@ class Backend {
   void check_quiet();
 
   // --- clients
-  // A new client begins as the default user, or as its listener's.
+  // Gives a new client its first user: the default user, or the user configured for its listener.
   void enter(Client& client);
   void leave(Client& client);
   // Returns the cached result of role_for() for a session without special state.
@@ -136,7 +143,8 @@ class Backend {
   // --- outages
   void on_upstream_ready(Upstream& upstream);
   void on_upstream_lost(const Upstream& upstream);
-  // The machine of this node's Redis has been silent for `silent_ms`, and is taken for gone.
+  // Call when the machine of this node's Redis has been silent for `silent_ms`, and is presumed
+  // dead.
   void on_machine_gone(uint64_t silent_ms);
   void note_redis_away();
   // Call when the primary has answered a new connection. Even a refused login counts, because it

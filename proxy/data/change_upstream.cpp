@@ -15,7 +15,7 @@ void ChangeUpstream::dial() { dial_server(peer_address(server_.peer), server_.re
 
 void ChangeUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   if (greeting == Greeting::kAccepted) return become_ready();
-  // A refused login is the answer to each request.
+  // If the server refuses the login, every pending request gets that error as its reply.
   if (greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin) {
     for (const auto& then : std::exchange(thens_, {})) then(error_text(reply), reply);
   }

@@ -1,7 +1,7 @@
 // A user's connection to one followed server (a server that Sentinel or a managed service runs).
-// Azimuth uses it to repeat changes of users and settings there, and to read users' rights. It
-// stays open between requests, because a change may revoke the password that it logged in with. It
-// never reconnects. Owned by one worker.
+// Azimuth uses the connection to repeat changes of users and settings there, and to read users'
+// rights. The connection stays open between requests, because a change may revoke the password that
+// it logged in with. It never reconnects. Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -20,8 +20,9 @@ class ChangeUpstream final : public Upstream {
   ChangeUpstream(Backend& backend, Identity& identity, const Member& server)
       : Upstream(backend, &identity, Role::kChanges), server_(server) {}
 
-  // `then` is called once, after this has returned. `failure` is the server's error or the cause of
-  // a loss, and empty after a success. `reply` is empty after a loss.
+  // `then` is called once, after ask() has returned. `failure` is the server's error or the reason
+  // why the connection was lost, and is empty after a success. `reply` is empty if the connection
+  // was lost.
   using Then = std::function<void(std::string_view failure, std::string_view reply)>;
   void ask(std::string_view request, Then then);
 

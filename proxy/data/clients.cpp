@@ -11,8 +11,8 @@
 namespace azimuth {
 namespace {
 
-// This limit includes the time in the queue, which exceeds ten seconds when thousands of clients
-// connect at once.
+// This limit includes the time that a TLS handshake waits for the handshake thread, which exceeds
+// ten seconds when thousands of clients connect at once.
 constexpr uint64_t kTlsHandshakeSecondsMax = 30;
 constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
@@ -113,7 +113,8 @@ void Clients::on_poll(void* owner, int status, int events) {
     if (status < 0 && (client.reading || client.want_write || blocks)) {
       return self.on_wire_error(client);
     }
-    // The client is waiting. What it sent before it left is read when the wait is over.
+    // The client has hung up while azimuth was not reading it. Its remaining requests are read when
+    // `client.wait` is over.
     client.hung_up = true;
     return blocks ? self.on_eof(client) : self.update_watch(client);
   }
@@ -131,7 +132,7 @@ void Clients::on_readable(Client& client) {
   if (client.wait == Wait::kNone && !client.close_after_flush) {
     return client.front->on_readable(client);
   }
-  // A blocked client that has left must not be given an element.
+  // Check for a disconnect, so that BLPOP or the like pops no element for a client that has left.
   if (client.wait == Wait::kBlocked && client.wire.at_end()) return on_eof(client);
   set_reading(client, false);
 }
@@ -243,8 +244,8 @@ void Clients::count_memory() {
     if (!from.withholds()) return;
     for (const auto& [client, bytes] : from.withheld_bytes()) {
       withheld[client] += bytes;
-      // Free the withheld replies of a client that is gone. Small replies are kept, because azimuth
-      // still needs the reply to a change of users.
+      // Free the replies that wait for a quorum if their client is gone. Small replies are kept,
+      // because azimuth still needs the reply to a change of users.
       if (bytes > kKiB && worker_.client(client) == nullptr) from.free_memory_of(client);
     }
   });
@@ -271,15 +272,16 @@ void Clients::release_memory() {
   flush();
 }
 
-// Cuts a client and frees its memory at once. cut() alone would keep some until the end of the
-// loop's turn, which may be long.
+// Disconnects a client and frees its memory at once. cut() alone would keep some memory until the
+// end of the loop's turn, which may be long.
 void Clients::disconnect_holder(uint32_t index, uint64_t bytes) {
   Client& client = at(index);
   if (client.closing) return;
   const ClientRef self = client.self;
   Upstream* const upstream = client.owed.any() ? client.owed.upstream() : client.dedicated;
   // Reset the connection, because after an orderly close the kernel keeps unsent replies for
-  // minutes. A REST client with little unsent is spared, since it may still get a final response.
+  // minutes. A REST client with few unsent bytes is not reset, since it may still get a final
+  // response.
   const size_t kept_max = client.translated ? kSmallReceiveBytes : 0;
   if (client.wire.kernel_bytes().out > kept_max) client.wire.give_up();
   cut(client, CutReason::kBufferedLimit, bytes);
@@ -373,8 +375,8 @@ void Clients::drain() {
 void Clients::on_tick(uint64_t now_ms) {
   crowded_ = false;
   for_each([&](Client& each) {
-    // How much is buffered for this client depends on the other clients' memory, so have a flush
-    // check again.
+    // How much is buffered for this client depends on the other clients' memory, so schedule a
+    // flush, which reapplies the limit.
     if (each.unread > kSmallReceiveBytes && each.unread <= kClientOutputHighBytes) mark_dirty(each);
     cut_if_late(each, now_ms);
   });
@@ -395,7 +397,8 @@ void Clients::cut_if_late(Client& client, uint64_t now_ms) {
     if (shards == nullptr || !shards->holds_state(client)) return cut(client, CutReason::kIdle);
   }
   if (!worker_.draining()) {
-    // A silent Redis must not keep the descriptor of a client that has closed.
+    // A client that has closed stays connected for its outstanding replies. Limit that wait, so
+    // that a silent Redis does not tie up the client's file descriptor.
     const uint64_t silent_ms = now_ms - uint64_t{client.active_s} * 1000;
     if (client.eof && silent_ms > settings.hold.timeout_ms + 1000) cut(client, CutReason::kClosed);
     return;

@@ -37,7 +37,7 @@ class OutputBufferLimit {
 
   // Records that `left` bytes of the client's replies remain after a flush.
   void note(Client& client, size_t left);
-  // The client has read some of its buffered replies.
+  // Call when the client has read some of its buffered replies.
   void on_taken(const Client& client) {
     if (client.unread > kClientOutputHighBytes) slow_[client.self.index].taken_ms = now_ms();
   }
@@ -51,11 +51,11 @@ class OutputBufferLimit {
   bool keeps_for_others(const Client& client) const {
     return has_little(client) || absorbs(client);
   }
-  // A client with more than kClientOutputHighBytes of output has sent another request. Returns
-  // false if it has to wait.
+  // Call when a client with more than kClientOutputHighBytes of output has sent another request.
+  // Returns false if the request has to wait.
   bool admits(Client& client);
-  // Call when the client gets its withheld replies all at once. It had no chance to read them, so
-  // it gets the higher limit of a pipeline.
+  // Call when the client gets, all at once, the replies that were withheld for a quorum. The client
+  // had no chance to read them earlier, so it gets the higher output limit of a pipelining client.
   void on_released(const Client& client);
 
   // Call when this client's unread replies block other clients' requests on a shared connection.
@@ -102,7 +102,8 @@ class Clients final : private MemoryBudget::Holders {
   // --- who is there
   // Takes over the accepted socket `fd`, or turns it away. `listener` indexes Settings::listen.
   void admit(int fd, size_t listener, Front& front);
-  // Gives the session the consistency, durability and scope of its listener.
+  // Gives the session the consistency, durability and scope that are configured for the client's
+  // listener.
   void apply_listener(Client& client);
   Client* find(ClientRef ref) {
     if (ref.index >= capacity_) return nullptr;
@@ -116,9 +117,9 @@ class Clients final : private MemoryBudget::Holders {
     const Client* const found = find(ref);
     return found == nullptr || found->hung_up;
   }
-  // No client is left, not even one that is closing.
+  // Whether no client is left, not even one that is closing.
   bool empty() const { return free_.size() == capacity_; }
-  // `amount` is below 2^32.
+  // Adds `amount`, which must be below 2^32, to one of the client's counters for CLIENT LIST.
   void add_to(Client& client, Total total, size_t amount) {
     uint32_t& low = client.totals[static_cast<size_t>(total)];
     if (__builtin_add_overflow(low, static_cast<uint32_t>(amount), &low)) [[unlikely]]
@@ -127,31 +128,32 @@ class Clients final : private MemoryBudget::Holders {
   uint64_t total_of(const Client& client, Total total) const;
 
   // --- reading
-  // Returns the bytes read. After 0 the client may have been cut.
+  // Returns the number of bytes read. If that is 0, the client may have been cut.
   size_t receive(Client& client, char* to, size_t most);
-  // Counts bytes that were taken from the socket in another way.
+  // Counts bytes that were taken from the socket without receive().
   void note_received(Client& client, size_t bytes);
-  // Some upstream's queue is full. Clients should be read in small pieces, so that requests that
-  // have to wait stay in the kernel's buffers.
+  // Whether the request queue of some connection to Redis is full. Clients should then be read in
+  // small pieces, so that requests that have to wait stay in the kernel's buffers.
   bool crowded() const { return crowded_; }
 
   // --- waiting
-  // `waiting` is the list of an upstream whose queue is full.
+  // Pauses the client until a full connection to Redis has room. `waiting` is that connection's
+  // list of paused clients.
   void wait_for_room(Client& client, WaitList& waiting);
   void on_room(WaitList& waiting);
-  // The client has been woken (parking.h).
+  // Resumes the requests of a client whose wait has ended (parking.h).
   void go_on(Client& client);
 
   // --- writing
   // Adds `bytes` of a reply to the client's output without copying them. They must lie in `block`.
   // Call flush() before delivering bytes from a different block.
   void deliver(Client& client, const BlockRef& block, std::string_view bytes);
-  // Adds a copy of a RESP reply.
+  // Copies a RESP reply to the client's output.
   void reply(Client& client, std::string_view text);
-  // Adds a copy of bytes in the client's own protocol.
+  // Copies `bytes`, which are already in the client's protocol, to the client's output.
   void write(Client& client, std::string_view bytes);
-  // Moves up to `most` bytes of a reply from the socket `from`. Returns the bytes moved. After 0,
-  // the caller must read them in the usual way.
+  // Moves up to `most` bytes of a reply from the socket `from`. Returns the number of bytes moved.
+  // If that is 0, the caller must read from the socket itself.
   size_t splice(Client& client, int from, size_t most);
   // Writes to every client that has got something new.
   void flush();
@@ -172,11 +174,13 @@ class Clients final : private MemoryBudget::Holders {
   void close_when_flushed(Client& client);
   // Calls close_when_flushed() if the client has finished sending and is owed nothing more.
   void close_if_done(Client& client);
-  // Closes the connection at once. Outstanding replies are dropped. If the reason is a limit, this
-  // is logged with the `bytes` that exceed it, which by default are all that the client holds.
+  // Closes the connection at once. Outstanding replies are dropped. If the reason is a memory
+  // limit, a warning is logged with `bytes`, which defaults to all the memory that the client
+  // holds.
   void cut(Client& client, CutReason reason, uint64_t bytes = 0);
   void cut(ClientRef ref, CutReason reason, uint64_t bytes = 0);
-  // The node stops: requests that have arrived are answered, and then all clients are cut.
+  // Call when the node shuts down. Requests that have arrived are answered, and then all clients
+  // are cut.
   void drain();
   // Cuts clients that are idle, that hold too much memory (I8), or that delay the drain.
   void on_tick(uint64_t now_ms);
@@ -207,8 +211,8 @@ class Clients final : private MemoryBudget::Holders {
   // clients_output.cpp
   void mark_dirty(Client& client);
   void note_sent(Client& client, size_t bytes);
-  // The socket has taken the first `bytes` of Client::span, or of the output queue if the span is
-  // empty.
+  // Call when the socket has taken the first `bytes` of Client::span, or of the output queue if the
+  // span is empty.
   void on_taken(Client& client, size_t bytes);
   OutQueue& output_of(Client& client);
   void send_together(IoRing& ring);

@@ -11,8 +11,8 @@
 namespace azimuth {
 namespace {
 
-// Returns how many bytes may still arrive for a client after its peer stream was paused, because
-// the flow-control window has grown.
+// Returns how many extra bytes may arrive for a client after azimuth has paused the stream that
+// brings its replies from another node. The number is the growth of the flow-control window.
 uint64_t under_way(Worker& worker) {
   const auto grown = static_cast<uint64_t>(worker.peers().metrics().window_bytes.get());
   return std::min<uint64_t>(grown, kStreamWindowBytesMax);
@@ -45,7 +45,7 @@ void Clients::mark_dirty(Client& client) {
 void Clients::note_sent(Client& client, size_t bytes) {
   worker_.metrics().client_bytes_out.add(bytes);
   add_to(client, Total::kBytesOut, bytes);
-  // As in Redis, a reply ends the idle time too.
+  // As in Redis, sending a reply also resets the client's idle time.
   if (!client.eof) client.active_s = static_cast<uint32_t>(worker_.now_ms() / 1000);
 }
 
@@ -212,8 +212,8 @@ uint64_t OutputBufferLimit::share() const {
   return worker_.settings().limits.buffered_bytes_max / worker_.process().workers.size();
 }
 
-// Returns how many bytes of unread replies all workers together may buffer before each is limited
-// to its share().
+// Returns how many bytes of unread replies all workers together may buffer before each worker is
+// limited to its share().
 uint64_t OutputBufferLimit::spare() const {
   return std::min(worker_.settings().limits.buffered_bytes_max / 4 * 3,
                   worker_.process().memory_bytes / 4);
@@ -248,8 +248,9 @@ void OutputBufferLimit::note(Client& client, size_t left) {
   }
 }
 
-// Tight memory starts back-pressure early, except for two kinds of clients. A waiting client may be
-// unable to read, and a subscriber's messages would only pile up in Redis.
+// Tight memory starts back-pressure early, except for two kinds of clients. A client whose requests
+// are paused may be stuck in sending, and so unable to read. A subscriber's messages would only
+// pile up in Redis.
 bool OutputBufferLimit::below_high_water(const Client& client) const {
   const bool can_be_slowed = client.wait == Wait::kNone && !client.session.subscribed;
   if (can_be_slowed && worker_.clients().memory().tight()) return false;

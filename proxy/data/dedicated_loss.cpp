@@ -1,6 +1,7 @@
-// A client's own connection is lost, and with it the state that Redis kept for the client. In a
-// cluster, subscriptions, transactions and tracking are carried over to the next primary where that
-// is safe. Otherwise the client is disconnected, as by a Redis that restarts.
+// Handles the loss of a Redis connection that is lent to one client, its "owner", and of the state
+// that Redis kept for the client. In a cluster, subscriptions, transactions and tracking are
+// carried over to the next primary where that is safe. Otherwise the client is disconnected, as by
+// a Redis that restarts.
 #include <algorithm>
 
 #include "conf/defects.h"
@@ -41,24 +42,26 @@ bool transaction_is_open(const Session& session, std::span<const Salvaged> reque
   return session.in_multi;
 }
 
-// A Celery worker ignores a failed acknowledgement and keeps the job's prefetch slot until it
-// reconnects. With all slots taken it reads only its control channel, so unless that subscription
-// ends, the worker never takes another job. The channel's name identifies it at any node, whereas
-// the acknowledgement may have gone through another. This matters only with `on_loss = "error"`.
+// Recognizes a Celery worker by its control channel, so that its subscription is not restored. A
+// worker ignores a failed acknowledgement, and keeps the job's prefetch slot until it reconnects.
+// With all slots taken, the worker reads only the control channel, and takes no more jobs until
+// that subscription ends. The failed acknowledgement cannot identify the worker, because it may
+// have gone through another node. All this matters only with `on_loss = "error"`.
 bool is_celery_worker(const Subscriptions& subscriptions) {
   return std::ranges::any_of(subscriptions.names(PubsubFamily::kPattern), is_celery_pattern);
 }
 
 // Whether the client's only outstanding request is a WATCH. Libraries retry a transaction after a
-// disconnect, but not if WATCH itself fails: RQ then records a finished job as failed. So this
-// state is restored even without a cluster.
+// disconnect, but not if WATCH itself fails: the job queue RQ then records a finished job as
+// failed. So the WATCH is resent even without a cluster.
 bool awaits_only_watch(const Client& client, RequestQueue& queue) {
   return client.owed.count() == 1 && !queue.empty() && queue.back().is(CommandId::kWatch) &&
          !client.session.in_multi && !client.session.subscribed;
 }
 
-// A planned hand-over waits for acknowledgements, and a Celery worker that reconnects without need
-// may drop a job. So the Celery worker stays connected if the primary has `handed_over`.
+// Whether the client's state can be restored on a new connection. A Celery worker qualifies only
+// after a planned change of primary (`handed_over`), in which no acknowledgement of a job fails. A
+// needless reconnect could make the worker drop a job.
 bool can_carry_over(const Client& client, bool handed_over) {
   const Session& session = client.session;
   if (!client.pinned() || client.stream || client.keep_dedicated) return false;
@@ -89,9 +92,9 @@ DedicatedUpstream* redirect_target(Worker& worker, uint64_t id) {
 void DedicatedUpstream::retarget() {
   Client* const client = owner();
   if (client == nullptr) return close();
-  // Never keep the connection open at a former primary that azimuth does not control: a followed
-  // server, or the existing Redis that the cluster takes over. Such a server may keep serving after
-  // it is replaced, and a pop that runs there is lost.
+  // Never keep the connection open at a former primary that azimuth does not control: a server run
+  // by Sentinel or a managed service, or the existing Redis that the cluster takes over. Such a
+  // server may keep serving after it is replaced, and a pop that runs there is lost.
   const Stream* const stream = io_.stream();
   const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
   if (ready() && !queue_.followed() && !at_source) {
@@ -100,7 +103,7 @@ void DedicatedUpstream::retarget() {
     if (target.kind != TargetKind::kNone && target.epoch == epoch_) return unpark();
     if (may_stay()) return park();
   }
-  // Polling may report the new primary before this worker has read the old one's -UNBLOCKED reply.
+  // This worker may learn of the new primary before it has read the old primary's -UNBLOCKED reply.
   if (blocks() && io_.wire() != nullptr && !amid_frame() && is_unblocked(*io_.wire()))
     on_unblocked();
   connector_.retry_at(0);
@@ -121,8 +124,8 @@ void DedicatedUpstream::unpark() {
   mark_dirty();
 }
 
-// Redis has become a replica, and closes the connection behind this reply. So the blocked command
-// has popped nothing, and no message follows.
+// Handles the -UNBLOCKED reply of a Redis that has become a replica. The blocked command has popped
+// nothing. Redis closes the connection after this reply, so no pub/sub message follows.
 void DedicatedUpstream::on_unblocked() {
   const bool goes_on =
       backend_.clustered() && BlockedCommand::can_go_on(queue_.front()) && blocked_.knows_start();
@@ -130,7 +133,7 @@ void DedicatedUpstream::on_unblocked() {
   move_.heard_all = true;
   lost("it has become a replica", true);
   // Delay the reconnect until there is a new primary. Thousands of clients that reconnect to the
-  // old one would only lengthen the pause.
+  // old one would only lengthen the change of primary.
   const Target& target = backend_.target();
   if (target.kind == TargetKind::kNone || target.epoch == epoch_)
     connector_.retry_at(worker_.now_ms() + kReconnectDelayMostMs);
@@ -144,7 +147,8 @@ void DedicatedUpstream::leave_far_node() {
 }
 
 void DedicatedUpstream::end_replies() {
-  // Nobody can supply the rest of a message that the client has in part.
+  // Disconnect a client that has received only part of a pub/sub message, because no other
+  // connection can supply the rest.
   const ReplyIntake::Frame frame = intake_.frame();
   const bool torn = frame == ReplyIntake::Frame::kMessage ||
                     (frame == ReplyIntake::Frame::kConfirmation && own_confirmations_ == 0);
@@ -168,22 +172,23 @@ void DedicatedUpstream::recover(bool was_ready) {
   if (client->opaque || client->session.monitoring)
     return worker_.clients().cut(*client, CutReason::kUpstream);
   if (client->pinned() && backend_.refusals().holds(owner_)) {
-    // Refused transactions that are complete will be sent again on another connection.
+    // Complete transactions that Redis has temporarily refused will be sent again on another
+    // connection.
     if (client->refused->due_ms != 0 && !client->holds_state()) return close();
     if (!backend_.losses().hears_errors(*client)) return backend_.losses().end(*client);
     backend_.refusals().let_go(*this, *client);
     if (closed()) return;
   }
-  // Only a disconnect tells a subscriber that it may have missed a message (I16). One that has
-  // asked for errors accepts a gap, except in a switchover.
+  // Only a disconnect tells a subscriber that it may have missed a message (I16). A subscriber that
+  // has asked for errors instead of disconnects accepts missed messages, except in a switchover.
   const bool moved =
       move_.heard_all && move_.standby && move_.standby->identity() == client->identity;
   if (!moves()) move_ = {};
   const bool accepts_gap = !moves() && backend_.losses().hears_errors(*client);
   if (needs_every_message() && !moved && !accepts_gap) return end_with_owner();
   identity_ = client->identity;  // the client may have logged in anew on this connection
-  // A service with short-lived tokens also closes healthy connections, so a subscriber that uses a
-  // listener's login is restored too.
+  // A subscriber that azimuth logs in with its listener's secret is restored too, because a managed
+  // service with short-lived tokens closes even healthy connections.
   const bool restores = worker_.process().link || queue_.followed() || backend_.moving() ||
                         awaits_only_watch(*client, queue_) ||
                         (listener_login() != nullptr && client->session.subscribed);
@@ -205,7 +210,8 @@ void DedicatedUpstream::end_with_owner() {
   owner()->close_after_flush = true;
   requeue_outstanding();
   answer_all(Canned::kNotSent);
-  // Refused requests must not be sent again once their replies are written off.
+  // Cancel the retry of requests that Redis has temporarily refused, because the client will stop
+  // expecting their replies below.
   if (backend_.refusals().holds(owner_)) backend_.refusals().let_go(*this, *owner());
   Client* const client = owner();
   if (client == nullptr) return;
@@ -229,7 +235,8 @@ void DedicatedUpstream::on_given_up() {
   if (client->session.subscribed && client->extra().subscriptions.any()) {
     return clients.cut(*client, CutReason::kUpstream);
   }
-  // A refused EXEC is still to be answered, on another connection.
+  // Keep `ending` if Redis has temporarily refused requests of this client, because an EXEC among
+  // them is still to be answered on another connection.
   if (!backend_.refusals().holds(client->self)) client->ending = 0;
   if (client->holds_state() || client->stream) {
     client->stream.reset();
@@ -256,7 +263,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   std::vector<Salvaged> rest = salvage_outstanding(true);
   const auto unanswered = std::ranges::find_if_not(rest, &Entry::answered, &Salvaged::entry);
   if (std::any_of(rest.begin(), unanswered, is_gap) || !client.owed.allows(this)) begun.clear();
-  // An EXEC ends its WATCH, even if it is lost.
+  // An EXEC ends its WATCH, even if the EXEC was lost with the connection.
   for (auto each = rest.begin(); each != unanswered; ++each)
     watches = each->entry.topic == Topic::kExec ? 0 : watches;
   reroute(backend_, Cause::kLost, *this, {rest.begin(), unanswered});
@@ -282,8 +289,8 @@ void DedicatedUpstream::carry_over(Client& client) {
   if (move_.standby) name_ = session.name();
   wear_name();
   if (session.subscribed && !move_.standby) repeat_subscriptions(true);
-  // The client's own CLIENT CACHING may have been lost with the connection. Sending it needlessly
-  // only tracks one more key.
+  // The client's own CLIENT CACHING may have been lost with the connection. A needless CLIENT
+  // CACHING only makes Redis track one more key.
   if (session.tracking && client.session.extra().tracking.optin)
     send(own_entry(), {}, kCachingRequest);
   requeue_transactions(client, std::move(rest), open, watches);
@@ -367,7 +374,8 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvage
 // it, as after FLUSHALL: when the connection is lost, and again when tracking is back on.
 
 // Turns CLIENT TRACKING on again, before any other request is sent. With REDIRECT, first waits
-// until the target client's connection is ready, because Redis has given it a new client id.
+// until the target client's connection is ready, because Redis has given that connection a new
+// client id.
 void DedicatedUpstream::track_again() {
   const uint64_t target = owner()->session.extra().tracking.redirect;
   if (target == 0) return send_tracking({});

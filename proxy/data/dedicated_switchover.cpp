@@ -1,7 +1,8 @@
 // The part of DedicatedUpstream that moves a subscriber in a switchover (switchover.md).
 //
-// A subscriber opens a standby connection to the successor, reads the former primary's messages to
-// the end, and then continues on the standby connection.
+// For each subscriber (the connection's "owner"), azimuth opens a second connection, the "standby",
+// to the next primary, the "successor". Azimuth reads the former primary's messages to the end, and
+// then continues on the standby connection.
 #include <utility>
 
 #include "proxy/data/dedicated_upstream.h"
@@ -42,9 +43,10 @@ void DedicatedUpstream::on_successor(std::string_view node) {
   mark_dirty();
 }
 
-// The switchover is abandoned.
+// Resumes work at the current primary after the switchover was abandoned.
 void DedicatedUpstream::stay() {
-  // If a failover has followed, the connection cannot stay with its former primary.
+  // If a failover has happened since the switchover was announced, the connection cannot stay with
+  // its former primary.
   if (parked() && backend_.target().epoch > move_.epoch) return;
   move_ = {};
   unpark();
@@ -60,9 +62,9 @@ bool DedicatedUpstream::needs_every_message() {
 // Whether the owner has confirmed subscriptions that must move to the successor.
 bool DedicatedUpstream::moves() { return !move_.successor.empty() && needs_every_message(); }
 
-// A standby copies the subscriptions, user, database, protocol and name when it is created. So it
-// is created only after a pending change has finished, and later changes are held for the
-// successor.
+// A standby copies the subscriptions, user, database, protocol and name when it is created. So the
+// standby is created only after a pending change of that state has finished, and later changes are
+// held for the successor.
 void DedicatedUpstream::hold_change() {
   if (!move_.successor.empty() && subscribed_ && ready()) hold();
 }
@@ -105,7 +107,8 @@ void DedicatedUpstream::quit(const std::function<bool()>& in_time) {
   sent&& in_time() ? park() : lost("the primary has moved", true);
 }
 
-// The former connection has ended, and the client's requests wait in the queue.
+// Continues on the standby once the successor is the primary. The connection to the former primary
+// has already ended, and the client's requests wait in the queue.
 void DedicatedUpstream::take_standby() {
   const Member* const primary = backend_.topology().primary_member();
   const bool follows = primary != nullptr && backend_.target().epoch > move_.epoch;

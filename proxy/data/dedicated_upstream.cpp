@@ -1,3 +1,6 @@
+// Implements a connection to Redis that is lent to one client, its "owner". A connection is
+// "parked" while it stays at a former primary to await a last reply. Azimuth sends ROLE after the
+// owner's requests to learn their replication offset.
 #include "proxy/data/dedicated_upstream.h"
 
 #include <sys/random.h>
@@ -77,8 +80,8 @@ void DedicatedUpstream::on_greeting(Greeting greeting, const std::string& reply)
       std::exchange(epoch_, backend_.target().epoch) == backend_.target().epoch;
   if (Client* const client = std::exchange(restoring_, false) ? owner() : nullptr) {
     // Disconnect the target of a tracking REDIRECT that has reconnected to the same primary. The
-    // tracking clients may still be connected there, and their invalidations would go to its old
-    // id.
+    // tracking clients may still be connected there, and their invalidations would go to the
+    // target's old client id.
     if (client->redirected_to && same_primary) return backend_.losses().end(*client);
     if (client->session.tracking) track_again();
   }
@@ -111,7 +114,8 @@ void DedicatedUpstream::disconnect() {
 }
 
 void DedicatedUpstream::close() {
-  // A parked connection is at a former primary. At the new one, its id would mean another client.
+  // A parked connection is at a former primary. At the new primary, the connection's client id
+  // would mean another client.
   if (blocks() && !parked()) unblock();
   end_loan();
   move_ = {};
@@ -119,9 +123,9 @@ void DedicatedUpstream::close() {
   for (const auto& [epoch, tell] : std::exchange(awaiting_id_, {})) tell({});
 }
 
-// Redis forgets a closed connection only at the end of its loop's turn, and would still give it an
-// element that is pushed in that turn. So CLIENT UNBLOCK goes in front of this worker's next
-// writes.
+// Redis forgets a closed connection only at the end of its loop's turn, and would still pop an
+// element for the blocked command if one is pushed in that turn. So CLIENT UNBLOCK goes in front of
+// this worker's next writes.
 void DedicatedUpstream::unblock() {
   if (connector_.client_id() == 0) return;
   Upstream* const next = identity_->lone ? identity_->any_shared() : identity_->slot(Role::kWrites);
@@ -133,7 +137,7 @@ void DedicatedUpstream::unblock() {
 WaitFound DedicatedUpstream::end_wait(EndWait how) {
   constexpr uint64_t kLagMsMax = 100;
   if (!ready() || (waits_for_lease() && how == EndWait::kHangUp)) return WaitFound::kNowhere;
-  // A parked command needs no help, because the former primary unblocks it.
+  // A parked connection needs no CLIENT UNBLOCK, because the former primary ends the command.
   if (amid_frame() || parked()) return WaitFound::kSlow;
   if (!blocks()) return how == EndWait::kHangUp ? WaitFound::kSlow : WaitFound::kBlocked;
   Upstream& asker = backend_.pool().for_questions(*identity_);
@@ -205,8 +209,9 @@ void DedicatedUpstream::wear_name() {
   send(own_entry(), {}, own_request({"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME", *name_}));
 }
 
-// Logs in with the listener's new secret. This is postponed whenever the AUTH could undo the
-// owner's own login, or come between commands that belong together.
+// Logs in again after the secret that azimuth uses for the listener's clients has changed. This is
+// postponed whenever the AUTH could undo the owner's own login, or come between commands that
+// belong together.
 void DedicatedUpstream::renew_login() {
   Client* const client = owner();
   if (client == nullptr) return Upstream::renew_login();
@@ -244,7 +249,8 @@ void DedicatedUpstream::send_preamble(const Entry& entry, std::string_view reque
 
 void DedicatedUpstream::begin_blocking() { blocked_.begin(worker_.now_ms()); }
 
-// With OPTIN or OPTOUT tracking no XREVRANGE is sent, because it could come between CLIENT CACHING
+// Sends an XREVRANGE for each `$` in `xread`, to learn which entry id the `$` stands for. This is
+// skipped with OPTIN or OPTOUT tracking, because the XREVRANGE could come between CLIENT CACHING
 // and the XREAD.
 void DedicatedUpstream::ask_last_entries(std::string_view xread) {
   const Session& session = owner()->session;
@@ -321,7 +327,8 @@ const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p
       return consume_opaque(block, p, end);
     }
     // No request is outstanding, so this must be the reply to the QUIT that azimuth sends for a
-    // subscriber in a switchover. It shows that the former primary has sent its last message.
+    // subscriber in a switchover. The reply shows that the former primary has sent its last
+    // message.
     if (*p == '+' && queue_.begin() >= queue_.sent()) [[unlikely]] {
       move_.heard_all = true;
       lost("the primary has moved", true);
@@ -334,7 +341,7 @@ const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p
 
 const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char* p,
                                               const char* end) {
-  // Reads that replicas have answered meanwhile come first.
+  // First deliver the pending MONITOR lines for reads that replicas have answered.
   if (monitor_ && !amid_line()) worker_.monitors().deliver();
   const std::string_view bytes(p, static_cast<size_t>(end - p));
   const MonitorFilter::Piece piece =
@@ -367,9 +374,10 @@ void DedicatedUpstream::begin_reply(char type) {
   plan_front(type, inspected && queue_.front_is(Topic::kBlocking));
 }
 
-// The commands behind the MULTI at the front run one by one, so each needs the position (I4) and
-// the quorum (I3) that were meant for EXEC. The owner is disconnected if they must not run, or if
-// they were sent without a quorum check after them.
+// Redis has refused the MULTI at the queue's front, and so runs the following commands one by one.
+// Each command now needs the replication offset (I4) and the quorum (I3) that were meant for EXEC.
+// The owner is disconnected if the commands must not run, or were sent without a quorum check after
+// them.
 void DedicatedUpstream::on_multi_refused() {
   Client& client = *owner();
   judge_multi(queue_, 0, [this] { return stops_exec(); });
@@ -444,7 +452,8 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
       return worker_.clients().cut(owner_, CutReason::kUpstream);
     case Topic::kLastEntry:
       if (!defective(Defect::kDollarAnew)) blocked_.on_answer(text);
-      // Remember only a denial of the command. If the key is denied, the XREAD fails too.
+      // Remember the denial only if the ACL forbids XREVRANGE itself. If the ACL forbids the key,
+      // the XREAD fails too.
       if (text.starts_with("-NOPERM") && text.find("xrevrange'") != text.npos)
         identity_->denies_xrevrange = true;
       return;
@@ -477,7 +486,7 @@ void DedicatedUpstream::announce_pubsub() {
 
 // Makes later reads at least as new as a push, because the owner may react to it by reading on
 // another connection. Tracking without BCAST is exempt, since it reports only keys read on this
-// one.
+// connection.
 void DedicatedUpstream::raise_floor(const Session& session) {
   const bool own_keys = session.tracking && session.extra_ && !session.extra_->tracking.bcast;
   if ((subscribed_ || !own_keys) && !std::exchange(floor_raised_, true)) positions_.on_messages();
@@ -487,7 +496,8 @@ void DedicatedUpstream::flush_replies() {
   floor_raised_ = false;
   if (drop_due_) drop_cache();
   // The standby (the subscriber's connection to the next primary) is not opened while a change of
-  // subscriptions or session is pending. These replies may have completed one, so check again.
+  // subscriptions or session is pending. These replies may have completed that change, so have
+  // flush() try to open the standby.
   if (!move_.successor.empty() && !move_.standby) mark_dirty();
   Upstream::flush_replies();
 }
@@ -514,14 +524,14 @@ void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, b
   end_pubsub(0);
 }
 
-// Ends the SUBSCRIBE at the front as if it had an empty reply.
+// Ends the SUBSCRIBE at the queue's front as if it had an empty reply.
 void DedicatedUpstream::finish_subscribe() {
   plan_front(0, false);
   finish_reply();
 }
 
-// With no subscription left, and no SUBSCRIBE queued at or behind `from_index`, every frame is a
-// reply again.
+// Leaves pub/sub mode if the owner has no subscription left, and no SUBSCRIBE is queued at or after
+// `from_index`.
 void DedicatedUpstream::end_pubsub(size_t from_index) {
   Client* const client = owner();
   if (client == nullptr || client->extra().subscriptions.any()) return;

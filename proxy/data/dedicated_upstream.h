@@ -1,5 +1,8 @@
-// A connection that is lent to one client: for a transaction, a blocking command, subscriptions, a
-// large value, or any other state that Redis keeps for a connection.
+// A connection that is lent to one client, its "owner": for a transaction, a blocking command,
+// subscriptions, a large value, or any other state that Redis keeps for a connection.
+//
+// In a switchover (a planned change of primary), a subscriber gets a second connection, the
+// "standby", to the next primary, the "successor".
 //
 // Invariants: owner() and the client's `dedicated` point at each other. A connection that may still
 // have state in Redis (taint()) is closed instead of being lent again. If it is lost, its state is
@@ -34,7 +37,7 @@ class DedicatedUpstream final : public Upstream {
   // --- the loan
   // Returns the client that has borrowed the connection, or null while it is in the pool.
   Client* owner() override;
-  // The connection takes the client's name.
+  // Makes `client` the owner, and gives the connection that client's name in Redis.
   void lend_to(Client& client);
   // Ends the loan. Returns true if the connection can be lent again, and otherwise closes it.
   bool take_back();
@@ -51,7 +54,8 @@ class DedicatedUpstream final : public Upstream {
   bool has_unsent() const { return queue_.unsent_bytes() != 0; }
 
   // --- state in Redis
-  // The owner has had all its replies. It may be disconnected before this returns.
+  // Call when the owner has received all its replies. The owner may be disconnected before this
+  // returns.
   void on_owner_drained() {
     if (std::exchange(carries_later_, false)) carry_over(*owner());
   }
@@ -60,7 +64,7 @@ class DedicatedUpstream final : public Upstream {
   // Call before the owner's login is queued. The login is sent once all earlier requests are
   // answered, and later requests wait for its reply. Role::kAuth in role.h gives the reason.
   void begin_login();
-  // The owner has changed name or protocol on this very connection.
+  // Call these when the owner has changed its name or protocol on this very connection.
   void on_named(std::string_view name) { name_ = name; }
   void set_protocol(uint8_t protocol) { protocol_ = protocol; }
   // True from when WATCH is sent until the command that ends it is answered.
@@ -80,25 +84,26 @@ class DedicatedUpstream final : public Upstream {
   }
   void end_watch() { watches_ = 0; }
   TransactionLog& transaction() { return transaction_; }
-  // SUBSCRIBE is about to be sent: frames may be messages from now on.
+  // Call before SUBSCRIBE is sent. From then on, a frame from Redis may be a pub/sub message.
   void begin_pubsub();
   bool subscribed() const { return subscribed_; }
   // Call if the transaction contains a command such as SUBSCRIBE. EXEC's reply then has
   // confirmations among its elements, which must be counted although RESP3 encodes them as pushes.
   void expect_confirmations() { confirmations_due_ = tainted_ = true; }
-  // After the outstanding replies, everything from Redis goes to the owner unread.
+  // After the outstanding replies, everything from Redis goes to the owner unparsed.
   void make_opaque() {
     opaque_ = tainted_ = true;
     opaque_frames_.count_messages();
   }
-  // Redis has accepted MONITOR: its lines go to the owner, except for azimuth's own commands.
+  // Call when Redis has accepted MONITOR. MONITOR's lines go to the owner, except those that show
+  // azimuth's own commands.
   void begin_monitor();
   bool monitors() const { return monitor_.has_value(); }
   // Whether the owner has received only part of a MONITOR line. amid_frame() also covers a partial
   // reply or push.
   bool amid_line() const { return monitor_ && !monitor_->between_replies(); }
-  // While the owner has a part of a push, azimuth's own replies wait here. Returns true if `reply`
-  // was held back.
+  // While the owner has received only part of a push, azimuth's own replies wait here. Returns true
+  // if `reply` was held back.
   bool holds_back(std::string_view reply) {
     if (amid_push_) held_reply_ += reply;
     return amid_push_;
@@ -106,29 +111,29 @@ class DedicatedUpstream final : public Upstream {
   bool amid_push() const { return amid_push_; }
   bool holds_reply() const { return !held_reply_.empty(); }
   bool amid_frame() const { return amid_line() || intake_.frame() != ReplyIntake::Frame::kNone; }
-  // A blocking command is about to be queued.
+  // Call before a blocking command is queued.
   void begin_blocking();
   // Tries to end the owner's blocking command during shutdown. The owner must be in Wait::kBlocked.
   WaitFound end_wait(EndWait how);
   // The start time and stream ids of the owner's blocking command. They must move with the command
   // to another connection.
   BlockedCommand& blocked() { return blocked_; }
-  // Whether the connection stays at a former primary to await its last reply, which ends a blocked
-  // command or answers a subscriber's QUIT.
+  // Whether the connection stays at a former primary to await that server's last reply, which ends
+  // a blocked command or answers a subscriber's QUIT.
   bool parked() const { return parked_since_ms_ != 0; }
-  // Calls `tell` with Redis's id for the connection once it is ready in `epoch` or later, or
-  // with "" if it closes first.
+  // Calls `tell` with Redis's id for the connection once the connection is ready at the primary of
+  // `epoch` or a later one. Passes "" if the connection closes first.
   using TellId = std::function<void(std::string_view id)>;
   void when_ready(uint64_t epoch, TellId tell);
-  // Call before queueing a session change that contains a client id from when_ready(). At another
-  // primary the id would mean another client, so the owner is disconnected if the epoch changes
-  // first.
+  // Call before queueing a command that changes the session's state and contains a client id from
+  // when_ready(). At another primary the id would mean another client, so the owner is disconnected
+  // if the epoch changes first.
   void bind_to_epoch(uint64_t epoch) { bound_epoch_ = epoch; }
   // Tells a tracking client to drop its whole cache. The message is delayed while the client has
   // received only part of a frame, or while restored subscriptions are unconfirmed.
   void drop_cache();
-  // Call when the connection stays open through a lapsed lease. Another primary may already take
-  // writes, so the owner's cache is invalidated.
+  // Call when the connection stays open although the primary's lease has lapsed. Another primary
+  // may already take writes, so the owner's cache is invalidated.
   void await_lease() {
     taint();
     drop_cache();
@@ -137,7 +142,7 @@ class DedicatedUpstream final : public Upstream {
   // --- a subscriber in a switchover (switchover.md)
   // Call when this node is about to hand over to `node`, or with "" when it abandons the hand-over.
   void on_own_successor(std::string_view node);
-  // Whether the switchover's pause should wait for this subscriber's connection to the successor.
+  // Whether the switchover should wait for this subscriber's standby before it pauses requests.
   bool awaits_standby();
   void tend_standby();
   // Sends QUIT for a subscriber after this node has stepped down. `in_time` returns whether the
@@ -153,13 +158,13 @@ class DedicatedUpstream final : public Upstream {
   }
   bool distrusted() const { return positions_.distrusted(); }
   // Queues a check that replies still match their requests, and disconnects an owner who has forged
-  // one. Call before a permission check. Only one such proof may be outstanding.
+  // one. Call before a permission check. Only one prove_in_step() may be outstanding.
   void prove_in_step();
 
   // --- a request that streams
   void send_more(const BlockRef& block, std::string_view bytes);
-  // Moves up to `most` bytes from `from` without a copy. Returns the bytes moved. After 0, the
-  // caller must read them in the usual way.
+  // Moves up to `most` bytes from `from` without a copy. Returns the number of bytes moved. If that
+  // is 0, the caller must read from the socket itself.
   size_t splice_request(const Wire& from, size_t most);
   void end_stream();
 
@@ -241,7 +246,7 @@ class DedicatedUpstream final : public Upstream {
   bool confirmations_due_ = false;
   bool amid_push_ = false;
   bool floor_raised_ = false;    // raise_floor() has covered the pushes of the current read
-  bool wrote_untagged_ = false;  // the owner has sent a write that no ROLE follows
+  bool wrote_untagged_ = false;  // no ROLE has asked for the offset of an owner's write
   bool reported_quiet_ = false;  // the remote node that hands over knows that nothing more is sent
   bool restoring_ = false;       // state in Redis was lost, and the owner waits for pushes
   bool carries_later_ = false;   // see on_owner_drained()

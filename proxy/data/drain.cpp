@@ -1,3 +1,5 @@
+// Implements a worker's graceful shutdown. A job queue's client pops a job with a blocking command,
+// and then "records" the job in Redis with further commands. The shutdown leaves time for those.
 #include "proxy/data/drain.h"
 
 #include <algorithm>
@@ -11,8 +13,8 @@ constexpr uint64_t kDrainTickMs = 100;
 // How long a blocking command gets to time out by itself before azimuth half-closes its connection.
 // This exceeds the timeouts of Sidekiq (two seconds) and Celery (one second).
 constexpr uint64_t kHangUpAfterMs = 2500;
-// How long to wait for Redis to react to the half-close. A limit is needed, because a primary's
-// node of release 0.4.0 does not pass the half-close on to its Redis.
+// How long to wait for Redis to react to the half-close. A limit is needed, because azimuth 0.4.0
+// on the primary's node does not pass the half-close on to Redis.
 constexpr uint64_t kHangUpMsMax = 1000;
 // The time for a client to record a popped job, and for a WAIT to end by itself.
 constexpr uint64_t kRecordsJobMs = 2000;
@@ -20,14 +22,15 @@ constexpr uint64_t kConfirmsWritesMs = 1000;
 // CLIENT UNBLOCK is repeated, because it uses another connection and may arrive before the blocking
 // command.
 constexpr uint32_t kUnblockEveryTicks = 4;
-// The wait for other nodes' streams is limited, because a frozen node never closes them.
+// How long to wait for other nodes to close the connections that this node relays for them. A
+// frozen node would never close them.
 constexpr uint64_t kRelaysDrainMsMax = 3000;
 
 const CommandRow* last_row_of(const Client& client) {
   return client.last_command < kCommandCount ? &all_commands()[client.last_command] : nullptr;
 }
 
-// A null row is that of a module's command.
+// `row` is null for a module's command, which is not in the command table and may pop an element.
 bool may_take_element(const CommandRow* row) { return row == nullptr || has_flag(*row, kWrite); }
 
 bool confirms_writes(const CommandRow* row) {
@@ -58,7 +61,8 @@ void Drain::on_tick() {
   worker_.clients().for_each([&](Client& each) {
     if (each.wait == Wait::kBlocked) end_wait(each);
     if (each.closing) return;
-    // This is polled, because no event reports that the kernel has sent everything.
+    // Try to close the client on every tick, because no event reports that the kernel has sent
+    // everything.
     worker_.clients().close_if_done(each);
     busy = busy || needs_service(each);
   });
@@ -145,8 +149,9 @@ void Drain::close() {
   worker_.clients().drain();
 }
 
-// Other nodes still send commands here if this one relays to the source of a takeover, or has found
-// no successor.
+// Also waits for the commands that this node relays for other nodes. Those keep coming if this node
+// has found no successor as primary, or relays to an existing Redis that the cluster is taking
+// over.
 bool Drain::check_done() {
   Relays* const relays = worker_.peers().relays();
   const uint64_t now_ms = worker_.now_ms();

@@ -8,9 +8,9 @@
 //
 // Only Redis knows whether it has popped an element, so a blocked client stays connected until
 // Redis has answered it. Azimuth forces that answer with CLIENT UNBLOCK. If the user may not run
-// that, the blocking command gets time to end by itself, and finally azimuth closes the sending
-// side of its connection. That is the last resort, because Redis drops a reply that it produces in
-// the same loop iteration in which it reads the EOF.
+// CLIENT UNBLOCK, the blocking command gets time to end by itself, and finally azimuth closes the
+// sending side of the connection to Redis. This half-close is the last resort, because Redis drops
+// a reply that it produces in the same loop iteration in which it reads the EOF.
 //
 // Owned by one worker.
 #pragma once
@@ -38,16 +38,17 @@ class Drain {
 
   // Call once, when the listeners are closed.
   void begin();
-  // After begin(): disconnects all clients at once, and waits for no other node.
+  // Disconnects all clients at once, and waits for no other node. Call only after begin().
   void cut_short();
   // Called every 100 ms.
   void on_tick();
 
   bool begun() const { return step_ != Step::kServing; }
   bool closing() const { return step_ == Step::kClosing; }
-  // limits.drain_timeout_ms is over.
+  // Whether limits.drain_timeout_ms has passed since begin().
   bool overdue() const;
-  // Whether the worker may end. Call at the end of each turn while it is closing().
+  // Whether the worker may end. Call at the end of each turn of the event loop while closing() is
+  // true.
   bool check_done();
 
   // Whether it is too late for this blocking command to begin.
@@ -83,7 +84,7 @@ class Drain {
   uint64_t timeout_ms_ = 0;
   uint64_t relays_deadline_ms_ = 0;
   uint64_t links_busy_until_ms_ = 0;
-  uint64_t records_until_ms_ = 0;  // the end of the time for recording the last popped job
+  uint64_t records_until_ms_ = 0;  // clients may record their popped jobs until this time
   std::unordered_map<uint64_t, Unsent> unsent_;  // by client id
   // How many ticks each client has stayed blocked, by client id. Ticks with WaitFound::kSlow do not
   // count.

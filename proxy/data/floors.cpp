@@ -1,3 +1,8 @@
+// A "position" is an epoch (one primary's term) and a replication offset. A session's "floor" is
+// the position that a replica must reach to serve the session's reads. A "tag" is the position that
+// a ROLE reports for a batch of requests. A "scope" is a group of connections that share a floor. A
+// "notice" tells a session that a failover has lost data it has seen. "Followed" servers are run by
+// Sentinel or a managed service. A "token" is a floor that a client carries between nodes.
 #include "proxy/data/floors.h"
 
 #include <algorithm>
@@ -11,7 +16,8 @@
 namespace azimuth {
 namespace {
 
-// Whether the client's reads need a position too, because its next read may go to any other node.
+// Whether the client's reads need a position, as writes do. A stateless (REST) client's reads do,
+// because its next read may go to any other node.
 bool exports_reads(const Client& client) {
   return client.stateless && minds_floor(client.session.consistency);
 }
@@ -59,9 +65,10 @@ void Floors::join_batch(BatchTag& tag, Client& client) {
   tag.clients.push_back(client.self);
 }
 
-// A read needs no position if the next one comes to the same replica: a session of one connection
-// stays with its replica, and a node that reads its own replica reads no other. In a followed group
-// the read still gets a position, because a replica that is further behind may be promoted.
+// A read needs no position if the session's next read goes to the same replica. That holds in two
+// cases: a session of one connection stays with its replica, and a node that reads its own replica
+// reads no other. In a followed group the read still gets a position, because a replica that is
+// further behind may be promoted.
 void Floors::on_sent_to_replica(PositionTags& tags, const Entry& entry) {
   const bool own = backend_.replica().next_door();
   if (own && joint_clients_ == 0 && !any_stateless_) return;
@@ -121,7 +128,7 @@ void Floors::on_untaggable(Client& client) {
 void Floors::on_tag_lost(const BatchTag& tag) {
   for (const ClientRef ref : tag.clients) {
     Client* const client = worker_.client(ref);
-    // If the client is `tagged`, the offset of a later batch has covered this one.
+    // If the client is `tagged`, the offset of a later batch already covers the lost batch.
     if (client == nullptr || client->tagged) continue;
     client->session.floor = std::max(client->session.floor, Position{tag.epoch, kUnplaced});
   }
@@ -129,8 +136,8 @@ void Floors::on_tag_lost(const BatchTag& tag) {
 
 void Floors::tag_again(const BatchTag& tag, PositionTags& tags) {
   for (const ScopePart& part : tag.parts) tags.add_scope(part.scope, true);
-  // Clients with a later batch are included too. That batch's offset would cover this one, but may
-  // be delayed by a blocking command.
+  // Clients with a later batch are included too. The later batch's offset would cover `tag`, but
+  // may be delayed by a blocking command.
   BatchTag& again = tags.open();
   again.again = true;
   for (const ClientRef ref : tag.clients) {
@@ -144,7 +151,8 @@ void Floors::tag_later(Client& client) {
   if (backend_.topology().vacant() && !backend_.target().lapsed()) return;
   Upstream& shared = backend_.pool().shared(*client.identity, Role::kReads);
   PositionTags& tags = shared.positions().tags();
-  // End the open batch first. Its clients have seen no replies, so it must not count as `shown`.
+  // End the open batch first. Its clients have seen no replies, so that batch must not count as
+  // `shown`.
   if (tags.due()) shared.ask_offset();
   BatchTag& tag = tags.open();
   tag.shown = tag.wrote = true;
@@ -163,7 +171,7 @@ void Floors::on_tag_denied(const BatchTag& tag) {
 // --- reads -------------------------------------------------------------------------------------
 
 Scope::Sight Floors::shared_sight(const Client& client) {
-  // A read that has waited keeps the floor that applied when it arrived.
+  // A read that has waited for a replica keeps the floor that applied when the read arrived.
   const bool alone =
       client.scope == nullptr || client.waited || !minds_floor(client.session.consistency);
   return alone ? Scope::Sight() : client.scope->sight();
@@ -240,8 +248,9 @@ bool Floors::take_notice(Client& client) {
   return true;
 }
 
-// A takeover's source gives no positions. The cluster's first epoch begins with all of the source's
-// data, so that start becomes the floor of each client that is connected then.
+// The source (an existing Redis that the cluster takes over) gives no positions. The cluster's
+// first epoch begins with all of the source's data, so the start of that epoch becomes the floor of
+// each client that is connected then.
 void Floors::on_topology() {
   const Topology& topology = backend_.topology();
   used_source_ |= topology.source;
@@ -251,8 +260,8 @@ void Floors::on_topology() {
     });
   }
   // Update the floors of idle clients now, while the topology still has the entries that prove
-  // their data survived. A loss is decided only at the client's next request, since a merge may
-  // repair it by then.
+  // their data survived. A loss is decided only at the client's next request, since the merge after
+  // a network split may restore the data by then.
   if (!topology.starts.empty() &&
       (topology.starts != starts_ || topology.lossless_from != lossless_from_)) {
     worker_.clients().for_each([&](Client& client) {
@@ -324,7 +333,8 @@ void Floors::enter_scope(Client& client) {
   }
   const bool joint = scope != nullptr && session.scope != SessionScope::kNodeReads;
   if (scope == client.scope && joint == client.joint) return;
-  // The client may now read at another replica, which may lack what it has seen at this one.
+  // The client may now read at another replica, which may lack data that the client has seen at its
+  // current replica.
   if (client.seat != kNoSeat && backend_.replica().several()) client.sightings = 0;
   leave_scope(client);
   joint_clients_ += joint;

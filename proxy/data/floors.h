@@ -3,6 +3,9 @@
 // replication offset in its reply is the batch's "tag", and raises the floors of the batch's
 // clients (redis/position_tags.h).
 //
+// A position is an epoch (one primary's term) and a replication offset. The "open" batch is the one
+// that is still being queued. A "notice" tells a session that a failover has lost data it has seen.
+//
 // Invariant (I4): while a floor may not cover all that its session has written or seen, view_of()
 // says `untagged`, and the session reads at the primary. Owned by one worker.
 #pragma once
@@ -29,11 +32,13 @@ class Floors {
   // Enters a client's request into the open batch of `tags`, if it needs a position.
   void on_sent(PositionTags& tags, const Entry& entry);
   void on_sent_to_replica(PositionTags& tags, const Entry& entry);
-  // The primary had written up to `offset` when the batch was done.
+  // Raises the floors of the batch's clients. `offset` is the primary's offset after the batch.
   void on_tag(const BatchTag& tag, uint64_t offset);
-  // A replica had applied up to `position` when it had answered the batch.
+  // Like on_tag(), for a batch of reads at a replica. `position` is the replica's position after
+  // the batch.
   void on_read_tag(const BatchTag& tag, Position position);
-  // No ROLE can be asked for this batch, or for this client's last request.
+  // Call on_untagged() if no ROLE can follow the batch, and on_untaggable() if none can follow the
+  // client's last request.
   void on_untagged(const BatchTag& tag);
   void on_untaggable(Client& client);
   // Call if clients have seen replies of the batch, but the connection was lost before the batch's
@@ -63,22 +68,23 @@ class Floors {
   // Calls carry(), and returns whether the session must be told that a failover lost data it has
   // seen.
   bool owes_notice(Client& client);
-  // Like owes_notice(), but also claims the notice. The caller must give it, since it is owed only
-  // once.
+  // Like owes_notice(), but also claims the notice. The caller must then tell the client, because
+  // each notice can be claimed only once.
   bool take_notice(Client& client);
   // Call with each new topology.
   void on_topology();
 
   // --- merges (session/floor.h)
   // Whether the keys of the client's commands must be checked, because the merge after a network
-  // split may have overwritten its writes. A client that uses an overwritten key must be told of
-  // the loss. Call after owes_notice().
+  // split may have overwritten the client's writes. A client that uses an overwritten key must be
+  // told of the loss. Call after owes_notice().
   bool watches_keys(const Client& client) const { return any_superseded_ && was_merged(client); }
   bool names_superseded(std::span<const std::string_view> args) const;
   static void stop_watching(Client& client);
 
   // --- sessions of several connections (base/scopes.h)
-  // Call this whenever the client's user, name or wanted scope has changed.
+  // Call this whenever the client's user, name or requested scope (which connections share its
+  // floor) has changed.
   void enter_scope(Client& client);
   void leave_scope(Client& client);
 
@@ -104,7 +110,8 @@ class Floors {
   uint64_t lossless_from_ = 0;      // Topology::lossless_from of that same topology
   uint32_t batches_ = 0;
   uint32_t joint_clients_ = 0;  // see Client::joint
-  // Clients may have read from the source of a takeover, which gives them no floor.
+  // True if clients may have read from the existing Redis that the cluster takes over. Such reads
+  // set no floor.
   bool used_source_ = false;
   bool any_stateless_ = false;
   bool any_superseded_ = false;

@@ -18,9 +18,11 @@ class Front {
  public:
   virtual ~Front() = default;
 
-  // The client has sent something and waits for nothing: read it with Clients::receive().
+  // Called when a client that is not paused has sent data. The front must read the data with
+  // Clients::receive().
   virtual void on_readable(Client& client) = 0;
-  // The client's wait is over: go on with what was kept in `client.input`.
+  // Called when the client's wait is over. The front must continue with the requests kept in
+  // `client.input`.
   virtual void on_resume(Client& client) = 0;
   // Called every 100 ms.
   virtual void on_tick() {}
@@ -35,16 +37,19 @@ class Front {
 
   // --- called only for a front that translates
   // Whether this protocol supports a command that azimuth does not simply forward. If not, the
-  // client gets an error. `row` is the real row of a renamed command, and null for an unknown one.
+  // client gets an error. `row` is the command's row in the command table, even if the command was
+  // renamed. It is null for an unknown command.
   virtual bool offers(const Client&, const CommandRow* /*row*/,
                       std::span<const std::string_view> /*args*/) const {
     return true;
   }
   // The front's own memory for the client, which counts towards limits.buffered_bytes_max.
   virtual size_t bytes_held(const Client&) const { return 0; }
-  // The client is being cut, perhaps from within one of the calls above. Its wire is still open.
+  // Called when the client is being disconnected, perhaps from within one of the calls above. Its
+  // socket is still open.
   virtual void on_cut(Client&, CutReason) {}
-  // No call for the client is under way or will follow, so its state can be freed.
+  // Called last for a client, when no other call for it is under way. The front can free the
+  // client's state.
   virtual void on_closed(Client&) {}
 };
 

@@ -1,3 +1,6 @@
+// Decides when a replica may check logins and permissions in the primary's place. A node is "cut
+// off" while it can reach no primary. A "sidecar" is a node without a Redis. "Followed" servers are
+// run by Sentinel or a managed service.
 #include "proxy/data/judge.h"
 
 #include <algorithm>
@@ -19,7 +22,7 @@ namespace {
 // this long before it counts as cut off.
 constexpr uint64_t kSeekPrimaryMs = 2000;
 // How long the primary counts as reachable after it has answered. A sidecar whose region is cut off
-// asks it every second, so this spans several attempts.
+// tries the primary every second, so this time spans several attempts.
 constexpr uint64_t kPrimaryHeardMs = 3000;
 constexpr uint64_t kComparisonLoggedEveryMs = 600'000;
 
@@ -37,8 +40,9 @@ bool is_worth_asking(const Backend& backend, const Settings& settings) {
          std::ranges::any_of(settings.listen, reads_alone);
 }
 
-// Whether this node has lost contact with every other region, or with half of the members. In a
-// mere failover another node's replica may lack a change of users that has been answered (I12).
+// Whether this node has lost contact with every other region, or with half of the members. Only
+// then may another node's replica check logins without a primary. A mere failover is not enough,
+// because that replica may lack an acknowledged change of users (I12).
 bool is_left_alone(const Topology& topology, const std::string& region) {
   size_t alive = 0, far = 0, far_alive = 0;
   for (const Member& each : topology.members) {
@@ -70,7 +74,7 @@ bool ping_stays_near(Backend& backend, const Client& client) {
 }
 
 // Whether a replica may answer INFO, which normally describes the primary. During a short failover
-// INFO waits for the next primary, unless the session reads without one.
+// INFO waits for the next primary, unless the session may read without a primary.
 bool info_stays_near(Backend& backend, const Client& client) {
   Worker& worker = backend.worker();
   return backend.topology().cut_off() &&
@@ -103,8 +107,8 @@ bool stays_near(Backend& backend, const Client& client, const CommandRow& row) {
   }
 }
 
-// Whether the primary would give the same error, because it depends only on the request and on the
-// Redis version.
+// Whether the primary would give the same error, because the error depends only on the request and
+// on the Redis version.
 bool is_said_everywhere(std::string_view error) {
   return error.starts_with("-ERR ") && !error.starts_with("-ERR unknown command") &&
          !error.starts_with("-ERR DB index");
@@ -125,8 +129,9 @@ const Replica::Place* Judge::replica() const {
       if (place.near ? own_redis() : cut_off() && is_left_alone(topology, region)) return &place;
       continue;
     }
-    // For a remote replica, its own node checks the permission to read. Only sidecars ask there,
-    // because a change of the default user waits only for the sidecars' cached verdicts.
+    // Whether a remote replica may serve reads is checked by that replica's node. Only sidecars
+    // send logins to a remote replica, because a change of the default user waits out only the
+    // login results that sidecars have cached.
     const bool permitted = place.near ? may_read(worker) : topology.local < 0;
     const auto member = static_cast<size_t>(place.member);
     const bool alike = member < topology.members.size() && topology.members[member].users_alike;
@@ -148,7 +153,8 @@ bool Judge::cut_off() const {
   return backend_.topology().vacant() || (backend_.topology().region_cut_off && !heard);
 }
 
-// The leader waits for a member to confirm a change only while that member may serve reads.
+// The leader waits for a member to confirm a change of users only while that member may serve
+// reads.
 bool Judge::hears_of_changes() const {
   return !backend_.sparing() && (may_read(backend_.worker()) || backend_.leads());
 }

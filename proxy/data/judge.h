@@ -1,10 +1,11 @@
 // Decides which Redis may currently "judge", that is, check a login or a permission (I9, I12). Also
 // sends those checks to a replica where that is allowed. nearby.md has the reasons.
 //
-//   - The primary always may.
-//   - A replica may while its users are known to be the primary's.
-//   - A node that is cut off goes by a replica that has the users which the cluster last gave it.
-//     A login that is judged there reaches the primary only on a connection that logs in later.
+//   - The primary may always judge.
+//   - A replica may judge while its users are known to equal the primary's.
+//   - While this node is cut off from the primary, a replica may judge if it still has the users
+//     that the cluster last gave it. A client accepted there reaches the primary only through a
+//     connection that logs in afterwards, so that the primary checks the login too.
 //
 // While no Redis may judge, the client waits as it does when there is no primary. Owned by one
 // worker.
@@ -27,25 +28,27 @@ class Judge {
 
   // The replica that judges in the primary's place; null if none does.
   const Replica::Place* replica() const;
-  // There is no primary, and this node's own Redis may judge. A connection still has to prove that
-  // it has reached Lease::users_process.
+  // Whether this node's own Redis may judge because there is no primary. Each connection must still
+  // check that it has reached the Redis process named by Lease::users_process.
   bool own_redis() const;
-  // The primary cannot be asked, so the users of replica() may be outdated.
+  // Whether the primary is unreachable. The users of replica() may then be outdated.
   bool cut_off() const;
   // Whether every change of users through the cluster or this node raises LoginRule::changes()
-  // before it is answered. If not, the result of an earlier login cannot be reused.
+  // before the change is acknowledged. If not, the result of an earlier login cannot be reused.
   bool hears_of_changes() const;
 
-  // The node has lost its primary, or has started without one.
+  // Call when the node has lost its primary, or has started without one.
   void on_vacant();
-  // The primary has answered a new connection.
+  // Call when the primary has answered a new connection.
   void on_primary_heard();
   void on_tick();
 
   // --- replicas of servers that azimuth does not control, which may return with older users
-  // A replica whose rights differ is compared again after so long.
+  // If a user's rights at a replica differ from those at the primary, the comparison is repeated
+  // after this time.
   static constexpr uint64_t kCompareAgainMs = 1000;
-  // Asks one server with azimuth's own login. The reply comes in a later turn, empty after a loss.
+  // Asks one server with azimuth's own login. The reply comes in a later turn of the event loop,
+  // and is empty if the connection was lost.
   using OnReply = std::function<void(std::string_view reply)>;
   using Ask = std::function<void(std::string_view request, OnReply on_reply)>;
   // Calls `then` with whether `user` has the same rights at the replica as at the primary. Dropping
@@ -71,13 +74,13 @@ class Judge {
 // A connection to the replica that this node reads. It carries logins and the commands that
 // libraries send when they connect, such as HELLO, SELECT and PING.
 //
-// Invariants (I9, I12): a replica is asked only while it may judge. A request that it refuses or
-// leaves unanswered is retried at the primary. Only while the node is cut off from the primary does
-// the client get the replica's refusal. No data is read here.
+// Invariants (I9, I12): a replica is asked only while it may judge. A request that the replica
+// refuses or leaves unanswered is retried at the primary. Only while the node is cut off from the
+// primary does the client get the replica's refusal. No data is read here.
 //
-// A Role::kReplicaSession connection is logged in as one identity, and runs that identity's
-// commands. A Role::kReplicaAuth connection checks every client's AUTH, and its handshake shows
-// whether the default user needs a password (login_rule.h).
+// A Role::kReplicaSession connection is logged in as one identity (a user, protocol and database),
+// and runs that identity's commands. A Role::kReplicaAuth connection checks every client's AUTH,
+// and its handshake shows whether the default user needs a password (login_rule.h).
 class ReplicaLoginUpstream final : public Upstream {
  public:
   // The connection keeps a copy of every request, to retry it at the primary. So send no large
@@ -90,8 +93,8 @@ class ReplicaLoginUpstream final : public Upstream {
                                     Role role = Role::kReplicaSession);
   // Returns the connection for a client's command, or null if the primary has to answer it.
   static ReplicaLoginUpstream* find(Backend& backend, const Client& client, const CommandRow& row);
-  // Where a login is judged, and where an identity's HELLO and SELECT go: a replica, or the
-  // primary.
+  // for_login() returns the connection that checks a login, and for_session() the connection for an
+  // identity's HELLO and SELECT. Each leads to a replica or to the primary.
   static Upstream& for_login(Backend& backend);
   static Upstream& for_session(Backend& backend, Identity& identity);
   // While the node is cut off from the primary, moves the logins and setup commands that still wait

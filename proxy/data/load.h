@@ -1,10 +1,11 @@
-// Whether a client has so much in flight that it belongs on a bulk connection, out of the way of
-// other clients' small commands (connections.md).
+// Decides whether a client has so much in flight that it belongs on a "bulk" connection: a second
+// shared connection to Redis, where the client does not delay other clients' small commands
+// (connections.md).
 //
-// A client can change connections only while nothing is outstanding (I7). So each *burst*, the
-// traffic between two such moments, gets its connection when it begins. The choice depends on the
-// bytes that have arrived, and on the size of the last burst that began with the same command.
-// Pure.
+// A client can change connections only while nothing is outstanding (I7). The traffic between two
+// such moments is a "burst". The connection is chosen at the start of each burst. The choice
+// depends on the bytes that have arrived, and on the size of the last burst that began with the
+// same command. Pure.
 #pragma once
 
 #include <cstddef>
@@ -19,9 +20,9 @@ class Load {
  public:
   // A client's counters when a connection is chosen for its request. The totals may wrap.
   struct Now {
-    uint32_t commands = 0;  // dispatched so far
+    uint32_t commands = 0;  // the number of commands dispatched so far
     uint32_t bytes = 0;     // bytes of those commands, and of the replies so far
-    uint16_t command = 0;   // the request's row
+    uint16_t command = 0;   // the request's row in the command table
     size_t arrived = 0;     // bytes of the request, and of what has arrived behind it
   };
 
@@ -48,7 +49,8 @@ class Load {
     if (began_with_ != kNone) heavy_ = std::exchange(began_with_, kNone);
     return true;
   }
-  // Call after outgrows(), so that the burst which the waiting `command` begins counts as bulk.
+  // Call after outgrows() has returned true for `command`. The new burst that begins with `command`
+  // then counts as bulk.
   void move_with(uint16_t command) { heavy_ = command; }
 
   // Ends the last burst and records whether it was large. Call for a request that uses no shared

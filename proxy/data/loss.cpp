@@ -43,9 +43,10 @@ std::string why_unreachable(Canned canned, const Topology& topology, const Conne
 constexpr size_t kDisconnectedPerTickMax = 200;
 
 constexpr uint64_t kAwayMsMin = 50;
-// After an uncertain write, the client's writes fail until its socket has no more input. If the
-// client never stops sending, they fail for this many socket reads instead. That consumes more than
-// both ends' socket buffers hold, and so everything sent before the client got the error.
+// After a write whose outcome is unknown, the client's later writes fail until its socket has no
+// more input. If the client never stops sending, the writes fail for this many socket reads
+// instead. So many reads consume more than both ends' socket buffers hold, and so everything sent
+// before the client got the error.
 constexpr uint16_t kReadsBehindLossMax = 512;
 constexpr uint16_t kNotTold = UINT16_MAX;
 
@@ -114,7 +115,8 @@ void disown_requests(Worker& worker, Client& client) {
   client.resuming = false;
   client.refused.reset();
   client.stream.reset();
-  // Replies that are still held back are dropped, because they would promise too much.
+  // Drop the held-back replies of a corked client. They would acknowledge changes of users that
+  // have not reached the other nodes yet.
   if (client.corked) {
     client.corked = false;
     client.output.reset();

@@ -3,12 +3,13 @@
 //
 // By default the client is disconnected, as by a redis-server that dies. Libraries and job queues
 // recover from that, whereas they take an error for Redis's verdict on the command. Earlier replies
-// are delivered, and its other requests are dropped. Clients that asked for errors (listen.on_loss,
-// AZIMUTH ERRORS) and AZIMUTH commands get an error instead; blocking commands never do.
+// are delivered, and the client's other requests are dropped. Clients that asked for errors
+// (listen.on_loss, AZIMUTH ERRORS) and AZIMUTH commands get an error instead; blocking commands
+// never do.
 //
 // A write is "uncertain" if it was sent and may or may not have run. When a client gets an error
-// for one, the writes that it has already sent after it fail too, whether they are queued here or
-// still unread in its socket (I6).
+// for an uncertain write, the later writes that the client has already sent fail too, whether they
+// are queued here or still unread in its socket (I6).
 //
 // Clients that find no Redis may reconnect at once, so only a limited number are disconnected on
 // each tick.
@@ -51,8 +52,8 @@ inline constexpr std::string_view kSupersededReply =
     "-TRYAGAIN azimuth: what this session has written or read during a split may have given way to "
     "a later write; this command did not run\r\n";
 
-// The whole RESP reply. `connector` belongs to the connection that the request was queued on.
-// Only a client that is `logged_in` is told the names of nodes (I9).
+// Returns the complete RESP error for `canned`. `connector` belongs to the connection that the
+// request was queued on. Only a client that is `logged_in` is told the names of nodes (I9).
 std::string canned_text(Canned canned, const Topology& topology, const Connector& connector,
                         bool logged_in);
 // Returns the error's label in azimuth_errors_total.
@@ -60,8 +61,9 @@ ErrorKind error_kind(Canned canned);
 
 // --- which clients get these errors, and which are disconnected --------------------------------
 
-// Gives up all that is outstanding for the client, wherever it is. Its own connection is closed, so
-// that Redis forgets a partial request, an open transaction or a blocked command.
+// Abandons the client's outstanding requests on all connections. The client's dedicated connection
+// to Redis is closed, so that Redis forgets a partial request, an open transaction or a blocked
+// command.
 void disown_requests(Worker& worker, Client& client);
 
 class Losses {
@@ -75,7 +77,8 @@ class Losses {
   // Disconnects the entry's client, and returns true, if the client should not get `canned` as an
   // error. Returns false if the caller is to send the error, or if the client has left.
   bool ends(const Upstream& upstream, const Entry& entry, Canned canned);
-  // Like ends(), for a client that cannot be admitted, because no Redis says whether it needs AUTH.
+  // Like ends(), for a client that cannot be admitted, because no Redis is available to say whether
+  // AUTH is required.
   bool ends_unknown(Client& client, uint16_t command, bool blocks);
   // Like ends(), for a client whose session has lost a write in a failover.
   bool ends_for_lost_write(Client& client, uint16_t command);
@@ -93,23 +96,26 @@ class Losses {
   static void stop_writes(Client& client);
   // Fails `entry` as intercept() does, if it is a write that follows an uncertain write.
   static bool stops(const Client& client, Entry& entry);
-  // Call when the client gets the error for its uncertain write. Writes that it has already sent
-  // must still fail.
+  // Call when the client gets the error for its uncertain write. Later writes that the client has
+  // already sent must still fail.
   static void on_told(Client& client);
   // A front end calls on_dispatched() when it has dispatched all of the client's input, and
-  // on_new_input() when it reads more. They detect when the client's writes may run again.
+  // on_new_input() when it reads more. These two functions detect when the client's writes may run
+  // again.
   static void on_dispatched(Client& client);
   static void on_new_input(Client& client);
 
-  // Cuts the clients that have hung up while Redis has been away for `away_ms`, so that their
-  // requests do not run when it returns.
+  // Disconnects the clients that have hung up while Redis has been away for `away_ms`, so that
+  // their requests do not run when Redis returns.
   void drop_gone(uint64_t away_ms);
 
-  // Call when a followed server, or a server of a Redis Cluster, has become a primary. Disconnects
-  // each client whose configuration changes that server may lack, as Sentinel would, so that the
-  // client repeats them when it reconnects. `has_changes_of` exempts clients, and may be null.
+  // Call when Sentinel, a managed service or a Redis Cluster has promoted a server. That server may
+  // lack the users and settings that clients have changed. Those clients are disconnected, as
+  // Sentinel would do, so that they repeat their changes when they reconnect. `has_changes_of`
+  // exempts clients, and may be null.
   void on_new_primary(const std::function<bool(Client&)>& has_changes_of);
-  // Calls on_new_primary() if a followed group's primary differs from its last known one.
+  // Calls on_new_primary() if the primary chosen by Sentinel or a managed service differs from the
+  // last known primary.
   void follow(const Target& before, const Target& now);
   void on_tick();
 
@@ -119,7 +125,7 @@ class Losses {
 
   Worker& worker_;
   Target last_primary_;
-  std::deque<Ticket> leaving_;  // to be disconnected on a tick
+  std::deque<Ticket> leaving_;  // clients that on_tick() will disconnect
 };
 
 }  // namespace azimuth

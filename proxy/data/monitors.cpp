@@ -13,7 +13,8 @@
 namespace azimuth {
 namespace {
 
-// A question is this byte and a cursor. The answer is the next cursor, the gap flag, and the lines.
+// A request for another node's MONITOR lines consists of this byte and a cursor into that node's
+// ReadLog. The answer holds the next cursor, a flag for dropped lines, and the lines.
 constexpr uint8_t kMonitorQuestion = 'M';
 constexpr uint64_t kMonitorWaitMsMax = 1000;
 constexpr uint64_t kListNodesEveryMs = 1000;
@@ -31,8 +32,8 @@ Monitors::Shown show_on_own_connection(Worker& worker, Client& client, std::stri
     return client.wait != Wait::kNone || client.resuming ? Shown::kLater : Shown::kEnded;
   }
   if (client.close_after_flush) return Shown::kEnded;
-  // Drop the lines while reading is paused. Redis may have closed the connection because its user
-  // was deleted, and that would go unnoticed.
+  // Drop the lines while azimuth is not reading the monitor's connection to Redis. Azimuth would
+  // not notice if Redis had deleted the monitor's user and closed that connection.
   if (client.dedicated->paused()) {
     if (!lines.empty()) log_incomplete(worker.settings().node.id, "a monitor reads too slowly");
     return Shown::kYes;
@@ -129,7 +130,8 @@ void Monitors::list_nodes() {
   });
 }
 
-// There may be hundreds of sidecars, so each tick asks only the nodes that have waited longest.
+// There may be hundreds of sidecars (nodes without a Redis), so each tick asks only the nodes that
+// have waited longest.
 void Monitors::ask_nodes() {
   std::vector<Source*> due;
   for (auto& [id, source] : sources_) {

@@ -1,9 +1,10 @@
-// MONITOR for reads that replicas answer. A monitor's own connection goes to the primary, which
-// never sees those. So while there is a monitor, each node writes MONITOR's lines for its clients'
-// reads at replicas (base/read_log.h), and the monitor's worker fetches them ten times a second.
+// Makes MONITOR show the reads that replicas answer. A "monitor" is a client that has sent MONITOR.
+// Its connection goes to the primary, which never sees those reads. So while there is a monitor,
+// each node writes MONITOR's lines for its clients' reads at replicas (base/read_log.h), and the
+// monitor's worker fetches the lines ten times a second.
 //
 // Invariants: reads go where they would go without a monitor. A client is shown lines only after
-// Redis has accepted its MONITOR, and only between two of Redis's own. Owned by one worker.
+// Redis has accepted its MONITOR, and only between two of Redis's own lines. Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +23,7 @@ class Monitors {
  public:
   enum class Shown : uint8_t {
     kYes,
-    kLater,  // the lines are offered again
+    kLater,  // the monitor cannot take the lines now, so they are kept
     kEnded,  // the client is no monitor
   };
   // Gives whole lines, perhaps none, to a monitor.
@@ -37,7 +38,7 @@ class Monitors {
   // Adds a monitor whose lines are delivered through `show`.
   void add(const Client& client, Show show);
   void remove(const Client& client);
-  // Passes on the lines that are at hand.
+  // Sends each monitor the lines that have been collected so far.
   void deliver();
   // Called every 100 ms.
   void on_tick();
@@ -46,15 +47,15 @@ class Monitors {
   bool recording() const;
   // Records a request that a replica answers. Call only while recording().
   void record(ClientRef reader, std::string_view request);
-  // Another node asks for lines; see Answerer::Handler. Returns false if the question is of another
-  // kind.
+  // Answers another node's request for MONITOR lines; see Answerer::Handler. Returns false if
+  // `question` is another kind of request.
   bool answer(std::string_view question, const Answerer::Respond& respond);
 
  private:
   struct Monitor {
     ClientRef client;
     Show show = nullptr;
-    std::string lines = {};  // not shown yet
+    std::string lines = {};  // lines that the monitor has not received yet
   };
   struct Source {
     PeerNode node;

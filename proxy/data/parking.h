@@ -24,34 +24,34 @@ struct Ticket {
 };
 using WaitList = std::vector<Ticket>;
 
-// Replaces any wait that the client is in.
+// Parks the client for `reason`, replacing any wait that the client is in.
 inline Ticket park(Client& client, Wait reason) {
   client.wait.reason_ = reason;
   ++client.wait.number_;
   return {client.self, client.wait};
 }
-// Ends the wait without waking the client: the caller goes on with it, or closes it.
+// Ends the wait without waking the client: the caller must resume or close the client itself.
 inline void unpark(Client& client) { park(client, Wait::kNone); }
 
 class Parking {
  public:
   explicit Parking(Worker& worker);
 
-  // Null if the ticket is no longer valid.
+  // Returns the ticket's client, or null if the ticket is no longer valid.
   Client* find(Ticket ticket) const;
   void wake(Ticket ticket);
-  // Does nothing unless the client waits for `reason`. With Wait::kNone, a client that is not
-  // parked is made to go on.
+  // Wakes the client only if it waits for `reason`. With Wait::kNone, a client that is not parked
+  // is made to go on.
   void wake(Client& client, Wait reason) {
     if (client.wait == reason) resume(client);
   }
-  // Empties the list.
+  // Wakes every client in `list`, and empties the list.
   void wake_all(WaitList& list);
 
   // --- commands that have begun (Wait::kAnswer, Wait::kBlocked)
   // Runs the command's next `step`. Unless that parks or wakes the client, the command is finished.
   void continue_command(Ticket ticket, const std::function<void()>& step);
-  // The command is finished, and the client goes on with its next.
+  // Ends the client's current command, and wakes the client for its next request.
   void finish_command(Client& client);
 
   // --- deadlines, by the worker's clock. They cannot be cancelled.

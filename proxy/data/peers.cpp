@@ -22,8 +22,8 @@ Peers::Peers(Worker& worker) : worker_(worker) {
       return asker(redis, worker_.settings().redis->address);
     });
     relays_->set_proofs([&](std::string_view note) {
-      // Read the clock afresh and round up, so that no age is understated. The worker's cached time
-      // may be earlier than the question.
+      // Read the clock afresh and round up, so that the answer never makes the replica look fresher
+      // than it is. The worker's cached time may be earlier than the other node's request.
       const uint64_t now_ms = monotonic_next_ms();
       return answer_proof_question(note, backend.replica().freshness(), process.applied.get(),
                                    now_ms);
@@ -71,7 +71,8 @@ void Peers::apply_settings() {
   if (!relays_ || !settings.redis) return;
   relays_->set_tls(worker_.process().tls.target(worker_.backend().redis_endpoint()));
   relays_->set_login(settings.redis->username, settings.redis->password);
-  // The kernel spreads other nodes' links over the workers, so each takes an equal share.
+  // The kernel spreads other nodes' links over the workers, so each worker gets an equal share of
+  // the connection limit.
   const size_t workers = settings.node.workers;
   relays_->set_most((settings.limits.peer_connections_max + workers - 1) / workers);
 }
@@ -93,7 +94,8 @@ void Peers::set_topology(const Topology& topology, const Target& before, const T
   relays_->set_fed_epoch(topology.fed_epoch);
   const bool leads = now.kind == TargetKind::kNear;
   if (leads) relays_->set_tunnel_epoch(now.epoch);
-  // Nodes that still send to an epoch that has ended must look for its successor.
+  // Refuse the streams of ended epochs (terms of former primaries), so that the sending nodes look
+  // for the new primary.
   const uint64_t ended = leads || now.lapsed() ? now.epoch - 1 : std::max(before.epoch, now.epoch);
   relays_->refuse(StreamKind::kCommands, ended);
   relays_->refuse(StreamKind::kTunnel, ended);
@@ -124,7 +126,7 @@ void Peers::allow_batches(bool allowed) {
 }
 
 void Peers::on_tick() {
-  // Apply the setting again, because the tunnel may have been replaced.
+  // Reapply `batches_allowed_`, because the replication tunnel may have been replaced.
   allow_batches(batches_allowed_);
   if (relays_) relays_->on_tick();
   if (tunnel_) tunnel_->accept_again();

@@ -24,27 +24,27 @@ class Peers {
   // The worker's loop and backend must exist.
   explicit Peers(Worker& worker);
 
-  // Null without a cluster.
+  // Returns null if this node is in no cluster.
   Links* links() { return links_ ? &*links_ : nullptr; }
-  // Null without a cluster, or without a Redis.
+  // Returns null if this node is in no cluster, or has no Redis.
   Relays* relays() { return relays_ ? &*relays_ : nullptr; }
   std::unique_ptr<TunnelListener>& tunnel() { return tunnel_; }
   CommandPipes& command_pipes() { return command_pipes_; }
   const Tokens& tokens() const { return tokens_; }
   // Returns the connection on which azimuth's own login asks the server for its replication offset.
-  // It closes when nobody holds it any more. `address` was resolved from `endpoint`.
+  // The connection closes when nobody holds it any more. `address` was resolved from `endpoint`.
   std::shared_ptr<PositionAsker> asker(const SocketAddress& address, const Endpoint& endpoint);
   // May be called on any thread.
   const LinkMetrics& metrics() const { return metrics_; }
 
   void apply_settings();
-  // Only in a cluster.
+  // Sets the cluster's secret keys for tokens and links. Call only if this node is in a cluster.
   void set_keys(const KeysInForce& keys);
   // Tells the relays what they may let through. `before` and `now` say where the primary was and
   // is.
   void set_topology(const Topology& topology, const Target& before, const Target& now);
-  // Call when a hand-over starts. Opens the links to voters in other regions early, because that
-  // takes several long round trips.
+  // Call when a planned change of primary starts. Opens the links to voting members in other
+  // regions early, because opening a link takes several long round trips.
   void prepare_for_successor();
   // Call when the local replica lacks an offset that the primary's node has announced. Passes that
   // offset on to the relays.

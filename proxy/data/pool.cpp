@@ -1,3 +1,6 @@
+// Implements a worker's pool of connections to Redis. An "identity" is a login with a protocol
+// version and a database; only clients of one identity share a connection. A "retired" connection
+// takes no new requests, and closes once the outstanding ones are answered.
 #include "proxy/data/pool.h"
 
 #include <algorithm>
@@ -17,18 +20,19 @@ namespace {
 constexpr size_t kFewUsersOfWorker = 5, kFewUsersOfNode = 16;
 // The most connections that one worker opens to Redis to check clients' passwords side by side.
 constexpr size_t kLoginConnectionsMax = 32;
-// For those checks, all workers together use at most an eighth of the connections that Redis's
+// To check passwords, all workers together use at most an eighth of the connections that Redis's
 // maxclients still allows.
 constexpr size_t kLoginShareOfFree = 8;
-// How long azimuth sends no TOUCH for a user after Redis has denied it.
+// How long azimuth sends no TOUCH for a user after Redis has denied that user the command.
 constexpr uint64_t kTouchDeniedMs = 60'000;
 
-// A connection that carries nothing but logins and questions about rights. It needs no lease.
-// Without a primary it leads to this node's own Redis, once that may judge (judge.h).
+// A connection that carries nothing but logins and permission checks. It works without the
+// primary's lease. If there is no primary, the connection leads to this node's own Redis, once that
+// Redis is allowed to check logins (judge.h).
 //
-// Connections without an identity judge the clients' AUTH. One with an identity asks on behalf of
-// that user, and disconnects between questions. The handshake of the default user's connection
-// shows whether clients may come in without AUTH (login_rule.h).
+// Connections without an identity check the clients' AUTH. A connection with an identity checks
+// that user's rights, and disconnects between checks. The handshake of the default user's
+// connection shows whether clients may come in without AUTH (login_rule.h).
 class LoginUpstream : public Upstream {
  public:
   LoginUpstream(Backend& backend, Identity* identity) : Upstream(backend, identity, Role::kAuth) {}
@@ -59,7 +63,7 @@ class LoginUpstream : public Upstream {
       identity_->accepted = accepted;
       identity_->judged_ms = dialed_ms_;
     }
-    // The connection that judges logins need not be logged in itself.
+    // The connection that checks clients' logins need not be logged in itself.
     if (accepted || (needs_login && identity_ == nullptr)) return become_ready();
     const bool at_primary = backend_.target().kind != TargetKind::kNone;
     if (shows_rule) {
@@ -89,7 +93,8 @@ class LoginUpstream : public Upstream {
 };
 
 // An additional connection that checks logins while the first LoginUpstream is busy. It closes when
-// it is not needed, and when Redis runs out of connections: its logins then go to the first.
+// it is not needed, and when Redis runs out of connections: its pending logins then go to the first
+// LoginUpstream.
 class ExtraLoginUpstream final : public LoginUpstream {
  public:
   explicit ExtraLoginUpstream(Backend& backend) : LoginUpstream(backend, nullptr) {
@@ -113,7 +118,8 @@ Pool::Pool(Backend& backend) : worker_(backend.worker()), backend_(backend) {
   identities_.push_back(std::make_shared<Identity>());
 }
 
-// An account and its identity own each other, so the cycle has to be broken here.
+// An identity and its `account` (its connections to a Redis Cluster's shards) own each other, so
+// the cycle has to be broken here.
 Pool::~Pool() {
   for (const auto& each : identities_) each->account.reset();
 }
@@ -208,7 +214,8 @@ void Pool::on_identity_refused(Identity& identity, bool needs_login) {
   if (any_of(serves)) return;
   worker_.clients().for_each([&](Client& each) {
     if (each.identity != &identity) return;
-    // A client that waits may be logging in again. If not, the next refusal disconnects it.
+    // Spare a waiting client, which may be in the middle of a new login. Otherwise that client is
+    // disconnected when Redis next refuses the identity.
     const bool spared = each.wait == Wait::kAnswer || each.wait == Wait::kLoginRule ||
                         each.wait == Wait::kBatch || (each.translated && each.is_owed());
     if (needs_login) {
@@ -219,7 +226,8 @@ void Pool::on_identity_refused(Identity& identity, bool needs_login) {
   });
 }
 
-// A REST client stays: each of its requests brings a token, and this one gets status 401.
+// A REST client stays connected, because each of its requests brings its own token. The refused
+// request gets status 401.
 void Pool::on_request_refused(Client& client) {
   if (client.translated || client.close_after_flush) return;
   worker_.metrics().count_cut(CutReason::kUpstream);
@@ -227,7 +235,7 @@ void Pool::on_request_refused(Client& client) {
 }
 
 void Pool::log_in_anew() {
-  // Without a primary, all connections to it have already ended.
+  // Without a primary, all connections to the former primary have already ended.
   if (backend_.target().kind == TargetKind::kNone) return;
   for_each([](Upstream& each) {
     const bool has_login = each.ready() || each.connector().state() == Connector::State::kHandshake;
@@ -295,8 +303,8 @@ Upstream& Pool::bulk(const Upstream& shared) {
   return *slot;
 }
 
-// Each connection checks one login per round trip. The first free one is chosen, so that the later
-// ones fall idle and expire.
+// Each connection checks one login per round trip. The first free connection is chosen, so that the
+// later connections fall idle and expire.
 Upstream& Pool::login_judge() {
   if (login_judges_.empty()) login_judges_.push_back(&make<LoginUpstream>(nullptr));
   Upstream* shortest = login_judges_.front();
@@ -334,8 +342,9 @@ ChangeUpstream& Pool::for_changes(Identity& identity, const Member& server) {
 DedicatedUpstream& Pool::lend(Client& client) {
   take_back(client);
   Identity& identity = *client.identity;
-  // Renew the listener's login while the connection is idle. The periodic renewal skips a
-  // connection that is inside a transaction, which a busy one may be at every tick.
+  // If the listener's secret has changed, log in with the new secret while the connection is idle.
+  // The periodic renewal skips a connection that is inside a transaction, and a busy connection may
+  // be inside one at every tick.
   if (!identity.idle.empty()) identity.idle.back()->tend_login(worker_.now_ms());
   if (identity.idle.empty()) identity.idle.push_back(&make<DedicatedUpstream>(identity));
   // Take the most recently used connection. Its buffers are warm, and the others may expire.
@@ -455,8 +464,8 @@ void Pool::publish_counts() {
   metrics.dedicated_idle.set(idle);
 }
 
-// A lone identity keeps one connection to the primary, so that azimuth notices when Redis
-// disconnects the user.
+// A lone identity (one of many, with a single client) keeps one connection to the primary, so that
+// azimuth notices when Redis disconnects the user.
 void Pool::keep_one(Identity& identity) {
   const bool watched = std::exchange(identity.watched, false);
   if (!identity.lone || identity.clients == 0) return;

@@ -1,4 +1,5 @@
-// A backend's connections to Redis, and the identities that they speak for. Connections are made
+// A backend's connections to Redis, and their identities. An "identity" is a login with a protocol
+// version and a database; only clients of one identity share a connection. Connections are made
 // when first needed and closed when unused.
 //
 // Invariant: a closed connection stays in memory until the end of the loop's turn, so code that has
@@ -32,7 +33,7 @@ class Pool {
   // Finds or creates an identity. Even without clients, it lives for at least one more tick.
   Identity& identity(bool logged_in, std::string_view user, std::string_view secret,
                      uint8_t protocol, int32_t db, ListenerLogin* listener_login = nullptr);
-  // The same login with another protocol or database.
+  // Returns the identity that has the login of `other`, but another protocol or database.
   Identity& identity_like(const Identity& other, uint8_t protocol, int32_t db) {
     return identity(other.logged_in, other.user, other.secret, protocol, db, other.listener_login);
   }
@@ -43,7 +44,8 @@ class Pool {
   // Returns `identity` if it still exists, else null.
   Identity* known(const Identity* identity);
   void adopt(Client& client, Identity& identity);
-  // The client's protocol or database has changed.
+  // Call when the client's protocol or database has changed. Moves the client to the matching
+  // identity.
   void renew_identity(Client& client);
   void forget_command_names();
 
@@ -72,15 +74,16 @@ class Pool {
   ReplicaUpstream& at_replica(Identity& identity, uint8_t seat) {
     return static_cast<ReplicaUpstream&>(shared(identity, Role::kReplica, seat));
   }
-  // A connection to the primary for azimuth's own questions as this user.
+  // Returns a connection to the primary on which azimuth can run its own commands as this user.
   Upstream& for_questions(Identity& identity);
   // Returns the bulk counterpart of the connection `shared`, for clients with much data in flight.
   Upstream& bulk(const Upstream& shared);
-  // A connection that judges a client's AUTH.
+  // Returns a connection on which Redis checks a client's AUTH.
   Upstream& login_judge();
   // Whether Redis has recently run out of connections. The pool then keeps no spare ones.
   bool redis_full() const;
-  // The identity's connection to that followed server, for changes of users and settings.
+  // Returns the identity's connection for changing users and settings at `server`, which is run by
+  // Sentinel or a managed service.
   ChangeUpstream& for_changes(Identity& identity, const Member& server);
   // Gives the client a connection of its own, in exchange for the one it may have.
   DedicatedUpstream& lend(Client& client);
@@ -92,7 +95,8 @@ class Pool {
   // Visits the connections that are not closed. `visit` may make and close connections.
   void for_each(const std::function<void(Upstream&)>& visit);
   bool any_of(const std::function<bool(Upstream&)>& test) const;
-  // The primary has changed.
+  // Call when the primary has changed. Closes the idle dedicated connections, and points the others
+  // at the new primary.
   void retarget();
   void on_tick(uint64_t now_ms);
 

@@ -1,3 +1,6 @@
+// A "tag" is a ROLE that follows a batch of requests to ask for its replication offset. If the user
+// may not run ROLE, the connection sends HELLO as a placeholder, and azimuth's own login asks on
+// another connection. That answer is a Stamp. An "epoch" is one term of a primary.
 #include "proxy/data/position_tracker.h"
 
 #include <utility>
@@ -30,25 +33,28 @@ void PositionTracker::take_tag(std::string_view role, bool handing_over) {
   std::optional<BatchTag> tag = tags_.take();
   if (!tag) return;
   if (!left_behind_) tag->epoch = backend_.target().epoch;
-  // Epoch 0 means that the primary is the source of a takeover, which has no positions.
+  // Epoch 0 means that the primary is an existing Redis that the cluster is taking over. Its
+  // offsets are not tracked.
   if (tag->epoch == 0) return tag->lose();
   if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
   tag->lose();
-  // Redis was demoted, or became busy, between a write and its ROLE. Reads alone do not count: a
-  // primary that has handed over goes on answering them, and nothing was lost.
+  // Redis was demoted, or became busy, between a write and its ROLE. A batch with only reads is not
+  // reported as lost: a primary that has handed over goes on answering reads, and nothing was lost.
   if (tag->wrote && !loses_nothing(handing_over)) backend_.floors().on_tag_lost(*tag);
 }
 
 // Handles a batch whose request for the replication offset got no usable answer. Any later offset
 // of the same primary covers the batch, so the request can be repeated. That happens on the shared
-// connection, because a client's own may be inside a transaction or a large request by now.
+// connection, because a client's dedicated connection may be inside a transaction or a large
+// request by now.
 void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
   std::optional<BatchTag> tag = tags_.take();
   if (!tag) return;
   Floors& floors = backend_.floors();
   tag->lose();
   if (verdict == Verdict::kDenied) return floors.on_tag_denied(*tag);
-  // A missing Stamp counts as a loss even in a hand-over, because Redis may have died.
+  // A missing Stamp counts as a possible loss of writes even in a planned change of primary,
+  // because Redis may have died.
   if (verdict == Verdict::kMissing || !loses_nothing(handing_over)) floors.on_tag_lost(*tag);
   if (verdict != Verdict::kAskAgain) return;
   Upstream& shared = backend_.pool().shared(*upstream_.identity(), Role::kReads);
@@ -171,8 +177,8 @@ PositionTracker::Verdict PositionTracker::stamp(std::string& reply) {
     return Verdict::kAskAgain;
   }
   if (!FrameCount::is_hello(reply)) return Verdict::kStamped;
-  // A service's address may lead two connections to different servers. HELLO tells the role of this
-  // connection's server.
+  // A managed service's address may lead two connections to different servers. HELLO tells the role
+  // of this connection's server.
   const bool at_replica = reply.find("$7\r\nreplica\r\n") != std::string::npos;
   if (at_replica != of_replica) {
     // Imitate INFO with the only field that is known.
@@ -193,8 +199,8 @@ bool PositionTracker::names_history(std::string_view stamp) const {
          info_value(stamp, "master_replid") == backend_.topology().lineage.replid();
 }
 
-// Called when no Stamp can be had. The user tries ROLE again later, since the right may have been
-// granted by then.
+// Called when no Stamp can be had. Azimuth tries ROLE as this user again later, since the right may
+// have been granted by then.
 void PositionTracker::note_denied(std::string_view why) {
   Identity& identity = *upstream_.identity();
   identity.needs_stamps = false;

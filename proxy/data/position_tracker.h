@@ -1,7 +1,7 @@
-// Finds the replication offset of one connection's replies, and reports it to Floors (I4). A "tag",
-// which is a ROLE after each batch, asks for the offset (redis/position_tags.h). If the user may
-// not run ROLE, azimuth's own login asks on another connection, here or at the remote node. Its
-// answer is a Stamp (redis/position_stamps.h). Owned by one Upstream.
+// Finds the replication offset of one connection's replies, and reports it to Floors (I4). A "tag"
+// is a ROLE that follows a batch of requests to ask for that offset (redis/position_tags.h). If the
+// user may not run ROLE, azimuth's own login asks on another connection, here or at the remote
+// node. The answer on that connection is a Stamp (redis/position_stamps.h). Owned by one Upstream.
 #pragma once
 
 #include <memory>
@@ -25,12 +25,13 @@ class PositionTracker final : private StampListener {
 
   // --- tags
   PositionTags& tags() { return tags_; }
-  // Queues the tag that is due. If none may be asked, the batch stays without a position.
+  // Queues the tag that is due. If no tag may be sent, the batch's offset stays unknown.
   void end_batch();
-  // The connection's answers may be forged from now on.
+  // Call if the client could forge replies on this connection. No more tags are sent on it.
   void distrust() { distrusted_ = true; }
   bool distrusted() const { return distrusted_; }
-  // The primary has answered the oldest tag, with a position or without.
+  // These handle the primary's reply to the oldest tag. Call take_unstamped_tag() if the reply
+  // needed a Stamp and got no usable one.
   void take_tag(std::string_view role, bool handing_over);
   void take_unstamped_tag(Verdict verdict, bool handing_over);
   // Call when the primary changes. Tells Floors which clients have seen replies whose offset is
@@ -38,7 +39,7 @@ class PositionTracker final : private StampListener {
   // primary and can still get the offsets. For `held_back`, see PositionTags::unplaced().
   void on_primary_leaves(bool may_stay, bool held_back);
   void on_primary_stays() { left_behind_ = false; }
-  // The connection is lost; call this before the queue is emptied.
+  // Call when the connection is lost, before the queue is emptied.
   void drop_tags(bool held_back);
 
   // --- stamps
@@ -55,8 +56,9 @@ class PositionTracker final : private StampListener {
   // Requests Stamps for a subscriber's messages.
   void want_message_stamps();
   void end_stamps();
-  // Call before the messages of one read are delivered. Raises the node's floor, so that later
-  // reads are at least as new as the messages.
+  // Call before the messages of one read are delivered. Raises the node's floor (the offset that a
+  // replica needs to serve this node's reads), so that later reads are at least as new as the
+  // messages.
   void on_messages();
   // Returns true if these bytes from Redis are held here until their Stamp arrives.
   bool keeps(std::string_view bytes) { return stamps_.begun() && count_and_keep(bytes); }
@@ -72,12 +74,13 @@ class PositionTracker final : private StampListener {
 
  private:
   // Whether the change of primary is assumed to lose no write. That holds for azimuth's own
-  // hand-over, which waits until the successor has everything, but not for followed servers. It has
-  // to be assumed, because nodes of release 0.4.0 do not report that a switchover was completed.
+  // hand-over, which waits until the successor has everything, but not for servers run by Sentinel
+  // or a managed service. An assumption is needed, because nodes of release 0.4.0 do not report
+  // that a switchover was completed.
   bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
   void report_unplaced(bool held_back);
   void begin_stamps();
-  // Whether the text has the expected replication id. One address of a followed service may lead to
+  // Whether `stamp` has the expected replication id. One address of a managed service may lead to
   // servers with different histories.
   bool names_history(std::string_view stamp) const;
   bool count_and_keep(std::string_view bytes);

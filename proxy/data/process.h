@@ -38,7 +38,7 @@ class Worker;
 
 struct Process {
   std::vector<std::unique_ptr<Worker>> workers;
-  std::vector<std::unique_ptr<IoRing>> rings;  // one for each worker, or none for epoll
+  std::vector<std::unique_ptr<IoRing>> rings;  // one per worker; empty if epoll is used
   std::atomic<uint64_t> next_client_id{1};
   std::atomic<int64_t> clients{0};
   // During shutdown, the number of workers that have ended their blocking commands (drain.h).
@@ -50,7 +50,7 @@ struct Process {
   std::atomic<uint32_t> free_connections{32};
   // The machine's memory, or the cgroup's limit if that is lower.
   uint64_t memory_bytes = UINT64_MAX;
-  bool ends_with_redis = false;  // `azimuth wrap` outside a cluster
+  bool ends_with_redis = false;  // true if this is `azimuth wrap` outside a cluster
   MemoryBoard memory;
   Lease lease;
   Applied applied;
@@ -71,46 +71,54 @@ struct Process {
   TlsRefusalLog tls_refusals;
   std::optional<LinkSettings> link;  // none without a cluster
 
-  // Has each worker that has not ended run `task`. Defined in worker.cpp.
+  // Runs `task` on every worker that is still running. Defined in worker.cpp.
   void post_to_workers(const std::function<void(Worker&)>& task) const;
 
   // --- calls into the control thread
   std::function<void(std::function<void()>)> post_to_control;
-  // Returns a callback for any thread, which has the control thread run `task` with its arguments.
+  // Returns a callback that any thread may call. The control thread then runs `task` with the
+  // callback's arguments.
   auto posted(auto task) const {
     return [this, task = std::move(task)](auto... arguments) {
       post_to_control([task, ... kept = std::move(arguments)] { task(kept...); });
     };
   }
-  // AZIMUTH STATUS. `with_info`: the user may ask INFO.
+  // Returns the reply to AZIMUTH STATUS. `with_info` says whether the user may run INFO.
   std::function<std::string(bool with_info)> status_json;
-  // Azimuth's section of INFO.
+  // Returns azimuth's section of INFO.
   std::function<std::string()> info_section;
-  // A server has accepted a listener's secret, or refused it (ListenerLogin::Report).
+  // Reports that a server has accepted or refused the secret with which azimuth logs in a
+  // listener's clients (ListenerLogin::Report).
   std::function<void(size_t listener, uint32_t number, const std::string& refusal)>
       on_secret_judged;
-  // In front of a Redis Cluster: a redirect or a lost connection suggests that its map is old.
+  // Reports that a redirect or a lost connection suggests that azimuth's slot map of a Redis
+  // Cluster is outdated.
   std::function<void()> doubt_shards;
 
   // --- calls into the control thread that are unset without a cluster
-  // A worker is done with this step of a hand-over (control/quiet_workers.h).
+  // Reports that a worker has finished the step numbered `hand_over` of a planned change of primary
+  // (control/quiet_workers.h).
   std::function<void(unsigned worker, uint64_t hand_over)> worker_quiet;
-  // A worker has not finished the step yet. `work` is the oldest request that it waits for.
+  // Reports that a worker has not finished that step yet. `work` is the oldest request that the
+  // worker waits for.
   std::function<void(unsigned worker, uint64_t hand_over, const OpenWork& work)> worker_busy;
-  // `quorum` writes are waiting: the voters should report their progress without delay.
+  // Call while `quorum` writes are waiting. Asks the voting members to report their replication
+  // offsets without delay.
   std::function<void()> await_copies;
-  // A worker's clients, or other nodes through it, have begun or ceased to read at the replica.
-  // While they read, the replica and `applied` must follow each write without delay.
+  // Reports that a worker has begun or ceased to read at the local replica, for its own clients or
+  // for other nodes. During such reads, the replica and `applied` must follow each write without
+  // delay.
   std::function<void(bool begun)> on_reading;
-  // News of a replication tunnel that ends at the local Redis.
+  // Reports an event on a tunnel (a replication connection between nodes) that ends at the local
+  // Redis.
   std::function<void(unsigned worker, CopyNews news)> on_copy;
-  // AZIMUTH SWITCHOVER, ELECT FORCE and MEMBER. `answer` runs on the control thread, with an empty
-  // text on success and with the reason otherwise.
+  // Runs AZIMUTH SWITCHOVER, ELECT FORCE and MEMBER. `answer` runs on the control thread, with an
+  // empty text on success and with the reason otherwise.
   std::function<void(Wish::Kind kind, std::string node,
                      std::function<void(const std::string&)> answer)>
       ask_group;
-  // `ask` runs a step of a change of users or settings, and `answer` handles another node's
-  // question about them (health/config). `take` runs on the control thread. With redis.command,
+  // `ask` runs a step of a change of users or settings, and `answer` handles another node's request
+  // about users or settings (health/config). `take` runs on the control thread. With redis.command,
   // `ask` is always set.
   struct {
     std::function<void(config::Request request, Duration within,
@@ -118,9 +126,10 @@ struct Process {
         ask;
     std::function<void(std::string question, std::function<void(const std::string&)> take)> answer;
   } shared_config;
-  // Has gossip ping a node now. Its answer shows in `pings`.
+  // Sends a gossip ping to `node` now. The result appears in `pings`.
   std::function<void(std::string node)> ping;
-  // Gives `take` the other living nodes, sidecars included. It runs on the control thread.
+  // Calls `take` with the other live nodes, including those without a Redis. `take` runs on the
+  // control thread.
   std::function<void(std::function<void(std::vector<PeerNode>)> take)> list_peers;
 };
 

@@ -1,3 +1,7 @@
+// A "gate" is a ROLE before a batch of reads at a replica, and "opens" if the replica is fresh
+// enough. For a user who may not run ROLE, azimuth runs it under its own login on a second
+// connection. That reply is a Stamp. Stamp::series changes when the second connection is replaced
+// or the replica begins a new sync.
 #include "proxy/data/replica_upstream.h"
 
 #include <algorithm>
@@ -13,8 +17,8 @@
 namespace azimuth {
 namespace {
 
-// How long after a gate (a ROLE before a batch of reads) further reads may go without one. Redis
-// needs longer than this to connect to another primary and do a full resync.
+// How long after a gate further reads may go without a gate of their own. Redis needs longer than
+// this to connect to another primary and do a full resync.
 constexpr uint32_t kUngatedUsMax = 2000;
 // Redis's default busy-reply-threshold, after which a replica's node ends a script.
 constexpr uint64_t kReplicaScriptMsMax = 5000;
@@ -34,14 +38,15 @@ void ReplicaUpstream::dial() {
   dial_far(place_.address, place_.node, StreamKind::kReads, place_.epoch);
 }
 
-// A replica has its own ACL. A user whom it refuses reads at the primary.
+// A replica has its own ACL. A user whom the replica refuses reads at the primary.
 void ReplicaUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   if (greeting == Greeting::kAccepted) return queue_.followed() ? compare_rights() : begin_reads();
   lost(error_text(reply), false);
   denied_ = greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin;
 }
 
-// The connection does not become ready until the comparison has finished.
+// Compares the user's ACL rights at the replica with those at the primary. The connection does not
+// become ready until the comparison has finished.
 void ReplicaUpstream::compare_rights() {
   const Topology& topology = backend_.topology();
   if (topology.vacant() || place_.member < 0) return lost("another one is read", true);
@@ -69,7 +74,7 @@ void ReplicaUpstream::begin_reads() {
   denied_ = failed_ = false;
   wanted_since_ms_ = 0;
   if (!backend_.distant() || backend_.topology().cut_off()) return backend_.replica().on_news();
-  // Send a ROLE alone first. If the user may not run it, a read in the same batch would have to
+  // Send a ROLE alone first. If the user may not run ROLE, a read in the same batch would have to
   // fall back on the primary in another region.
   ask_state();
   state_owed_ = true;
@@ -90,8 +95,8 @@ std::optional<uint64_t> ReplicaUpstream::prepare(bool insist) {
   return state_owed_ ? std::optional(state_asked_ms_) : std::nullopt;
 }
 
-// A remote replica's node is asked for its proofs of freshness with a note (a control message on
-// the peer stream). It answers at once, so the proofs arrive before Redis's reply to the ROLE.
+// For a remote replica, also sends its node a control message that asks how fresh the replica is.
+// The node answers at once, so that answer arrives before Redis's reply to the ROLE.
 void ReplicaUpstream::ask_state() {
   if (!state_owed_) state_asked_ms_ = worker_.now_ms();
   if (io_.stream() != nullptr) io_.stream()->note(proof_question(worker_.now_ms()));
@@ -174,8 +179,8 @@ void ReplicaUpstream::place_reads(std::string_view role) {
   }
 }
 
-// Samples the reads whose gate has opened, so that their keys are touched at the primary. All of
-// these reads are also recorded for MONITOR.
+// Samples the reads whose gate has opened, so that azimuth can TOUCH their keys at the primary
+// against eviction. All of these reads are also recorded for MONITOR.
 void ReplicaUpstream::sample_reads() {
   ReadSample& sample = backend_.replica().sample();
   const bool monitored = worker_.monitors().recording();
@@ -212,8 +217,8 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
   } else if (std::optional<BatchTag> tag = positions_.tags().take()) {
     tag->lose();
     if (!queue_.followed()) return;
-    // The clients may have seen data that the next primary lacks, and their floors do not record
-    // that.
+    // The clients may have seen data that the next primary lacks, and their floors (the offsets
+    // that their later reads must reach) do not record that.
     for (const ClientRef ref : tag->clients) {
       if (Client* const client = worker_.client(ref)) backend_.floors().on_untaggable(*client);
     }
@@ -253,10 +258,10 @@ void ReplicaUpstream::seek_vouching(uint64_t now_ms) {
   if (primary.ready()) primary.ask_offset();
 }
 
-// Whether the next batch of reads needs a gate, which is a check of the replica's offset. For a
-// user who may not run ROLE, a gate costs a second round trip. At the local replica most batches
-// can skip it, because replication passes through this node, which so notices every new sync. One
-// gate every few milliseconds still detects a manual REPLICAOF.
+// Whether the next batch of reads needs a gate. For a user who may not run ROLE, a gate costs a
+// second round trip. At the local replica most batches can skip the gate, because this node relays
+// the replication stream and notices every new sync. One gate every few milliseconds still detects
+// a manual REPLICAOF.
 bool ReplicaUpstream::needs_gate() {
   if (vouched_series_ == 0 || !place_.near || gates_.batch_open()) return true;
   // now_us() wraps, so a long idle time is detected in milliseconds.
@@ -309,7 +314,8 @@ void ReplicaUpstream::leave() {
   move_others(*front);
 }
 
-// The replica's node takes no more reads on this stream, and its Redis may change its history.
+// Called when the replica's node accepts no more reads on this stream. From now on, the replica may
+// switch to another replication history.
 void ReplicaUpstream::on_stream_hold() {
   if (!ready() || !in_reply()) return Upstream::on_stream_hold();
   backend_.replica().on_lost(seat_, !retired(), read_by_ms_);
@@ -340,7 +346,8 @@ void ReplicaUpstream::tend() {
   if (timed_out(now_ms)) return lost("connect timed out", false);
   if (connector_.may_retry(now_ms) && backend_.replica().there(seat_) && wanted()) return connect();
   // The timeout is longer in the middle of a reply, where giving up would disconnect the client,
-  // and when there is no primary to fall back on. It then also allows for another client's script.
+  // and when there is no primary to fall back on. The longer timeout also leaves time for another
+  // client's script to finish.
   const bool patient = in_reply() || backend_.topology().cut_off();
   const uint64_t owed_ms = paused() ? 0 : front_age_us() / 1000;
   const uint64_t silent_ms = std::min(owed_ms, now_ms - heard_ms_);
@@ -355,8 +362,8 @@ void ReplicaUpstream::tend() {
 
 void ReplicaUpstream::on_tick(uint64_t) {
   if (retired() && forsaken()) return close();
-  // While reads come, Replica's own timer calls tend(), and knows whether the worker itself was
-  // late.
+  // While reads keep coming, leave tend() to Replica's timer. That timer can tell a silent replica
+  // from a worker that was itself delayed.
   if (!backend_.replica().awake()) tend();
   if (!long_unused()) return;
   // Report the close, because the next connection may reach another Redis process.

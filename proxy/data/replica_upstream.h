@@ -1,9 +1,9 @@
 // A connection for reads at a replica (replica.h). A "gate" is a ROLE before a batch of reads, and
-// opens if the replica is fresh enough. For a user who may not run ROLE, azimuth's own login asks,
-// and its answer is a Stamp.
+// opens if the replica is fresh enough. For a user who may not run ROLE, azimuth runs ROLE under
+// its own login, and that reply is a Stamp.
 //
 // Invariants: no reply reaches a client before the gate in front of it has opened (I4). Whenever
-// the replica fails, the primary is asked for what is outstanding, and clients notice nothing. A
+// the replica fails, the outstanding reads are resent to the primary, and clients notice nothing. A
 // Stamp is taken only after the reads have run, and replicas.md explains why that is safe. Owned by
 // one worker.
 #pragma once
@@ -27,8 +27,8 @@ class ReplicaUpstream final : public Upstream {
   const ReadGates& gates() const { return gates_; }
   // See ReadGates::require.
   void require(uint64_t offset, bool any, bool detached = false);
-  // Asks for the replica's offset. A remote replica's node is also asked for its proofs of
-  // freshness (peer/proof_note.h).
+  // Asks for the replica's offset. A remote replica's node is also asked for the primary's offsets
+  // at known times, which show how stale the replica is (peer/proof_note.h).
   void ask_state();
   // Prepares for reads: connects, or asks for the replica's state if that is unknown. Returns the
   // time in milliseconds at which that step began; Replica::on_news() is called when it ends.
@@ -39,8 +39,9 @@ class ReplicaUpstream final : public Upstream {
   bool vouched() const { return !queue_.has_stand_in() || vouched_series_ != 0; }
   // The offset that the connected Redis process had applied according to the last Stamp.
   std::optional<uint64_t> stamped_offset() const { return stamped_offset_; }
-  // Whether this user cannot read at the replica: it refuses the login, gives the user other rights
-  // than the primary does, or lets neither the user nor azimuth ask for its offset.
+  // Whether this user cannot read at the replica. That is so if the replica refuses the login,
+  // gives the user other rights than the primary does, or lets neither the user nor azimuth ask for
+  // its offset.
   bool denied() const { return denied_; }
   // Gives up a replica that is silent, and connects again when that is due.
   void tend();
@@ -65,7 +66,8 @@ class ReplicaUpstream final : public Upstream {
 
   void compare_rights();
   void begin_reads();
-  // Returns what the replica has applied, if it follows the epoch's primary.
+  // Checks a gate's reply. Returns the replica's offset if the replica follows the expected
+  // primary.
   std::optional<uint64_t> check_gate(std::string_view role);
   bool needs_gate();
   void vouch(uint64_t applied, uint32_t asked_us);
@@ -76,8 +78,8 @@ class ReplicaUpstream final : public Upstream {
   bool load_missing_script();
   bool in_reply() const { return intake_.frame() == ReplyIntake::Frame::kReply; }
 
-  // The replica that was dialed. Its answers are judged by this even if another replica has been
-  // chosen since.
+  // The replica that was dialed. Replies are checked against `place_` even if another replica has
+  // been chosen since.
   Replica::Place place_;
   ReadGates gates_{queue_};
   std::shared_ptr<void> comparison_;  // a pending Judge::compare_rights()
@@ -96,7 +98,7 @@ class ReplicaUpstream final : public Upstream {
   std::optional<uint64_t> stamped_offset_;
   uint64_t stamped_series_ = 0;  // the Stamp::series of `stamped_offset_`
   uint64_t gated_series_ = 0;    // the Stamp::series at the last gate's reply; 0 if none yet
-  uint64_t vouched_series_ = 0;  // 0: not vouched()
+  uint64_t vouched_series_ = 0;  // the Stamp::series that made vouched() true; 0 if none
   uint32_t gate_asked_us_ = 0;   // when the last gate that opened was queued
   // Replies to reads without a gate are accepted only while Stamp::series still has this value.
   uint64_t ungated_series_ = 0;

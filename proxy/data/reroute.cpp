@@ -13,7 +13,7 @@ namespace {
 // The limit of Entry::moves. A replica that has rejected a read this often will not answer it.
 constexpr uint8_t kMovesMax = 3;
 
-// Null unless one replica may answer all of `reads`.
+// Returns the connection to a replica that may answer all of `reads`, or null if there is none.
 Upstream* substitute(Backend& backend, Client& client, std::span<const Salvaged> reads) {
   size_t bytes = 0;
   for (const Salvaged& each : reads) {
@@ -100,7 +100,8 @@ bool may_return_to_replica(const Client& client, const Entry& entry) {
 }
 
 void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {
-  // Group the requests by client. After kLost all stay on their connection, so their order is kept.
+  // Group the requests by client. After kLost all requests stay on their connection, so their order
+  // is kept.
   if (cause != Cause::kLost) {
     std::ranges::stable_sort(requests, {}, [](const Salvaged& each) { return each.entry.client; });
   }

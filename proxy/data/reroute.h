@@ -1,5 +1,7 @@
 // The one place where a request changes its connection, or is queued a second time.
-// redis/disposition.h decides whether it may be. Called on the worker's thread.
+// redis/disposition.h decides whether a request may be resent. Called on the worker's thread.
+//
+// A node is "cut off" while it can reach no primary.
 //
 // Invariants: all requests of a client go to one connection, in their order (I7). They run as the
 // same user, in the same database (I9).
@@ -20,10 +22,10 @@ struct Client;
 enum class Cause : uint8_t {
   kLost,           // their socket or stream has ended; they wait for it to reconnect
   kRefused,        // Redis has refused them for now; they go to a connection of the same kind
-  kReplicaFailed,  // a replica cannot answer them: to the primary
-  kSlowReader,     // they are behind a client that does not read: to another connection
-  kReadStranded,   // the node is cut off: to a replica, if it may answer all of a client's reads
-  kLoginStranded,  // the node is cut off: to a replica that may judge logins
+  kReplicaFailed,  // a replica cannot answer them; they go to the primary
+  kSlowReader,     // a client that does not read blocks them; they go to another connection
+  kReadStranded,   // the node is cut off; a client's reads go to a replica if it may answer all
+  kLoginStranded,  // the node is cut off; logins go to a replica that may check them
   kRedisFull,      // Redis is out of connections; logins go to the first login connection
 };
 
@@ -32,7 +34,7 @@ enum class Cause : uint8_t {
 // Errors for requests that stay with `from` wait there for deliver_canned().
 void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests);
 
-// Whether a replica may answer this read for want of a primary.
+// Whether a replica may answer this read while no primary is reachable.
 bool may_return_to_replica(const Client& client, const Entry& entry);
 
 }  // namespace azimuth

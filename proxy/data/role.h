@@ -1,6 +1,6 @@
-// The kinds of connections to Redis, a row each. They are kept apart because Redis stops a whole
-// connection at the first command that has to wait: under CLIENT PAUSE WRITE, or behind a script.
-// Pure.
+// The kinds of connections to Redis, and the traits of each kind. The kinds are kept apart because
+// Redis stops a whole connection at the first command that has to wait: under CLIENT PAUSE WRITE,
+// or behind a script. Pure.
 #pragma once
 
 #include <cstddef>
@@ -17,7 +17,8 @@ namespace azimuth {
 // request is kept, to retry it at the primary if the replica fails.
 inline constexpr std::size_t kReplicaReadBytesMax = 1 * kMiB;
 
-// kReplica stays last: an identity has one such connection for each replica that it reads.
+// kReplica must stay last, because an Identity has one kReplica connection for each replica that it
+// reads.
 enum class Role : uint8_t {
   kReads,
   kWrites,
@@ -27,23 +28,24 @@ enum class Role : uint8_t {
   kAuth,
   kReplicaSession,  // HELLO, SELECT, PING and their like (judge.h)
   kReplicaAuth,
-  kChanges,  // changes of users and settings at a followed replica (change_upstream.h)
+  kChanges,  // ACL and CONFIG changes at a server that others run (change_upstream.h)
   kReplica,
 };
 
-// The roles in front of kDedicated share a connection to the primary.
+// The number of roles before kDedicated. In each of them, many clients share a connection to the
+// primary.
 inline constexpr size_t kSharedRoles = static_cast<size_t>(Role::kDedicated);
 
 struct RoleTraits {
   CommandRoute route = CommandRoute::kWrites;  // the label of its commands in the metrics
   bool shared = true;                          // pipelines the commands of many clients
   bool leased = true;          // leads to the primary, and is only used under its lease (I2)
-  bool quorum = false;         // its writes and `strong` reads wait for the voters
+  bool quorum = false;         // its writes and `strong` reads wait for a quorum of replicas
   bool one_at_a_time = false;  // a request leaves only when the one before it is answered
   bool at_replica = false;     // leads to a replica, so it plays no part in outages or hand-overs
-  bool tagged = true;          // its replies show data, so they may need a position (I4)
-  // Many clients depend on the connection. So it may use a far node's reserve of connections, and
-  // its loss means that Redis is away.
+  bool tagged = true;          // its replies show data, so their offset may be needed (I4)
+  // Many clients depend on the connection. So it may use the connection slots that a remote node
+  // keeps in reserve, and losing it counts as an outage of Redis.
   bool essential = true;
   // Back-pressure starts above the high number of unsent bytes, and ends below the low one.
   size_t queue_high_bytes = kUpstreamQueueHighBytes;
@@ -67,7 +69,8 @@ constexpr RoleTraits traits_of(Role role) {
     case Role::kQuorum:
       return {.quorum = true};
     case Role::kDedicated:
-      // The queue must run empty, so that a large request can be spliced again.
+      // Back-pressure ends only when the queue is empty, because a large request can be spliced
+      // only while nothing else is unsent.
       return {.route = CommandRoute::kDedicated,
               .shared = false,
               .essential = false,
@@ -75,8 +78,8 @@ constexpr RoleTraits traits_of(Role role) {
               .queue_low_bytes = 1};
     case Role::kAuth:
       // Redis 8.0.2 and Valkey 8.1.1 do not answer a failed AUTH while an earlier reply is unsent,
-      // so logins go one at a time. A busy Redis makes LoginRule replace the connection, so even a
-      // long token must be kept for resending.
+      // so logins go one at a time. LoginRule replaces the connection when Redis is busy, and
+      // pending logins are then resent. So even an AUTH with a long token needs a copy.
       return {.shared = false,
               .leased = false,
               .one_at_a_time = true,

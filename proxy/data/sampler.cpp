@@ -13,7 +13,8 @@ namespace azimuth {
 namespace {
 
 constexpr size_t kKeysSampledMax = 8;
-// A longer text keeps its beginning and its end, where keys usually differ.
+// A long key or name is shortened to this many bytes of its beginning and its end, where keys
+// usually differ.
 constexpr size_t kTextHeadBytes = 56, kTextTailBytes = 32;
 
 std::string sampled_text(std::string_view bytes) {
@@ -70,7 +71,8 @@ LoadSample& Sampler::add_sample(const Client& client, const CommandRow* row, uin
   sample.address = sampled_text(client.wire.peer_text());
   sample.name = sampled_text(client.session.name());
   sample.user = sampled_text(client.identity->user);
-  // An unknown name may be a password that was typed in the wrong place, or a secret alias.
+  // An unknown command's name is not recorded, because it may be a password that was typed in the
+  // wrong place, or a secret alias.
   sample.command = row != nullptr ? sampled_text(row->name) : "(unknown)";
   sample.db = client.session.db;
   // A client that connected before Redis had a password also counts as logged in.

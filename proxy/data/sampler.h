@@ -1,5 +1,5 @@
 // Takes the samples from which clients, users, commands, keys and large replies are ranked
-// (base/load_samples.h). A request that is no sample costs one decrement. Owned by one worker.
+// (base/load_samples.h). A request that is not sampled costs one decrement. Owned by one worker.
 #pragma once
 
 #include <cstddef>
@@ -22,7 +22,7 @@ class Sampler {
     if (requests_.draws(1)) [[unlikely]]
       take_request(client, frame, begin);
   }
-  // For a reply above kStreamThresholdBytes. `request` is empty if it was not kept.
+  // Call for a reply above kStreamThresholdBytes. `request` is empty if it was not kept.
   void on_large_reply(ClientRef ref, const CommandRow* row, std::string_view request, size_t bytes);
   // Called every 100 ms.
   void on_tick();

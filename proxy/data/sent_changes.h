@@ -18,8 +18,8 @@ class SentChanges {
  public:
   using OnReply = std::function<void(const std::string& reply)>;
 
-  // Registers a callback for the reply to this client's next change. It is never called if the
-  // connection is lost.
+  // Registers a callback for the reply to this client's next change. The callback is never called
+  // if the connection is lost.
   void expect(ClientRef client, uint64_t now_ms, OnReply on_reply) {
     std::erase_if(sent_, [&](const Sent& each) {
       return each.client == client || now_ms - each.at_ms > kReplyMsMax;
@@ -46,7 +46,8 @@ class SentChanges {
     scripts_since_ms_ = now_ms;
   }
 
-  // The scripts that have run since the leader was last told.
+  // The scripts that have run since this worker last reported its script usage to the cluster's
+  // leader.
   struct Uses {
     std::set<std::string, std::less<>> names;
     bool timer_set = false;

@@ -83,7 +83,8 @@ void ServerIo::update_watch() {
 
 bool ServerConnection::take_turn(ConnectQueue& queue) {
   if (turn_ != Turn::kNone) return turn_ == Turn::kMakes;
-  // Each worker has its share of Redis's accept backlog, or of its time for handshakes.
+  // Each worker has its share of Redis's accept backlog, or with TLS, of Redis's capacity for
+  // handshakes.
   const Process& process = worker_.process();
   const size_t most = process.tls.redis ? kTlsConnectsAtOnceMax : kConnectsAtOnceMax;
   const bool may = queue.connecting < std::max<size_t>(most / process.workers.size(), 1);
@@ -121,7 +122,8 @@ void ServerConnection::dial_server(const SocketAddress& address, const Endpoint&
   start_deadline();
 }
 
-// The requests wait as they do at Redis's `maxclients`, but the outage is this connection's alone.
+// The queued requests wait, as if Redis had reached `maxclients`. Only this connection counts as
+// down, and not the server.
 void ServerConnection::on_no_descriptor(const std::string& reply) {
   if (!connector_.down()) connector_.count_outage_from(worker_.now_ms());
   on_greeting(Greeting::kUnavailable, reply);
@@ -151,7 +153,8 @@ bool ServerConnection::timed_out(uint64_t now_ms) {
 }
 
 void ServerConnection::check_deadline(uint64_t now_ms, bool patient) {
-  // A Redis that is slow at many TLS handshakes only gets slower if they all start again.
+  // Give a TLS handshake that has begun more time. If Redis is overloaded with handshakes,
+  // restarting them only adds to its load.
   const TlsSession* const tls = patient && io_.wire() ? io_.wire()->tls() : nullptr;
   const uint64_t grace_ms = tls != nullptr && tls->begun() ? worker_.settings().hold.timeout_ms : 0;
   if (timed_out(now_ms - std::min(now_ms, grace_ms))) fail("connect timed out");

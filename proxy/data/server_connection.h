@@ -1,6 +1,7 @@
-// What all of a worker's connections to Redis have in common: they take their turn, dial, log in,
-// and renew a listener's login. Upstream and ShardConnection add where they lead, what they carry,
-// and what a failure means. Owned by one worker.
+// What all of a worker's connections to Redis have in common: they wait for their turn to dial,
+// dial, and log in. A "listener's login" is a user and secret with which azimuth logs in for all
+// clients of a listener; it is renewed when the secret changes. Upstream and ShardConnection add
+// where a connection leads, what it carries, and what a failure means. Owned by one worker.
 #pragma once
 
 #include <algorithm>
@@ -23,17 +24,18 @@ namespace azimuth {
 class ServerConnection;
 class Worker;
 
-// What a connection to Redis reads and writes: a socket of its own, or a stream of a peer link that
-// ends in a socket of another node's. At most one of the two is open.
+// What a connection to Redis reads and writes: a socket of its own, or a stream on the link to
+// another node, which relays the stream to its Redis. At most one of the two is open.
 class ServerIo {
  public:
-  // Starts to connect to `server`. Returns 0 or -errno. `on_event` first reports it writable.
+  // Starts to connect to `server`. Returns 0 or -errno. `on_event` is first called when the socket
+  // becomes writable.
   int dial(EventLoop* loop, const TlsTarget& tls, FileUse use, Wire::Callback on_event,
            void* owner);
   void open(Stream* stream) { stream_ = stream; }
-  // Takes the socket or stream of `from`. This one must be closed.
+  // Takes the socket or stream of `from`. This ServerIo must be closed.
   void take(ServerIo& from, EventLoop* loop, void* owner);
-  // The link has freed the stream.
+  // Call when the link has freed the stream.
   void on_stream_end() { stream_ = nullptr; }
   void close();
 
@@ -45,7 +47,7 @@ class ServerIo {
   // Like answer_ms(), for callers that gain nothing by giving up early. On a stream it also allows
   // for packet loss.
   uint64_t deadline_ms(uint64_t floor_ms) const;
-  // -1 unless payload may be spliced.
+  // Returns the descriptor for splice(2), or -1 if this connection does not allow splicing.
   int splice_fd() const { return wire() ? wire()->splice_fd() : -1; }
 
   // Returns the number of bytes accepted, or -errno. If none were accepted, or TLS still buffers
@@ -56,7 +58,8 @@ class ServerIo {
     if (n == 0 || backlogged()) on_full();
     return n;
   }
-  // TLS holds bytes that write() has taken. flush() sends them, and returns 0 or -errno.
+  // Whether TLS still buffers bytes that write() has taken. flush() sends them, and returns 0 or
+  // -errno.
   bool backlogged() const { return wire() != nullptr && wire()->backlog() != 0; }
   int flush();
   bool full() const { return full_; }
@@ -65,8 +68,8 @@ class ServerIo {
   void on_writable() { full_ = false; }
   void update_watch();
 
-  // Nothing is read while a client is too slow for its replies, while the lease is missing, or
-  // while too many replies wait for their replication offset.
+  // Nothing is read while a client is too slow for its replies, while the primary's lease is
+  // missing, or while too many replies wait for their replication offset.
   void pause(bool paused);
   bool paused() const { return paused_; }
   void await_lease(bool awaits);
@@ -79,7 +82,8 @@ class ServerIo {
     first_place_ = place;
   }
   uint64_t first_place() const { return first_place_; }
-  // The place in the queue that is reached when `bytes` have been written.
+  // Returns the request queue's byte offset after `bytes`, including the handshake, have been
+  // written.
   uint64_t place_after(uint64_t bytes) const {
     return first_place_ + bytes - std::min(bytes, handshake_bytes_);
   }
@@ -104,9 +108,10 @@ class ServerIo {
   uint64_t first_place_ = 0;
 };
 
-// Limits how many clients' own connections to one server are being opened at once. Redis's accept
-// backlog holds a few hundred, and a connection beyond that is retried only after a second.
-// Thousands of clients that block at the same moment would overflow it again and again.
+// Limits how many dedicated (single-client) connections to one server are being opened at once.
+// Redis's accept backlog holds a few hundred, and a connection beyond that is retried only after a
+// second. Thousands of clients that block at the same moment would overflow the backlog again and
+// again.
 struct ConnectQueue {
   size_t connecting = 0;
   std::deque<ServerConnection*> waiting;
@@ -121,10 +126,10 @@ class ServerConnection {
   bool closed() const { return connector_.state() == Connector::State::kClosed; }
   // Whether the connection uses a listener's login, and has reached listen.connection_age_ms_max.
   bool is_old() const;
-  // Null for the connections that judge logins.
+  // Returns null for the connections that only check clients' logins.
   Identity* identity() const { return identity_; }
   const Connector& connector() const { return connector_; }
-  // CLIENT UNBLOCK for this connection, which must be ready.
+  // Returns a CLIENT UNBLOCK request that names this connection, which must be ready.
   std::string unblock_request() const;
   // Closes the sending side of a ready connection. Redis then closes the connection after its last
   // reply.
@@ -146,14 +151,17 @@ class ServerConnection {
   // Leaves the ConnectQueue, so that the next connection may dial. Call when the handshake is
   // answered, has failed, or is no longer needed.
   void end_turn();
-  // `endpoint`: what `address` was resolved from. An address of size 0 fails.
+  // Connects to `address`, which was resolved from `endpoint`. An address of size 0 means that the
+  // name did not resolve, and fails the attempt.
   void dial_server(const SocketAddress& address, const Endpoint& endpoint);
   // Takes over the connection of `from`, whose handshake has been answered.
   void take_connection(ServerConnection& from);
   void start_deadline();
-  // Whether the attempt under way is late. The deadline grows with the round-trip time.
+  // Whether the current attempt to connect has missed its deadline. The deadline grows with the
+  // round-trip time.
   bool timed_out(uint64_t now_ms);
-  // Fails an attempt that is late. If `patient`, a TLS handshake may take hold_timeout_ms longer.
+  // Fails an attempt to connect that has missed its deadline. If `patient`, a TLS handshake may
+  // take hold_timeout_ms longer.
   void check_deadline(uint64_t now_ms, bool patient);
   // Returns nothing, after calling await_secret(), if the listener's login has no secret yet.
   std::optional<Handshake::Terms> handshake_terms();
@@ -163,7 +171,7 @@ class ServerConnection {
   void on_socket_error(ssize_t error);
   void on_writable();
 
-  // Null unless azimuth logs in for the connection's clients.
+  // Returns null unless azimuth logs in for the connection's clients.
   ListenerLogin* listener_login() const { return identity_ ? identity_->listener_login : nullptr; }
   // Whether the listener's login has a secret which this connection has not presented.
   bool login_is_due() const;
@@ -179,9 +187,10 @@ class ServerConnection {
   // Called when the socket or stream is open. The implementation calls shake_hands().
   virtual void start_handshake() = 0;
   virtual void check_proof(const RedisProof&) {}
-  // Redis has answered the handshake.
+  // Called when Redis has answered the handshake.
   virtual void on_greeting(Greeting greeting, const std::string& reply) = 0;
-  // Ends the attempt, for lack of a secret that Redis accepts. Its requests wait for another.
+  // Ends the attempt to connect, because the listener has no secret that Redis accepts. The queued
+  // requests wait for the next attempt.
   virtual void await_secret(const std::string& why) = 0;
   virtual void on_readable() = 0;
   // Closes the socket or stream, which has failed.

@@ -77,12 +77,13 @@ void Standby::start_handshake() {
   shake_hands(std::move(handshake));
 }
 
-// The connector stays in its handshake, which ends when the connection is taken over.
+// `connector_` stays in State::kHandshake until the subscriber's DedicatedUpstream takes this
+// connection over.
 void Standby::on_greeting(Greeting greeting, const std::string& reply) {
   if (greeting != Greeting::kAccepted) return fail(reply);
   stage_ = Stage::kWaiting;
   if (Stream* const stream = io_.stream()) {
-    stream->hold();  // the relay keeps what follows until its node is elected
+    stream->hold();  // the remote node holds further requests until it is elected primary
   } else {
     place_ = worker_.process().lease.standbys.enter();
   }
@@ -124,7 +125,7 @@ void Standby::receive(std::string_view bytes) {
     if (!whole) continue;
     cursor_.reset();
     const std::string frame = std::exchange(frame_, {});
-    if (frame.starts_with('>')) continue;  // a confirmation
+    if (frame.starts_with('>')) continue;  // skip the confirmations of SUBSCRIBE
     if (frame.starts_with('-')) return fail(frame);
     if (frame.find("$7\r\nreplica\r\n") == frame.npos && !defective(Defect::kSubscribedTooLate))
       return fail("it was promoted first");

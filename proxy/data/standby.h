@@ -14,12 +14,13 @@ namespace azimuth {
 
 class Upstream;
 
-// A subscriber's second connection, at the successor. It logs in ahead of the pause, subscribes
-// between the successor's election and its promotion, and keeps the messages until the subscriber's
-// DedicatedUpstream, which owns it, takes it over.
+// A subscriber's second connection, at the successor (the next primary). The standby logs in before
+// the switchover pauses requests, and subscribes between the successor's election and its
+// promotion. It buffers messages until its owner, the subscriber's DedicatedUpstream, takes the
+// connection over.
 //
-// Invariant: it is kSubscribed only if Redis has said, behind the subscriptions, that it was still
-// a replica. Nothing had been published there by then.
+// Invariant: the stage is kSubscribed only if the successor was still a replica after it had
+// confirmed the subscriptions. So no client had published at the successor yet.
 class Standby final : public ServerConnection, private StreamUser {
  public:
   enum class Stage : uint8_t {
@@ -29,14 +30,14 @@ class Standby final : public ServerConnection, private StreamUser {
     kFailed,
   };
 
-  // `home` is marked dirty whenever something has happened here. `request` subscribes in RESP3, and
-  // ends with a HELLO.
+  // `home` is the subscriber's current connection, and is scheduled for a flush after each event on
+  // the standby. `request` subscribes in RESP3, and ends with a HELLO.
   Standby(Worker& worker, Upstream& home, Identity& identity, std::string node,
           std::string request);
   ~Standby() override;
 
   Stage stage() const { return stage_; }
-  // Sends what may be sent by now.
+  // Dials if necessary, and sends the subscriptions once that is allowed.
   void flush() override;
   void on_tick(uint64_t now_ms);
 

@@ -9,8 +9,8 @@
 namespace azimuth {
 namespace {
 
-// How long a switchover waits for subscribers to connect to the successor. A node in another region
-// needs about six round trips if it has no link there yet.
+// How long a switchover waits for subscribers to connect to the successor (the next primary). A
+// node in another region needs about six round trips if it has no link to the successor yet.
 constexpr uint64_t kReadyMsMax = 1000;
 
 template <class Visit>
@@ -32,14 +32,16 @@ void Succession::on_topology(uint64_t step) {
   relays->set_led_epoch(elected_ ? topology.epoch : 0);
   if (elected_ && !was_elected)
     for_each_dedicated(backend_.pool(), [](DedicatedUpstream& each) { each.tend_standby(); });
-  // A node whose lease has lapsed still names its successor.
+  // A lapsed lease does not count as stepping down, as long as the topology still names a
+  // successor.
   const bool leads_on = topology.epoch == epoch_ && (elected_ || !topology.successor.empty());
   if (!successor_.empty() && !leads_on) step_down();
   if (!leads) return;
   if (topology.successor != successor_) {
     epoch_ = topology.epoch;
     announced_step_ = step;
-    // The whole hand-over has to fit into both timeouts.
+    // Wait at most a quarter of the hold and drain timeouts, because the whole switchover must fit
+    // into each.
     const Settings& settings = worker.settings();
     ready_by_ms_ = worker.now_ms() + std::min<uint64_t>({kReadyMsMax, settings.hold.timeout_ms / 4,
                                                          settings.limits.drain_timeout_ms / 4});

@@ -1,5 +1,5 @@
-// Follows the steps of a switchover in the topology, so that subscribers can move to the successor
-// (switchover.md). Owned by one worker.
+// Follows the steps of a switchover in the topology, so that subscribers can move to the
+// "successor", the next primary (switchover.md). Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -9,23 +9,24 @@ namespace azimuth {
 
 class Backend;
 
-// Tells the relays and the dedicated connections what the topology says of this node: that it has
-// named a successor, that it has stepped down, or that it is elected.
+// Tells the dedicated connections and the relays (which carry other nodes' connections) when this
+// node has named a successor, has stepped down, or is elected.
 class Succession {
  public:
   explicit Succession(Backend& backend) : backend_(backend) {}
 
   // `step` identifies the hand-over step that is later reported to Process::worker_quiet.
   void on_topology(uint64_t step);
-  // The successor is named, and the pause has not begun.
+  // Whether this node has named its successor, but has not paused requests yet.
   bool announces() const { return announced_step_ != 0; }
   // Tells the control thread once all subscribers are connected to the successor, or the wait has
   // timed out.
   void check_ready();
 
-  // The node to which this one is handing over; empty: none.
+  // Returns the node to which this node is handing over, or empty if there is none.
   const std::string& successor() const { return successor_; }
-  // This node's Redis has all that it will get from the former primary.
+  // Whether this node is elected primary. Its Redis then has all the data that it will get from the
+  // former primary.
   bool elected() const { return elected_; }
 
  private:

@@ -40,7 +40,7 @@ bool is_named(Backend& backend) {
   return backend.worker().process().link && !backend.topology().source;
 }
 
-// Whether a command of azimuth's may run on this client's own connection.
+// Whether a command of azimuth's may run on this client's dedicated connection.
 bool allows_question(const Client& client, bool resp3) {
   return !client.opaque && !client.nameless && !client.session.monitoring &&
          (resp3 || !client.session.subscribed);
@@ -78,13 +78,14 @@ void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
 }
 
 void Upstream::receive(const BlockRef& block, std::string_view bytes) {
-  // The sessions' floors (minimum read positions) have moved to the new epoch, so a reply from the
-  // former epoch must not be delivered (I4).
+  // A late reply from the former primary must not be delivered (I4). The sessions' records of what
+  // they have seen already refer to the new primary, and would not cover that reply.
   if (awaits_end_) [[unlikely]]
     return lost("the primary has moved", true);
   worker_.metrics().upstream_bytes_in.add(bytes.size());
   if (role() == Role::kReplica) {
-    // If these bytes have waited for their Stamp, its arrival also shows that the replica is alive.
+    // These bytes may have waited for the replica's offset, which a second connection asks for. The
+    // offset's arrival also shows that the replica is alive.
     heard_ms_ = worker_.now_ms();
     read_by_ms_ = monotonic_next_ms();
     if (retired()) backend_.replica().on_earlier_read(read_by_ms_);
@@ -117,8 +118,8 @@ const char* Upstream::consume_run(const BlockRef& block, const char* p, const ch
     return p;
   }
   const Entry first = queue_.front();
-  // All replies of a run took equally long, so consecutive commands of one kind are recorded
-  // together.
+  // All replies of a run (adjacent replies to one client's batch) have the same latency, so
+  // consecutive commands of one kind are recorded together.
   uint16_t command = first.command;
   uint32_t recorded = 0;
   const auto record_until = [&](uint32_t replies) {
@@ -193,7 +194,7 @@ void Upstream::plan_front(char type, bool inspected) {
   const Entry& entry = queue_.front();
   Moment now;
   if (traits_.at_replica) {
-    // While the node is cut off, a replica's verdict on a login stands.
+    // While no primary is reachable, a replica's refusal of a login is final.
     now.from_replica = role_ == Role::kReplica || !backend_.topology().cut_off();
   } else {
     now = {.withholding = !quorum_.empty(),
@@ -205,8 +206,8 @@ void Upstream::plan_front(char type, bool inspected) {
 }
 
 // The replies to a transaction that was sent as one request are treated as one reply, whose fate
-// depends on EXEC's result. Returns false if that has not arrived yet, or if the connection has
-// ended.
+// depends on EXEC's result. Returns false if that result has not arrived yet, or if the connection
+// has ended.
 bool Upstream::begin_transaction_reply(std::string_view bytes) {
   using enum TransactionHead::Outcome;
   Entry& entry = queue_.front();
@@ -266,8 +267,8 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
 }
 
 // Stops buffering an oversized reply, or returns false if it is needed whole. A reply this long
-// cannot be a refusal. INFO and library lists pass unchanged, and a stream's last entry is needed
-// only for its id.
+// cannot be a temporary error that calls for a retry. The replies to INFO and FUNCTION LIST pass
+// unchanged, and a stream's last entry is needed only for its id.
 bool Upstream::pass_on_long_reply() {
   Entry& entry = queue_.front();
   if (entry.topic == Topic::kLastEntry) {
@@ -289,8 +290,8 @@ bool Upstream::pass_on_long_reply() {
   return true;
 }
 
-// Moves the rest of a large body to its client without a copy. Returns false if it has to be read
-// as usual.
+// Moves the rest of a large body to its client without a copy. Returns false if the body has to be
+// read as usual.
 bool Upstream::splice_reply() {
   const uint64_t left = intake_.body_left();
   if (io_.splice_fd() < 0 || left < kSpliceLeftMin || positions_.stamps().kept_bytes() != 0)
@@ -316,8 +317,8 @@ void Upstream::finish_reply() {
   if (may_load_ && type != '-') note_served(entry);
   if (size > kStreamThresholdBytes && !entry.injected) [[unlikely]]
     worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
-  // A script may return an error that looks like a refusal. So it counts as having run, unless
-  // Redis is known to be loading.
+  // A script may return an error that looks like a refusal by Redis, such as -LOADING. So the
+  // script counts as having run, unless Redis is known to be loading.
   const bool ran = entry.write && !entry.bound && entry.runs_script() &&
                    !(may_load_ && (loading_ || backend_.refusals().loading()));
   const bool keeps = plan.keeps_request && !ran;
@@ -444,13 +445,15 @@ void Upstream::take_unstamped(const Entry& question, PositionStamps::Verdict ver
 
 // --- counts that may include the checkpoint's library (session/function_filter.h) --------------
 
-// Azimuth's checkpoint library must be left out of the counts in INFO and FUNCTION STATS. It exists
-// only at times, so a FUNCTION LIST before the request checks for it. For INFO this is done only
-// for the default user, since metrics exporters have few rights and would report the denial.
+// Azimuth sometimes stores a function library of its own in Redis, the "checkpoint". The counts in
+// INFO and FUNCTION STATS must leave that library out, so a FUNCTION LIST before the request checks
+// whether it exists. Before INFO, only the default user's connections check, since metrics
+// exporters have few rights and would report a denied FUNCTION LIST.
 void Upstream::ask_for_checkpoint(const Entry& entry, std::string_view request) {
   if (!is_named(backend_) || !identity_ || worker_.now_ms() < identity_->functions_denied_until_ms)
     return;
-  // Skip the check if the owner has since logged in as another identity.
+  // Skip the check if the client that borrowed this connection has since logged in as another
+  // identity.
   if (owner() != nullptr && owner()->identity != &*identity_) return;
   const bool shows_memory =
       entry.topic == Topic::kInfo ||
@@ -472,16 +475,17 @@ void Upstream::take_checkpoint_answer(std::string_view text) {
 
 // --- the server's mark in the cursors of SCAN and its kin (session/scan_cursor.h) ---------------
 
-// A cursor carries a mark that identifies the server which issued it. The mark is checked only when
-// the reply arrives, because a request that waits or is resent may end up at another server.
+// Azimuth adds a tag to each cursor, to identify the server that issued the cursor. The tag is
+// checked only when the reply arrives, because a request that waits or is resent may end up at
+// another server.
 void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view bytes) {
   Client* const client = owner();
   if (!is_named(backend_) && !server_mark_ &&
       (client == nullptr || !entry.pinned || allows_question(*client, protocol_ == 3))) {
     server_mark_ = 0;
     send(own_entry(Topic::kProcess, worker_.now_us()), {}, own_request({"INFO", "server"}));
-    // INFO may have used up the client's CLIENT CACHING. Sending it needlessly only tracks one more
-    // key.
+    // INFO may have used up the client's CLIENT CACHING. A needless CLIENT CACHING only makes Redis
+    // track one more key.
     if (client != nullptr && client->session.tracking && client->session.extra().tracking.optin)
       send(own_entry(), {}, own_request({"CLIENT", "CACHING", "YES"}));
   }
@@ -495,13 +499,15 @@ void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view by
 std::string Upstream::mark_cursor(const ScanHead& head) {
   const Topology& topology = backend_.topology();
   const uint32_t state = queue_.front().scan_state();
-  // A connection may outlast its primary's lease, or be parked at a former primary. If it has not
-  // learned its server's mark by then, it uses a mark that no later server has.
+  // A connection may outlast its primary's lease, or stay open at a former primary. If the
+  // connection has not learned its server's cursor tag by then, it uses a tag that no later server
+  // has.
   if (is_named(backend_) && !topology.process.empty() && needs_lease_)
     server_mark_ = mark_of_primary(topology.process, topology.epoch);
   CursorMark server = server_mark_.value_or(is_named(backend_) ? kFormerPrimaryMark : 0);
-  // When a host name moves, the topology describes the new server first. So a connection to the old
-  // address must not take its mark from the topology.
+  // When Redis's host name resolves to a new address, the topology describes the new server before
+  // the connections have moved. So a connection to the old address must not take its cursor tag
+  // from the topology.
   if (server == 0 && !leads_past(backend_.redis_address()))
     server = mark_of_server(topology.process);
   if (defective(Defect::kCursorBelieved) && state != 0) server = 0;

@@ -1,3 +1,5 @@
+// Tracks how far the voters (the members that elect the primary) have replicated. A "position" is
+// an epoch (one primary's term) and a replication offset.
 #include "proxy/data/voters.h"
 
 #include <algorithm>
@@ -24,7 +26,8 @@ std::optional<Position> Voters::safe() {
   const Topology& topology = backend_.topology();
   if (!topology.followed) return safe;
   if (topology.lineage.replid().empty()) return std::nullopt;
-  // A position of another epoch proves nothing, because a followed failover may lose writes.
+  // A position of another epoch proves nothing, because a failover by Sentinel or a managed service
+  // may lose writes.
   return safe.epoch == topology.epoch ? safe : Position{};
 }
 
@@ -84,14 +87,14 @@ void Voters::warn_uncounted() {
 
 // --- one connection ----------------------------------------------------------------------------
 
-// The highest position that a quorum has reached. Returns nothing if the primary's release does not
-// report it.
+// The highest position that a quorum has reached. Returns nothing if the azimuth release on the
+// primary's node does not report it.
 std::optional<Position> QuorumWaiter::safe_position() {
   if (backend_.topology().source) return std::nullopt;
   return io_.stream() != nullptr ? io_.stream()->safe() : backend_.voters().safe();
 }
 
-// How many replicas a quorum takes. Returns nothing if the primary has not said.
+// How many replicas a quorum takes. Returns nothing if the primary has not reported that number.
 std::optional<unsigned> QuorumWaiter::quorum_count() {
   if (backend_.topology().source) return backend_.topology().quorum_replicas;
   if (io_.stream() != nullptr) return io_.stream()->quorum();
@@ -150,7 +153,8 @@ std::optional<QuorumHold::Verdict> QuorumWaiter::take_answer(const Entry& questi
   return std::nullopt;
 }
 
-// WAIT does not prove a quorum on every server version, so it is used only if the offset is denied.
+// WAIT does not prove a quorum on every server version, so it is used only if the ACL denies the
+// request for the offset.
 QuorumHold::Verdict QuorumWaiter::take_unstamped(const Entry& question,
                                                  PositionStamps::Verdict verdict) {
   if (verdict == PositionStamps::Verdict::kAskAgain && in_time(question))
@@ -164,8 +168,8 @@ void QuorumWaiter::await(Upstream& upstream) {
   backend_.voters().await(upstream, awaited()->offset);
 }
 
-// A client's withheld replies have the same bound as those of a pipeline that it has not read (I8).
-// Clients::count_memory() bounds those of all clients.
+// Replies that are withheld for a quorum have the same limit per client as the unread replies of a
+// pipeline (I8). Clients::count_memory() limits the total of all clients.
 void QuorumWaiter::bound(ReplyIntake& intake, ClientRef arriving_for) {
   Worker& worker = backend_.worker();
   const size_t bytes = intake.kept_bytes() + bytes_of(arriving_for);

@@ -19,16 +19,16 @@ namespace azimuth {
 class Backend;
 class Upstream;
 
-// What a worker knows about the voters of this node's own primary, and which of its connections are
-// waiting for voters, near or far.
+// What a worker knows about the voters of this node's own primary, and which of the worker's
+// connections are waiting for the voters of a local or remote primary.
 class Voters {
  public:
   explicit Voters(Backend& backend);
 
   // Returns the highest position that a quorum of voters has reached, or nothing without a cluster.
   std::optional<Position> safe();
-  // How many replicas a quorum takes; nothing until the control thread has said. A change is passed
-  // on to all connections and links.
+  // Returns how many replicas a quorum takes, or nothing until the control thread has published
+  // that number. A change is passed on to all connections and links.
   std::optional<unsigned> count();
   // Makes the voters report their progress without delay, for a while.
   void prompt();
@@ -58,10 +58,11 @@ class QuorumWaiter : public QuorumHold {
       : QuorumHold(queue), backend_(backend), io_(io) {}
 
   // Queues the ROLE or WAIT that is due(), or stalls if neither is possible. Returns null, or the
-  // reason to refuse the requests: the stall has lasted hold_timeout_ms, or this side of a split
-  // has no majority.
+  // reason to refuse the requests: the stall has lasted hold_timeout_ms, or this side of a network
+  // split has no majority.
   const char* ask(Line line, bool may_ask_role, bool handing_over);
-  // Returns nothing if the voters must first reach a position, which awaited() then holds.
+  // Handles the reply to the ROLE or WAIT. Returns nothing if the voters must first reach a
+  // position, which awaited() then holds.
   std::optional<Verdict> take_answer(const Entry& question, std::string_view answer);
   Verdict take_unstamped(const Entry& question, PositionStamps::Verdict verdict);
   bool in_time(const Entry& question) const;

@@ -12,7 +12,7 @@ namespace {
 // The smallest timeout with which a command is resent. Redis up to 7.0 could round a tiny timeout
 // down to 0, which means blocking for ever.
 constexpr double kRestMsMin = 10;
-// One year. A longer timeout is not reduced when the command is resent.
+// A timeout above this limit (one year) is not reduced when the command is resent.
 constexpr double kTimeoutMsMax = 3.2e10;
 
 bool reads_streams(const Entry& entry) {

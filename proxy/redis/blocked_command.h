@@ -21,7 +21,8 @@ inline constexpr std::string_view kUnblockedReply = "-UNBLOCKED force ";
 
 class BlockedCommand {
  public:
-  // True for the pops and the reads of streams; false for WAIT and for modules' commands.
+  // Whether the command can continue at another primary. True for pops and for reads of streams;
+  // false for WAIT and for modules' commands.
   static bool can_go_on(const Entry& entry);
   // Returns the XREVRANGE requests to send before the XREAD `request`, one for each `$`.
   static std::vector<std::string> questions(std::string_view request);
@@ -30,8 +31,8 @@ class BlockedCommand {
     since_ms_ = now_ms;
     last_ids_.clear();
   }
-  // Takes the reply to the next of questions(); its beginning is enough. Pass an empty reply for a
-  // question that was not sent.
+  // Takes the reply to the next of questions(); its beginning is enough. Pass an empty reply for an
+  // XREVRANGE that was not sent.
   void on_answer(std::string_view reply);
   // Returns false if the id for a `$` is unknown. The command would then miss entries if it ran
   // again.

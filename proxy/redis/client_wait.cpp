@@ -27,7 +27,8 @@ void ClientWait::prepare(std::span<const std::string_view> args, int protocol, u
   // exclude the replicas that always acknowledge 0 because they must not be counted.
   if (wait_.probe && !wrote) wait_.offset = tapped ? 1 : 0;
   // Four arguments mean WAITAOF, and only Redis knows what is on its disk. No SPUBLISH is sent
-  // before this probe, because the SPUBLISH would not be on disk yet and so would lower the count.
+  // before a probe (a WAITAOF that asks for no copies), because the SPUBLISH would not be on disk
+  // yet and so would lower the count.
   if (wait_.offset && args.size() == 4) {
     wait_.trusted = !tapped;
     return;
@@ -72,7 +73,8 @@ std::optional<Reply> ClientWait::on_copies(std::string_view role, uint64_t now_m
   if (!wait_.counted) return std::nullopt;
   // Require offset 1 instead of 0, which every replica has. The WAIT below advances the offset.
   if (!wait_.offset) wait_.offset = counts_tap ? 1 : offset;
-  // If ROLE is forbidden too, Redis's own count is used, but only if there is no write to cover.
+  // If the user may not run ROLE, azimuth cannot count the replicas. It then reports Redis's count
+  // if the client has written nothing, and 0 otherwise.
   const int64_t unseen = wait_.offset == 0U ? wait_.said : 0;
   const int64_t copies = offset ? copies_at(role, *wait_.offset) : unseen;
   if (!offset || copies >= wait_.replicas || now_ms >= wait_.until_ms) {

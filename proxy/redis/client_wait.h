@@ -1,7 +1,8 @@
-// Makes a client's own WAIT and WAITAOF tell the truth. Redis counts the copies of what the waiting
-// connection has written, but azimuth has sent the client's writes on other connections.
+// Makes a client's own WAIT and WAITAOF return correct counts. Redis counts the replicas that have
+// what the waiting connection has written, but azimuth has sent the client's writes on other
+// connections.
 //
-// Up to Redis 7.0, any command sent just before WAIT makes it cover the whole replication stream.
+// Up to Redis 7.0, any command sent just before WAIT makes WAIT cover the whole replication stream.
 // In later servers, that command must be one that is replicated. So azimuth first sends SPUBLISH,
 // which is replicated but changes no data. If the user may not publish, azimuth polls ROLE and
 // counts the replicas itself.
@@ -41,7 +42,7 @@ class ClientWait {
   void on_version(std::string_view hello);
   void on_wait_publish(std::string_view answer);
 
-  // Redis's count covers the client's writes.
+  // Whether Redis's count of replicas covers the client's writes.
   bool trusted() const { return wait_.trusted; }
   // Takes Redis's reply to a wait that is not trusted. This and on_copies() return the client's
   // reply, or nothing if they have queued a ROLE to count the replicas.
@@ -60,7 +61,7 @@ class ClientWait {
     bool probe = false;
     bool trusted = true;
     bool tapped = false;
-    std::optional<Entry> counted = {};    // the client's request, while azimuth counts
+    std::optional<Entry> counted = {};    // the client's request, while azimuth counts replicas
     std::optional<uint64_t> offset = {};  // the offset that the replicas must reach
     std::string head = {};                // the part of the reply before the count
     int64_t said = 0;                     // Redis's own count

@@ -47,7 +47,8 @@ class Connector {
     end_outage();
     reset_backoff();
   }
-  // Redis has refused the user or the database. It is reachable, so the outage is over.
+  // Call when Redis has refused the user or the database. Redis is reachable, so the outage is
+  // over.
   void on_refused() {
     end_outage();
     reset_backoff();
@@ -59,7 +60,7 @@ class Connector {
   }
   void close() { state_ = State::kClosed; }
 
-  // In kHandshake only.
+  // Call only in State::kHandshake.
   Handshake& handshake() { return *handshake_; }
   // Redis's id for the connection; 0 unless it is ready.
   uint64_t client_id() const { return hello_.client_id; }
@@ -68,7 +69,7 @@ class Connector {
   bool due(uint64_t now_ms) const { return opening() && now_ms >= deadline_ms_; }
   // Whether the current attempt has missed its deadline. If this check itself comes late, the
   // worker was busy and Redis's answer may be waiting unread in the socket. The deadline is then
-  // extended once, so that the event loop can read it.
+  // extended once, so that the event loop can read the answer.
   bool timed_out(uint64_t now_ms) {
     if (!due(now_ms)) return false;
     if (now_ms - deadline_ms_ <= kLateMs || std::exchange(deadline_extended_, true)) return true;
@@ -111,7 +112,7 @@ class Connector {
   // Redis's error reply, whole; empty if it gave none.
   const std::string& refusal() const { return refusal_; }
   void set_refusal(std::string reply) { refusal_ = std::move(reply); }
-  // The primary's node had no connection left (limits.peer_connections_max).
+  // Whether the primary's node had no connection left (limits.peer_connections_max).
   bool over_limit() const { return over_limit_; }
   void set_over_limit(bool over) { over_limit_ = over; }
   // Whether a connection limit was hit: over_limit(), or Redis's `maxclients`.

@@ -1,5 +1,5 @@
-// Whether an interrupted request is sent again. This is I6 and I7 as one table, for a single data
-// set and for shards. Pure.
+// Decides whether an interrupted request is sent again. The table implements I6 and I7 of
+// session/invariants.md, both for a single primary and for the shards of a Redis Cluster. Pure.
 //
 //   the request                                        a read    a write
 //   was not sent whole, or was refused                 resend    resend
@@ -36,7 +36,7 @@ inline constexpr uint64_t kStallMsMin = 100;
 
 // Whether a request that was sent `age_ms` ago may be why its connection has been silent for
 // `silent_ms`. Redis runs a whole batch before it replies, so the oldest request is not the only
-// suspect. A request that was sent well into the silence cannot have caused it.
+// suspect. A request that was sent well into the silence cannot have caused the silence.
 constexpr bool may_have_stalled(uint64_t age_ms, uint64_t silent_ms) {
   return silent_ms >= kStallMsMin && age_ms + kStallMsMin >= silent_ms;
 }

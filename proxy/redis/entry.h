@@ -1,6 +1,9 @@
 // One request on a connection to Redis, from when it is queued until it is answered: whose it is,
 // what its reply means, and what may be done with it if the connection is lost. Pure.
 //
+// "Voters" are the members that elect the primary. The "checkpoint library" is a function library
+// that azimuth itself stores in Redis.
+//
 // Large because all that is known of a request must move with it to another connection.
 #pragma once
 
@@ -49,20 +52,20 @@ enum class Topic : uint8_t {
   kExecAfterLoss,   // a failover has lost what the session wrote or read before the transaction
   kExecBehindLoss,  // a write before the transaction may or may not have run
   kUncounted,       // the primary does not say how many replicas a quorum takes
-  // The client waits for this reply, and its continuation reads it (ClientExtra::then).
+  // The client waits for this reply, and a callback reads the reply (ClientExtra::then).
   kAwaited,
   kSessionChange,  // later requests depend on its success: AUTH, SELECT ...
   kToken,          // ROLE for AZIMUTH TOKEN
   // Replies that azimuth reads while the client goes on.
-  kScan,         // SCAN and its kin, whose cursor is marked with the server
+  kScan,         // SCAN and its kin, whose cursor gets a tag that names the server
   kInfo,         // INFO, which gets azimuth's section
   kReplicas,     // ROLE or INFO sections, from which azimuth's own replicas and library are removed
   kLibraries,    // FUNCTION LIST and DUMP, from which azimuth's checkpoint library is removed
   kPoison,       // a malformed command that makes Redis abort a transaction
-  kProtocolNow,  // which RESP version does the connection speak?
-  kNameNow,      // which name does it have?
-  // The connection's own questions.
-  kTag,          // ROLE behind a batch (position_tags.h)
+  kProtocolNow,  // a request for the connection's current RESP version
+  kNameNow,      // a request for the connection's current name
+  // Commands that azimuth adds to the connection for its own purposes.
+  kTag,          // ROLE after a batch, for its replication offset (position_tags.h)
   kGate,         // ROLE in front of reads at a replica (position_tags.h)
   kQuorum,       // ROLE or WAIT behind `quorum` writes (quorum_hold.h)
   kVersion,      // HELLO in front of a client's WAIT (client_wait.h)
@@ -79,7 +82,7 @@ enum class Topic : uint8_t {
   kInStep,       // a random word, whose echo shows that no reply was forged
 };
 
-// An error of azimuth's own that takes its turn among Redis's replies.
+// An error that azimuth generates itself, and delivers in order among Redis's replies.
 enum class Canned : uint8_t {
   kNone,
   kUncertain,    // the connection was lost after the request was sent
@@ -99,7 +102,7 @@ struct Entry {
   uint64_t size = 0;      // bytes of the request, so far
   uint32_t start_us = 0;  // when it was queued, by the worker's clock
   uint32_t replies = 1;   // frames that answer it: three for SUBSCRIBE a b c
-  // The row in the command table. For kQuorum, the number of replicas that WAIT asks for.
+  // The command's row in the command table. For kQuorum, the number of replicas that WAIT asks for.
   uint16_t command = 0;
   EntryKind kind = EntryKind::kReply;
   Topic topic = Topic::kNone;
@@ -107,13 +110,13 @@ struct Entry {
   bool write : 1 = false;
   bool repeatable : 1 = false;  // running it twice does no harm
   bool retained : 1 = false;    // the queue keeps a copy of its bytes
-  bool injected : 1 = false;    // azimuth's own: dropped when the connection is lost
+  bool injected : 1 = false;    // azimuth's own request, dropped if the connection is lost
   bool silent : 1 = false;      // the client wants no reply
   bool bound : 1 = false;       // part of a transaction, and meaningless on another connection
   bool pinned : 1 = false;      // sent while the client had state on its own connection
   bool confirmed : 1 = false;   // SUBSCRIBE has had a confirmation
   bool opened : 1 = false;      // kTransaction: Redis has accepted its MULTI
-  bool must_pass : 1 = false;   // MULTI: nothing follows it before Redis has accepted it
+  bool must_pass : 1 = false;   // later requests wait until Redis has accepted this MULTI
   uint8_t moves : 2 = 0;   // how often the request has left a connection to the primary; at most 3
   bool tried : 1 = false;  // sent again although it may have stalled a primary
   bool refused : 1 = false;   // sent again after Redis refused it, or a request in front of it
@@ -123,8 +126,8 @@ struct Entry {
   // The request only checks a permission. Redis queues it in a MULTI, which is then discarded.
   bool dry_run : 1 = false;
   bool plain : 1 = false;  // the reply only has to be passed on: the fast path may take it
-  bool tags : 1 = false;   // for kQuorum: this ROLE also gives the batch its position, like kTag
-  // The reply to INFO or FUNCTION STATS includes the checkpoint's library in its numbers.
+  bool tags : 1 = false;   // for kQuorum: this ROLE also gives the batch its offset, like kTag
+  // The reply to INFO or FUNCTION STATS includes the checkpoint library in its numbers.
   bool counts_checkpoint : 1 = false;
 
   bool is(CommandId id) const { return command == static_cast<uint16_t>(id); }
@@ -137,7 +140,7 @@ struct Entry {
     return known != nullptr && is_script(*known);
   }
   bool counts_libraries() const { return is(CommandId::kInfo) || is(CommandId::kFunctionStats); }
-  // UNSUBSCRIBE from all channels, however many confirmations that takes.
+  // Whether this is an UNSUBSCRIBE from all channels, whose number of confirmations is unknown.
   bool uncounted() const { return replies == UINT32_MAX; }
   // For kScan, `replies` holds ScanRequest::state.
   uint32_t scan_state() const { return replies - 1; }
@@ -185,7 +188,7 @@ struct Reply {
   std::string request;  // empty unless the request may have to be sent again
 };
 
-// The words of a whole request in RESP. They point into it.
+// Returns the arguments of a complete RESP request, as views into `request`.
 inline std::vector<std::string_view> args_of(std::string_view request) {
   std::vector<std::string_view> args;
   collect_args(request.data(), request.data() + request.size(), args);

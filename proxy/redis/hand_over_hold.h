@@ -29,8 +29,8 @@ class HandOverHold {
     moved_to_ = progress();
     told_client_.reset();
   }
-  // Sets the queue's fence if a clean place exists by now. `unfinished`: the client is still
-  // sending the last request or transaction.
+  // Sets the queue's fence if a clean place exists by now. `unfinished` says that the client is
+  // still sending the last request or transaction.
   void find_fence(const QuorumHold& quorum, bool unfinished) {
     if (!lacks_fence()) return;
     bool question_ahead = quorum.asking();
@@ -48,8 +48,8 @@ class HandOverHold {
     });
     if (!unfinished || clean.index != queue_.size()) queue_.set_fence(clean.place);
   }
-  // If there is no fence yet, sets it after the bytes sent so far, even inside a request. A request
-  // that is cut off does not run.
+  // If there is no fence yet, sets the fence after the bytes sent so far, even inside a request. A
+  // request that is cut off does not run.
   void break_off() {
     if (lacks_fence()) queue_.set_fence(queue_.sent());
   }
@@ -64,14 +64,16 @@ class HandOverHold {
     return now_ms - moved_ms_;
   }
   // Returns true if the primary's node should now be told that its hand-over waits for `client`.
-  // The report is repeated, so that a frozen node's last report can expire and block no switchover.
+  // The report is repeated because reports expire. Without expiry, a frozen node's last report
+  // could block a switchover.
   bool is_news(ClientRef client, uint64_t now_ms) {
     if (told_client_ == client && now_ms - told_ms_ < kTellAgainMs) return false;
     told_client_ = client;
     told_ms_ = now_ms;
     return true;
   }
-  // Call when the queue has been emptied. During a hold, requeued requests wait for the successor.
+  // Call when the queue has been emptied. While held() is true, requeued requests wait for the
+  // successor.
   void on_emptied() {
     if (held_) queue_.set_fence(0);
   }
@@ -81,7 +83,7 @@ class HandOverHold {
   }
   // Call this before the queue is written.
   void on_sending() { stopped_sending_ = held_; }
-  // Whether a hand-over, even one that has ended since, is why the unsent requests were not sent.
+  // Whether the unsent requests were held back by a hand-over. That hand-over may have ended since.
   bool stopped_sending() const { return stopped_sending_; }
 
   // Whether Redis has received a whole request and not yet answered it. `streams` says that the
@@ -90,13 +92,15 @@ class HandOverHold {
     return queue_.size() > (streams ? 1U : 0U) && queue_.begin() < queue_.sent() &&
            queue_.place_of(1) <= queue_.sent();
   }
-  // Everything in front of the fence is sent and answered, except for a command that blocks.
+  // Whether everything in front of the fence is sent and answered, except for a command that
+  // blocks.
   bool quiet(const QuorumHold& quorum, bool streams = false) {
     if (lacks_fence()) return false;
     if (queue_.empty()) return true;
     if (quorum.awaited()) return false;
     if (queue_.begin() >= queue_.fence()) return true;
-    // Withheld replies may wait for a ROLE or WAIT that has not been sent yet.
+    // Replies that are withheld for a quorum may depend on a ROLE or WAIT that has not been sent
+    // yet.
     if (quorum.asking() && !quorum.empty()) return false;
     if (!is_owed_reply(streams)) return queue_.sent() >= queue_.fence();
     return queue_.front().topic == Topic::kBlocking;

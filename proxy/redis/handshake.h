@@ -12,21 +12,21 @@
 
 namespace azimuth {
 
-// Hashes a run_id into the process number that the lease stores.
+// Hashes a run_id into the number by which Lease identifies a Redis process.
 std::uint64_t process_of(std::string_view run_id);
 
 // Finds out which process a new connection to the local Redis has reached, before any client's
-// request is sent on it. A redis-server that a supervisor has restarted listens at the promoted
-// one's address, and may be empty (I3). A connection never changes its process, so one check is
-// enough.
+// request is sent on it. A redis-server that a supervisor has restarted listens at the same address
+// as the process that was promoted, but may be empty (I3). A connection never changes its process,
+// so one check is enough.
 //
-// The check runs INFO as the node's own user, because a client's user may be denied it. RESET then
-// logs the connection out (Redis 7, server.c, resetCommand). Redis 6.0 has no RESET, so the check
-// is skipped there if it would need a password (Lease::kAnyProcess). The only protection then is
-// that Redis starts fenced, that is, set up to refuse writes.
+// The check runs INFO as the node's own user, because a client's user may be denied INFO. RESET
+// then logs the connection out (Redis 7, server.c, resetCommand). Redis 6.0 has no RESET, so the
+// check is skipped there if it would need a password (Lease::kAnyProcess). The only protection then
+// is that Redis starts fenced, that is, set up to refuse writes.
 //
-// Invariant: kAnswered only if INFO named a run_id and any RESET succeeded, so no client inherits
-// the node's login. Pure; owned by whoever made the connection.
+// Invariant: the state is kAnswered only if INFO named a run_id and any RESET succeeded, so no
+// client inherits the node's login. Pure; owned by whoever made the connection.
 class RedisProof {
  public:
   enum class State : std::uint8_t { kAsked, kAnswered, kRefused };
@@ -36,7 +36,7 @@ class RedisProof {
   // run_id.
   enum class Subject : std::uint8_t { kRunId, kReplid };
 
-  // With an empty password, the default user asks.
+  // If `password` is empty, the check sends no AUTH and runs INFO as the default user.
   RedisProof(std::string_view username, std::string_view password,
              Subject subject = Subject::kRunId);
 
@@ -49,7 +49,7 @@ class RedisProof {
   // Valid in kAnswered. Returns process_of() the run_id or replication id. With kReplid, returns
   // Lease::kNoProcess if the server is a replica.
   std::uint64_t process() const { return process_; }
-  // In kRefused: the reason, usually Redis's error.
+  // Valid in kRefused. Returns why the check failed, which is usually Redis's error.
   const std::string& why() const { return why_; }
 
  private:
@@ -75,7 +75,7 @@ enum class Greeting : uint8_t {
 };
 Greeting greeting_of(std::string_view reply);
 
-// Redis has turned the connection away because of its `maxclients`.
+// Whether `reply` says that Redis has turned the connection away because of its `maxclients`.
 inline bool is_full(std::string_view reply) {
   return reply.starts_with("-ERR max number of clients");
 }
@@ -115,8 +115,9 @@ class Handshake {
   Handshake(const Terms& terms, std::optional<RedisProof> proof);
 
   const std::string& request() const { return request_; }
-  // The bytes to send once the proof is accepted; may be empty. A login is delayed until then,
-  // because Redis 7.2 and later do not answer a failed login while an earlier reply is unsent.
+  // The bytes to send once the result of the RedisProof is accepted; may be empty. A login is
+  // delayed until then, because Redis 7.2 and later do not answer a failed login while an earlier
+  // reply is unsent.
   const std::string& after_proof() const { return after_proof_; }
   // Advances `p` over bytes that answer the handshake, and never beyond them.
   Progress feed(const char*& p, const char* end);

@@ -8,7 +8,8 @@
 namespace azimuth {
 namespace {
 
-// Returns the index at which `error` starts to echo the request, and so the secret; or npos.
+// Returns the index at which `error` starts to echo the request, which contains the secret. Returns
+// npos if there is no echo.
 size_t start_of_echo(std::string_view error, std::string_view secret) {
   constexpr size_t kTellingBytes = 8;
   const size_t arguments = error.find(", with args");

@@ -1,5 +1,6 @@
 // The login that azimuth makes for the clients of one listener: which secret a connection presents,
-// when it has to log in again, and when it is too old. Times are milliseconds. Pure.
+// when the connection has to log in again, and when the connection is too old. Times are
+// milliseconds. Pure.
 #pragma once
 
 #include <cstdint>
@@ -35,11 +36,12 @@ class ListenerLogin {
   explicit ListenerLogin(Report report) : report_(std::move(report)) {}
 
   void set_secret(ListenerSecret secret);
-  // 0: connections never get too old.
+  // Sets the age at which is_old() becomes true for a connection. 0 means no limit.
   void set_age_max(uint32_t age_ms) { age_ms_max_ = age_ms; }
 
   // --- new connections
-  // Returns false while there is no secret, or only the one just refused on the connection `last`.
+  // Returns false while there is no secret, or if the only usable secret has just been refused.
+  // `last` is the state of the connection's previous attempt.
   bool may_connect(const LoginState& last, uint64_t now_ms) const;
   // Resets `state` and returns the secret for the handshake, or empty if there is none. While the
   // newest secret is refused, returns the last accepted one, because the secret's file may have
@@ -51,9 +53,9 @@ class ListenerLogin {
 
   // --- open connections
   bool is_due(const LoginState& state, uint64_t now_ms) const;
-  // Returns an AUTH request with the newest secret. Send a HELLO after it. Redis 7.2 and later do
-  // not answer a failed AUTH while an earlier reply is unsent, and on_reply() then gets HELLO's
-  // reply.
+  // Returns an AUTH request with the newest secret. Send a HELLO after the AUTH. Redis 7.2 and
+  // later do not answer a failed AUTH while an earlier reply is unsent, and on_reply() then gets
+  // HELLO's reply.
   std::string renew(LoginState& state, std::string_view user, uint64_t now_ms) const;
   bool is_old(const LoginState& state, uint64_t now_ms) const {
     return age_ms_max_ != 0 && now_ms - state.made_ms >= age_ms_max_;

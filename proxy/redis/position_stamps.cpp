@@ -114,13 +114,13 @@ PositionStamps::Answer PositionStamps::answer(uint64_t place) const {
   const std::string_view text = latest_.text.empty() ? kNoStamp : std::string_view(latest_.text);
   if (released_frames_ > latest_.frames) return {Verdict::kMissing, kNoStamp};
   if (!wanted_ || place < valid_from_) return {Verdict::kAskAgain, text};
-  // A remote node that supports Stamps would have said so before this reply.
+  // A remote node that supports Stamps would have sent kStampsFollowNote before this reply.
   if (!begun_) return {Verdict::kDenied, kOldNode};
   if (text.starts_with("-NOPERM")) return {Verdict::kDenied, text};
   return {text.starts_with('-') ? Verdict::kMissing : Verdict::kStamped, text};
 }
 
-// A message whose head had passed before the counting began has no Stamp of its own.
+// A pub/sub message that began to arrive before begin_for_messages() has no Stamp of its own.
 std::string_view PositionStamps::of_message() const {
   const bool stamped = messages_from_ < released_frames_ && released_frames_ <= latest_.frames;
   return stamped ? std::string_view(latest_.text) : std::string_view();

@@ -5,8 +5,8 @@
 // (peer/position_asker.h). That answer is a Stamp. Input is held until its Stamp arrives. The Stamp
 // then replaces the reply to HELLO, so other code sees an ordinary reply to ROLE.
 //
-// Pub/sub messages and invalidations, both called messages here, wait for a Stamp in the same way.
-// Its offset covers everything that was written before the message.
+// Pub/sub messages and invalidations wait for a Stamp in the same way; both are called messages
+// here. The Stamp's offset covers everything that was written before the message.
 //
 // Invariants:
 //   - A Stamp replaces only a reply that had arrived before the Stamp was requested. So its offset
@@ -55,20 +55,21 @@ class FrameCount {
 
 struct Stamp {
   uint64_t frames = 0;  // FrameCount::count() when this Stamp was requested
-  // Changes when the asking connection is replaced, or the server begins to replicate anew. 0: the
-  // server was not reached.
+  // Changes when the asking connection is replaced, or the server begins to replicate anew. It is 0
+  // if the server was not reached.
   uint64_t series = 0;
   std::string text;  // the reply to ROLE or INFO replication, or an error
 };
 
-// The NOTE frames of a peer stream on which the remote node asks for the offset. An older release
-// ignores the "wanted" notes.
+// If Redis is on another node, that node gets the Stamps. These control messages (NOTE frames)
+// request Stamps from that node, and confirm that Stamps will follow. An older release ignores the
+// "wanted" notes.
 inline constexpr std::string_view kStampsWantedNote = "stamps wanted";
 inline constexpr std::string_view kStampsFollowNote = "stamps follow";
 inline constexpr std::string_view kMessageStampsWantedNote = "message stamps wanted";
 inline constexpr std::string_view kMessageStampsFollowNote = "message stamps follow";
-// Returns the text of a NOTE, cut to kLinkControlFrameBytesMax. A long list of replicas loses its
-// end.
+// Encodes `stamp` as the text of a NOTE, cut to kLinkControlFrameBytesMax. A long list of replicas
+// in ROLE's reply loses its end.
 std::string encode(const Stamp& stamp);
 // Returns nothing if the NOTE holds no Stamp.
 std::optional<Stamp> decode_stamp(std::string_view note);
@@ -110,7 +111,7 @@ class PositionStamps {
   enum class Verdict : uint8_t {
     kStamped,
     kAskAgain,  // this Stamp may come from another Redis process, but the next one will not
-    kDenied,    // the far node is too old, or azimuth's own login may not ask either
+    kDenied,    // the remote azimuth is too old, or azimuth's own login is denied ROLE too
     kMissing,   // the server has not answered azimuth's own connection
   };
   struct Answer {

@@ -1,8 +1,8 @@
-// Gives each batch of requests a position in the primary's history, by one ROLE behind it (I4).
-// At a replica, another ROLE goes in front of the batch.
+// Gives each batch of requests a position (a replication offset in the primary's history), by
+// sending one ROLE after the batch (I4). At a replica, another ROLE goes in front of the batch.
 //
-// ROLE behind a write, on the same connection, names an offset at or beyond the write's end: Redis
-// feeds its replication stream before it reads the next command (replication.c).
+// A ROLE that follows a write on the same connection returns an offset at or beyond the write's
+// end: Redis feeds its replication stream before it reads the next command (replication.c).
 //
 // Invariants: each BatchTag that awaits its offset has one ROLE in the queue, in the same order. If
 // a reply goes to a client before its offset is known, that is first recorded in the client's scope
@@ -51,7 +51,7 @@ class PositionTags {
   explicit PositionTags(RequestQueue& queue) : queue_(queue) {}
 
   // --- the batch that is being queued
-  // Returns that batch, and makes a ROLE due for it.
+  // Returns the batch that is being queued, and makes a ROLE due for it.
   BatchTag& open() {
     due_ = true;
     return open_;
@@ -83,16 +83,18 @@ class PositionTags {
   }
 
   // --- the batch that is being answered
-  // A reply has been handed to a client's output. `wrote`: it acknowledges a write.
+  // Call when a reply has been added to a client's output. `wrote` says that the reply acknowledges
+  // a write.
   void on_reply(bool wrote) {
     unannounced_ = true;
     wrote_ |= wrote;
   }
-  // Records the replies of on_reply() in their scopes. Call before they are written to a socket.
+  // Records the replies of on_reply() in their scopes. Call before the replies are written to a
+  // socket.
   void announce() {
     if (std::exchange(unannounced_, false) && (due_ || !asked_.empty())) show_oldest();
   }
-  // The oldest ROLE is answered: returns its batch.
+  // Call when the oldest ROLE is answered. Removes and returns that ROLE's batch.
   std::optional<BatchTag> take() {
     if (asked_.empty()) return std::nullopt;
     std::optional<BatchTag> tag = std::move(asked_.front());
@@ -102,9 +104,9 @@ class PositionTags {
     return tag;
   }
 
-  // Returns the batches whose replies clients have seen, but whose offset is unknown, so that a
-  // failover may have lost them. Returns none if a hand-over has `held_back` the oldest ROLE,
-  // because a hand-over loses nothing.
+  // Returns the batches whose replies clients have seen, but whose offset is unknown. A failover
+  // may have lost the data of those batches. Returns none if a planned change of primary has
+  // `held_back` the oldest ROLE, because a planned change loses nothing.
   std::vector<const BatchTag*> unplaced(bool held_back) {
     announce();
     std::vector<const BatchTag*> found;
@@ -113,7 +115,7 @@ class PositionTags {
     }
     return found;
   }
-  // The connection is lost: no batch will get a position.
+  // Call when the connection is lost. No pending batch will get a position.
   void drop() {
     announce();
     for (BatchTag& tag : asked_) tag.lose();
@@ -152,7 +154,8 @@ class ReadGates {
   explicit ReadGates(RequestQueue& queue) : queue_(queue) {}
 
   // Call this before a read is queued: the batch's replies are accepted only if the replica has
-  // applied `offset`. With `any`, this read accepts every state; for `detached`, see ReadGate.
+  // applied `offset`. With `any`, this read accepts any state of the replica; for `detached`, see
+  // ReadGate.
   void require(uint64_t offset, bool any, uint32_t now_us, bool detached = false) {
     if (!std::exchange(batch_open_, true)) {
       gates_.emplace_back();
@@ -160,10 +163,10 @@ class ReadGates {
     }
     gates_.back().require(offset, any, detached);
   }
-  // The queue is about to be sent, so later reads need a gate of their own.
+  // Call before the queue is sent. Later reads need a gate of their own.
   void end_batch() { batch_open_ = false; }
   bool batch_open() const { return batch_open_; }
-  // Batches whose ROLE has not been answered.
+  // Returns the number of batches whose ROLE has not been answered.
   size_t owed() const { return gates_.size(); }
 
   // Checks the reply to the oldest ROLE. judge() uses `epoch` to recognize the current primary.
@@ -184,7 +187,7 @@ class ReadGates {
     for (ReadGate& each : gates_) each.detached = false;
   }
 
-  // The queue has been emptied, or is about to be.
+  // Call when the queue has been emptied, or is about to be.
   void clear() {
     gates_.clear();
     batch_open_ = false;

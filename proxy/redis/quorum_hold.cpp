@@ -1,3 +1,5 @@
+// The "question" is the ROLE or WAIT that azimuth sends after a batch of `quorum` requests, to find
+// out when enough replicas have the batch. The batch's replies are withheld until then.
 #include "proxy/redis/quorum_hold.h"
 
 #include <algorithm>
@@ -28,8 +30,8 @@ void QuorumHold::ask_offset(Line line, uint32_t now_us) {
     put(*index, kAsksOffset, now_us, queue_.position_question());
     return;
   }
-  // The queue already ends with the ROLE for the batch's position, so that ROLE serves both
-  // purposes.
+  // The queue already ends with a ROLE that asks for the batch's replication offset. Use that ROLE
+  // as the question too.
   Entry& tag = queue_.back();
   tag.topic = Topic::kQuorum;
   tag.command = kAsksOffset;
@@ -69,7 +71,7 @@ std::optional<size_t> QuorumHold::question_index(Line line) {
 }
 
 // WAIT gets a short timeout and is repeated as needed, because the number of replicas that a quorum
-// takes may fall while it blocks.
+// takes may fall while WAIT blocks.
 bool QuorumHold::put_wait(size_t index, unsigned replicas, uint32_t since_us) {
   const std::string count = std::to_string(replicas);
   const std::string timeout_ms = std::to_string(kQuorumSliceMs);
@@ -134,7 +136,8 @@ void QuorumHold::forget_question() {
 
 // --- the answer --------------------------------------------------------------------------------
 
-// An entry without bytes keeps the question's place at the front, so nothing is sent meanwhile.
+// An entry without bytes keeps the question's place at the queue's front, so that nothing is sent
+// until stop_awaiting().
 void QuorumHold::on_offset(const Entry& question, Position written) {
   queue_.insert(0, question, {});
   queue_.front().tags = false;

@@ -1,9 +1,10 @@
-// Withholds each reply until enough voters have replicated everything that the primary had written
-// when it sent that reply (I3).
+// Withholds each reply until enough voters (the members that elect the primary) have replicated
+// everything that the primary had written when it sent that reply (I3).
 //
-// One question follows each batch of `quorum` requests. Normally it is ROLE: the answer names the
-// primary's offset, and the replies wait until the voters have reached it. Where that cannot be
-// done the question is WAIT, and Redis counts the copies.
+// After each batch of `quorum` requests, azimuth sends one command of its own, the "question".
+// Normally the question is ROLE: the answer names the primary's offset, and the replies wait until
+// the voters have reached that offset. Where ROLE cannot be used, the question is WAIT, and Redis
+// counts the copies.
 //
 //   on_queued() -> ask_offset() -> keep()... -> on_offset() -> stop_awaiting() -> release()
 //               -> ask_wait()   -> keep()... -> on_wait()...              -> release()
@@ -38,14 +39,14 @@ class QuorumHold {
 
   // --- the question
   void on_queued(const Entry& entry) { uncovered_ = uncovered_ || entry.quorum; }
-  // Requests need a question, and none is open.
+  // Whether a question must be queued: some requests need one, and no question is open.
   bool due() const { return uncovered_ && !asking_; }
   bool asking() const { return asking_; }
   // ask_offset() queues ROLE, and ask_wait() queues WAIT. If the queue has no valid position for
   // the command yet, nothing is queued and due() stays true.
   void ask_offset(Line line, uint32_t now_us);
   void ask_wait(Line line, unsigned replicas, uint32_t now_us);
-  // The place in the queue up to which requests may be sent.
+  // Returns the byte offset in the queue up to which requests may be sent.
   uint64_t send_limit() { return asking_ || stalled() ? find_limit() : RequestQueue::kNoFence; }
 
   // --- a primary that says neither how far its voters are nor how many a quorum takes
@@ -60,27 +61,29 @@ class QuorumHold {
 
   // --- the answer, once `question` has been popped from the queue
   static bool asks_offset(const Entry& question) { return question.command == kAsksOffset; }
-  // ROLE has named the position that the voters must reach.
+  // Call when ROLE has returned `written`, the position that the voters must reach.
   void on_offset(const Entry& question, Position written);
   const std::optional<Position>& awaited() const { return awaited_; }
   bool is_reached_by(Position safe) const {
     return safe.epoch >= awaited_->epoch && safe.offset >= awaited_->offset;
   }
-  // The awaited position is reached, or the time is up.
+  // Call when the awaited position is reached, or the time is up.
   void stop_awaiting();
   // Queues ROLE again. Call if this answer had no offset but the next one will have one.
   Verdict ask_offset_again(const Entry& question);
-  // ROLE was refused, so WAIT is asked instead, if the primary has said for how many `replicas`.
+  // Call if ROLE was refused. Queues a WAIT for `replicas` replicas instead, or returns kTooFew if
+  // that number is unknown.
   Verdict on_no_offset(const Entry& question, std::optional<unsigned> replicas);
   // Takes the reply to WAIT. If too few replicas have acknowledged, queues another WAIT for `again`
   // replicas. Pass no `again` once the time is up.
   Verdict on_wait(const Entry& question, std::string_view answer, std::optional<unsigned> again);
-  // A quorum takes `replicas` now. An open WAIT is judged by the largest number since it was asked,
-  // because it may have counted a voter that joined meanwhile (base/quorum_count.h).
+  // Call when the quorum's size changes to `replicas`. An open WAIT must reach the largest size
+  // since it was queued, because Redis may have counted a voter that joined meanwhile
+  // (base/quorum_count.h).
   void on_count(unsigned replicas);
 
   // --- the replies
-  // Withholds a reply of Fate::kWithhold, or a canned one behind it.
+  // Withholds a reply of Fate::kWithhold, or an error of azimuth's own that follows such a reply.
   void keep(Reply reply);
   const std::vector<Reply>& replies() const { return replies_; }
   bool empty() const { return replies_.empty(); }
@@ -89,13 +92,13 @@ class QuorumHold {
   size_t bytes_of(ClientRef client) const;
   // Returns the withheld bytes of each client, including the reply that is still arriving.
   std::map<ClientRef, size_t> bytes_by_client(ClientRef arriving_for, size_t arriving_bytes) const;
-  // Frees the texts of one client.
+  // Frees the text of each withheld reply of `client`.
   void drop(ClientRef client);
-  // Returns all replies in order. Without `enough` copies, writes and `strong` reads get a canned
-  // error. Redis's own errors stay: they say that the command did not run.
+  // Returns all replies in order. Without `enough` copies, writes and `strong` reads get an error
+  // from azimuth. Redis's own errors stay: they say that the command did not run.
   std::vector<Reply> release(bool enough);
 
-  // The queue has been emptied, or is about to be.
+  // Call when the queue has been emptied, or is about to be.
   void forget_question();
 
  private:

@@ -2,7 +2,7 @@
 //
 //   begin_reply() or begin_push() -> feed() until a piece is the last -> finish()
 //
-// Invariant: nothing of a frame, neither its type nor its fate, outlives finish(). Pure.
+// Invariant: finish() clears all state of a frame, including its type and its Fate. Pure.
 #pragma once
 
 #include <cstddef>
@@ -26,7 +26,7 @@ enum class Fate : uint8_t {
   kCollect,   // azimuth reads it
   kInspect,   // goes to its client, unless it turns out to be a refusal that is worth a retry
   kJudge,     // a replica's error, which the primary might not have given
-  kWithhold,  // waits until enough voters have what the primary had written by then
+  kWithhold,  // waits until enough replicas have what the primary had written by then
 };
 
 inline bool is_kept(Fate fate) { return fate != Fate::kPass && fate != Fate::kDrop; }
@@ -35,8 +35,8 @@ inline bool is_kept(Fate fate) { return fate != Fate::kPass && fate != Fate::kDr
 struct Moment {
   bool from_replica = false;
   bool withholding = false;     // earlier replies are withheld, and order must hold (I7)
-  bool withheld_error = false;  // one of them is an error
-  bool may_refuse = false;      // Redis may be loading or fenced, so an error may be temporary
+  bool withheld_error = false;  // one of the withheld replies is an error
+  bool may_refuse = false;      // Redis may be loading or refusing writes only for a while
   bool inspects_all = false;    // this client's replies are looked at whatever their type
 };
 
@@ -67,7 +67,7 @@ class ReplyIntake {
     kNone,          // between frames
     kReply,         // answers the request at the front of the queue
     kMessage,       // a published message or an invalidation
-    kConfirmation,  // of SUBSCRIBE or UNSUBSCRIBE; kept whole
+    kConfirmation,  // confirms a SUBSCRIBE or UNSUBSCRIBE, and is buffered whole
   };
   struct Piece {
     size_t size = 0;
@@ -129,13 +129,14 @@ class ReplyIntake {
   Fate fate() const { return current_.plan.fate; }
   char type() const { return current_.type; }
   uint64_t body_left() const { return cursor_.body_left(); }
-  // A client has the beginning of this reply, and nobody else can supply the rest.
+  // Whether a client has received the beginning of the current reply. No other connection can
+  // supply the rest.
   bool partly_delivered() const { return frame_ == Frame::kReply && fate() == Fate::kPass; }
 
   std::string_view kept() const { return current_.text; }
   size_t kept_bytes() const { return current_.text.size(); }
-  // The one way in which a fate changes: the reply is too long to keep, so the rest of it is passed
-  // or dropped. Returns what was kept so far.
+  // Stops buffering a reply that is too long, and returns the bytes buffered so far. `rest` says
+  // whether the remainder is passed on or dropped. No other function changes a reply's fate.
   std::string stop_keeping(Fate rest) {
     current_.plan = {rest};
     return std::exchange(current_.text, {});
@@ -159,9 +160,9 @@ struct ReplyRun {
   uint32_t replies = 0, writes = 0;
 };
 
-// The fast path for most traffic: pops the plain requests that `first`'s client sent in one turn,
-// as long as their replies are whole, short and no errors. `visit` sees each entry and its index
-// in the run before it is popped.
+// The fast path for most traffic: pops the plain requests that `first`'s client sent in one turn of
+// the event loop, as long as their replies are complete, short and not errors. `visit` sees each
+// entry and its index in the run before it is popped.
 template <typename Visit>
 ReplyRun take_run(RequestQueue& queue, const Entry& first, const char* p, const char* end,
                   Visit visit) {

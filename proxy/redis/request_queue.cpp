@@ -14,8 +14,8 @@ Entry& RequestQueue::push(const Entry& entry, const BlockRef& block, std::string
   return queued;
 }
 
-// Retains copies of the run's requests. Adjacent requests that are `retained` are copied together,
-// with a single push.
+// Retains copies of the requests that push_of_run() has queued. Adjacent requests that are
+// `retained` are copied together, with a single push.
 void RequestQueue::end_run(const BlockRef& block, std::string_view bytes) {
   size_t at = 0, from = 0;
   size_t index = entries_.size();
@@ -44,7 +44,7 @@ void RequestQueue::add_to_last(const BlockRef& block, std::string_view bytes, si
     last.retained = false;
     last.size += sent + bytes.size();
   } else {
-    begin_ = end_;  // Redis has answered the request early, or its replies pass unread
+    begin_ = end_;  // Redis has answered the request early, or replies are passed on unparsed
   }
 }
 

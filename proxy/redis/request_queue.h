@@ -1,11 +1,11 @@
-// The requests of one connection to Redis, in the order in which they were queued: an Entry each
-// until it is answered, and the bytes of those that have not left.
+// The requests of one connection to Redis, in the order in which they were queued. Each request has
+// an Entry until it is answered, and its bytes stay here until they are sent.
 //
 //   push() -> its bytes wait -> took(): the socket or the stream has them -> pop(): it is answered
 //
 // The queue keeps copies of requests that may have to be sent again. A place in the queue is a byte
 // offset, counted from when the queue was last emptied. An entry that azimuth answers itself has a
-// place but no bytes.
+// place but no bytes. The "fence" is a place beyond which nothing may be sent.
 //
 // Invariants: sent() <= taken() <= end(). begin() <= sent(), unless Redis has answered a request
 // before all of it had left. Pure.
@@ -54,7 +54,8 @@ class RequestQueue {
   std::string_view position_question() const {
     return has_stand_in() ? stand_in_ : followed_ ? kAskReplication : kAskRole;
   }
-  // Replaces position_question() with a constant `request` (position_stamps.h). Empty undoes that.
+  // Replaces position_question() with a constant `request` (position_stamps.h). An empty `request`
+  // restores the default.
   void set_stand_in(std::string_view request) { stand_in_ = request; }
   bool has_stand_in() const { return !stand_in_.empty(); }
 
@@ -97,10 +98,11 @@ class RequestQueue {
     copy_bytes_max_ = one;
     copies_bytes_max_ = all;
   }
-  // Queues a request. `bytes` lie in `block`, or are copied if that is empty. `keep`: retain a
-  // copy.
+  // Queues a request. `bytes` lie in `block`, or are copied if `block` is null. If `keep` is true,
+  // the queue retains a copy for resending.
   Entry& push(const Entry& entry, const BlockRef& block, std::string_view bytes, bool keep);
-  // Queues adjacent requests: first an entry for each, with its size set, then all their bytes.
+  // To queue adjacent requests, call push_of_run() for each entry, with its size set. Then call
+  // end_run() with the bytes of all the requests.
   Entry& push_of_run(const Entry& entry, bool keep) {
     Entry& queued = entries_.push(entry);
     queued.retained = keep;
@@ -108,11 +110,11 @@ class RequestQueue {
     return queued;
   }
   void end_run(const BlockRef& block, std::string_view bytes);
-  // Extends the last request, which streams, by `sent` bytes that were spliced and then by `bytes`.
-  // Its copy is dropped.
+  // Extends the last request while it is still arriving from its client: first by `sent` bytes that
+  // were spliced, and then by `bytes`. The request's copy is dropped.
   void add_to_last(const BlockRef& block, std::string_view bytes, size_t sent = 0);
   // Queues a request in front of the unsent one at `index`, or at the end. A fence at or behind
-  // that place moves along.
+  // that place moves by the size of the new request.
   void insert(size_t index, const Entry& entry, std::string_view bytes);
 
   // --- out
@@ -124,9 +126,9 @@ class RequestQueue {
     unsent_.consume(bytes);
   }
   void settle() { unsent_.settle(); }
-  // A far node reports that Redis got nothing beyond `place`.
+  // Records that Redis got nothing beyond `place`, for example when a relaying node reports so.
   void sent_only_to(uint64_t place) { sent_ = std::min(sent_, place); }
-  // Empty if no copy is kept.
+  // Returns the copy of the oldest request, or empty if no copy is kept.
   std::string_view copy_of_front() { return copies_.front(front().retained ? front().size : 0); }
   void pop() {
     const size_t size = entries_.front().size;
@@ -148,7 +150,7 @@ class RequestQueue {
   size_t bytes_held() const {
     return entries_.bytes_held() + unsent_.bytes_held() + copies_.bytes_held();
   }
-  // The queue must be empty, or never be used again.
+  // Call only if the queue is empty, or will never be used again.
   void free_buffers() {
     entries_.shrink();
     unsent_ = OutQueue(OutQueue::kLongTailBytes);
@@ -156,8 +158,8 @@ class RequestQueue {
   }
 
   // --- rare operations, which copy the whole queue
-  // Shows `change` every request, from the front. It may replace or clear the bytes of a request
-  // that is wholly `unsent`, and returns true if it did.
+  // Calls `change` for every request, oldest first. `change` may replace or clear the bytes of a
+  // request that is wholly `unsent`, and returns true if it did.
   using Change = std::function<bool(Entry& entry, bool unsent, std::string& bytes)>;
   void rebuild(const Change& change);
   // Both empty the queue and lift the fence.

@@ -51,8 +51,8 @@ bool is_suspect(const RequestQueue::Outstanding& request, uint64_t silent_ms,
 
 // Whether a read that may have stalled the lost primary is sent again. It is resent at most once,
 // and not at all if the primary was silent nearly long enough to cause the failover. Commands that
-// Redis flags as fast are exempt from the second rule, because they most likely just waited for
-// another connection's slow command.
+// Redis flags as fast are resent even after such a long silence, because they most likely just
+// waited for another connection's slow command.
 bool gets_second_try(const Entry& suspect, uint64_t silent_ms, const SalvageRules& rules) {
   const bool caused_failover = rules.silence_ms_max && silent_ms >= *rules.silence_ms_max * 9 / 10;
   return !suspect.tried && (!caused_failover || has_flag(*suspect.row(), kFast));
@@ -84,8 +84,9 @@ std::vector<bool> find_unguarded(const std::vector<RequestQueue::Outstanding>& a
 }
 
 // Iterates backwards, because later requests decide about earlier ones. A transaction has not run
-// unless its EXEC was sent completely, or one of its writes is unguarded. A read is not repeated in
-// front of its client's uncertain write, since it might then show the effect of that later write.
+// unless its EXEC was sent completely, or one of its writes is unguarded. A read is not repeated if
+// a later write of its client may have run, since the read might then show the effect of that later
+// write.
 std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstanding>& all,
                                          uint64_t silent_ms, const SalvageRules& rules) {
   const std::vector<bool> unguarded = find_unguarded(all, rules);

@@ -47,22 +47,23 @@ size_t first_to_resend(std::span<const Reply> replies,
                        const std::function<bool(const Reply&)>& is_refusal);
 
 // Returns the EVAL, EVALSHA or FCALL `request` with an empty script. A server refuses the result
-// whenever it would refuse the original, but runs nothing if it accepts it.
+// whenever it would refuse the original, but an accepted empty script runs nothing.
 std::string without_script(std::string_view request);
 
 // The part of an open transaction that the client has had replies to. If Redis refuses a later
 // command, the transaction can only be tried again from its MULTI.
 class TransactionLog {
  public:
-  // The client has got a reply of `type` to `request` (empty if no copy was kept).
+  // Call when the client has got the reply to `request`. `type` is the reply's first byte.
+  // `request` is empty if no copy was kept.
   void note(const Entry& entry, char type, std::string_view request);
   void clear();
-  // False: no transaction is open, or a part of it is missing.
+  // Whether a transaction is open, and the log holds all of its answered commands.
   bool complete() const { return !entries_.empty(); }
   size_t bytes_held() const { return entries_.capacity() * sizeof(Entry) + bytes_.capacity(); }
-  // Empties the log and returns it for replay. The entries are silent, because the client must not
-  // get their replies twice. The MULTI gets `must_pass`, because the client believes that its
-  // commands are queued.
+  // Empties the log and returns its requests for replay. The entries are silent, because the client
+  // must not get their replies twice. The MULTI gets `must_pass`, because the client believes that
+  // its commands are queued.
   std::vector<Reply> take();
 
  private:

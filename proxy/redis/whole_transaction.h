@@ -1,5 +1,6 @@
-// MULTI to EXEC as one request on a shared connection (data/transactions.md): what its replies
-// mean, and when other clients' requests may follow it. Pure.
+// Handles a transaction that is sent from MULTI to EXEC as one request on a shared connection
+// (data/transactions.md). Interprets its replies, and decides when other clients' requests may
+// follow. Pure.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +11,7 @@
 
 namespace azimuth {
 
-// What the replies to a transaction say, up to the beginning of EXEC's.
+// What the replies to a transaction say, up to the beginning of EXEC's reply.
 struct TransactionHead {
   enum class Outcome : uint8_t {
     kUnfinished,  // too few bytes have come to tell
@@ -26,8 +27,8 @@ struct TransactionHead {
 // `bytes` begin with MULTI's reply. `commands` counts MULTI and EXEC, too.
 TransactionHead read_transaction_head(std::string_view bytes, uint32_t commands);
 
-// Returns the error if the request, which may be a transaction, has failed as a whole; otherwise
-// empty. The result points into `reply`.
+// Returns the error if the command or transaction has failed as a whole, and empty otherwise. The
+// result points into `reply`.
 std::string_view error_in(const Entry& entry, std::string_view reply);
 inline std::string_view error_in(const Reply& reply) { return error_in(reply.entry, reply.text); }
 // Returns the reply that fails the request with `error`. A transaction gets the error at its EXEC.
@@ -44,10 +45,10 @@ class ExecCheck {
     passed_ = true;
     pending_ = false;
   }
-  // A transaction may be holding later requests back.
+  // Whether a transaction may be holding later requests back.
   bool pending() const { return pending_; }
-  // The place in the queue up to which requests may be sent. Call only while pending(). Clears
-  // pending() if no transaction is queued.
+  // Returns the byte offset in the queue up to which requests may be sent. Call only while
+  // pending(). Clears pending() if no transaction is queued.
   uint64_t send_limit(RequestQueue& queue);
 
  private:
