@@ -9,8 +9,8 @@ namespace azimuth::restarts {
 namespace {
 
 // The primary's machine, or only its Redis, goes down. The old primary comes back with all its data
-// once another member leads. It comes back after kDownMs at the latest, because the election may be
-// unable to finish without it.
+// once another member leads, or after kDownMs at the latest. The time limit is needed because the
+// election may be unable to finish without the old primary.
 class Failover final : public Procedure {
  public:
   enum class Loss : std::uint8_t { kMachine, kRedis };
@@ -112,8 +112,8 @@ class VoterIsRemoved final : public Command {
   std::uint64_t wishes_ = 0;
 };
 
-// One attempt to restore a backup at kReplica. If a restart breaks it off, the cluster must end up
-// with either the backup or all of the old data.
+// Makes one attempt to restore a backup at kReplica. If a restart interrupts the restore, the
+// cluster must end up with either the backup or all of the old data.
 class Restore final : public Procedure {
  public:
   bool advance(World& world) override {

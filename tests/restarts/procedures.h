@@ -16,7 +16,7 @@ using test::World;
 // Each cluster has at least these two members, and begins with kPrimary as its primary.
 inline constexpr const char* kPrimary = "a1";
 inline constexpr const char* kReplica = "b2";
-// The node with this name is a witness, which votes but has no Redis.
+// The id of the witness, a node that votes but has no Redis.
 inline constexpr const char* kWitness = "w";
 
 // A scripted scenario: a failure or an operator's command, and the actions that follow it. A

@@ -1,4 +1,6 @@
-// Restarts each node or Redis at each step of each procedure (README.md).
+// Checks that a cluster survives a restart of any azimuth node or Redis at any step of a procedure,
+// such as a failover or a switchover. A step is a point at which a node saves its state, or sends
+// or receives a message. See README.md.
 #include <cstddef>
 #include <iostream>
 #include <string>
@@ -60,9 +62,9 @@ std::size_t explore(const Scene& scene, const Search& search, std::vector<Inject
 
 void explore_all(const Cluster& cluster, const Search& search) {
   Words slow_ones = cluster.voters;
-  // Each voter takes a turn at being slow, except for the primary, which is first in the list. A
-  // slow primary would only delay all messages alike. Its entry becomes "", which means that no
-  // voter is slow.
+  // Each entry of `slow_ones` names the voter whose messages are delayed in one series of runs.
+  // Replace the first entry (the primary) by "", which means that no voter is slow. A slow primary
+  // is not worth testing, because it would delay all messages alike.
   slow_ones.front().clear();
   for (const NamedProcedure& procedure : procedures()) {
     DYNAMIC_SECTION(procedure.name) {
@@ -86,9 +88,9 @@ TEST_CASE("two members and a witness", "[checks]") {
   explore_all({{kPrimary, kReplica, kWitness}}, singles());
 }
 
-// In release 0.4.0, the election result names the winning node, but not which process of that node
-// took part. So a winner that has restarted in the meantime cannot see that from the message, and
-// must rely on the state in its data_dir.
+// The coordinator is the node that runs an election. In release 0.4.0, its result message names the
+// elected node, but not that node's process. If the elected node has restarted since the vote, the
+// message does not reveal the restart, and the node must rely on the state in its data_dir.
 TEST_CASE("a coordinator of release 0.4.0", "[checks][mixed]") {
   explore_all({{kPrimary, kReplica, "c3"}, true}, {{{kItsData, kNothing}}, 1, false});
 }

@@ -14,9 +14,9 @@ namespace {
 
 using test::Step;
 
-// The one-way delay of the slow voter's messages. The round trip is long enough that an election's
-// coordinator resends its Prepare, but short enough that the coordinator still waits for the
-// answer.
+// The one-way delay of the messages of the slow voter (Scene::slow). The node that runs an election
+// waits so long for this voter that it resends its Prepare message, but not so long that it gives
+// up on the answer.
 constexpr std::int64_t kSlowMs = 40;
 // The interval between client writes. It is shorter than kSlowMs on purpose, so that the slow voter
 // always lacks at least one write.
@@ -145,9 +145,9 @@ class Trial {
     restart_node(at.node, how.node);
   }
 
-  // Records which nodes could be restarted at this step. A node that does not take the step itself
-  // is recorded only once per millisecond, because restarting it at a later step of that
-  // millisecond would have the same effect.
+  // Records which nodes could be restarted at this step. `step.node`, the node that acts, is
+  // recorded at each of its steps. Any other node is recorded only once per millisecond, because
+  // restarting an idle node has the same effect at every step of that millisecond.
   void note_openings(std::size_t number, const Step& step) {
     for (const auto& [id, node] : world_.nodes()) {
       const bool acts = id == step.node;
@@ -179,9 +179,10 @@ class Trial {
     world_.start(id);
   }
 
-  // Erases the node's data_dir, without which the node cannot vote. The procedure itself may cost a
-  // second voter its vote or its data. If the remaining voters are not a majority, the cluster need
-  // not recover unaided, so the simulated operator is scheduled to force an election.
+  // Erases the node's data_dir, without which the node cannot vote. The procedure under test may
+  // disable a second voter (NamedProcedure::harmed). If the remaining voters are not a majority,
+  // the cluster may be unable to elect a leader, so the simulated operator is scheduled to force an
+  // election.
   void lose_data_dir(const std::string& id) {
     world_.node(id).disk.reset();
     const std::string& other = scene_.procedure->harmed;
@@ -189,9 +190,9 @@ class Trial {
     if (2 * harmed >= scene_.cluster.voters.size()) operator_at_ = world_.now() + kOperatorMs;
   }
 
-  // Plays the operator, if one is scheduled and there is still no leader. The operator forces the
-  // election of the member with the most acknowledged writes. The command is sent to a node that
-  // still has its data_dir.
+  // Simulates an operator who steps in if there is still no leader at the time `operator_at_`. The
+  // operator forces the election of the member with the most acknowledged writes. The command is
+  // sent to a node that still has its data_dir.
   void let_operator_act() {
     if (!operator_at_ || world_.now() < *operator_at_ || !world_.leader().empty()) return;
     operator_at_ = world_.now() + kOperatorMs;

@@ -1,6 +1,8 @@
 // Plays one run of a procedure, and injects restarts at given steps. Runs are deterministic: two
 // runs of the same Scene take identical steps until one of them injects a restart that the other
 // does not.
+// A procedure is a scripted event such as a failover (procedures.h). A step is a point at which a
+// node saves its state, or sends or receives a message.
 #pragma once
 
 #include <cstddef>
@@ -15,7 +17,7 @@ namespace azimuth::restarts {
 struct Cluster {
   Words voters;  // the voters' node ids, in sorted order
   // If true, election results are announced as in release 0.4.0. They then lack Elected::boot,
-  // which identifies the winner's process.
+  // which identifies the process of the elected node.
   bool has_old_coordinator = false;
 };
 
@@ -29,7 +31,8 @@ struct Scene {
 enum class Finds : std::uint8_t {
   kNoRestart,
   kItsData,
-  kOlderData,  // The files date from before the procedure, and lack the last acknowledged write.
+  // The files are an old copy, which lacks the last write acknowledged before the procedure.
+  kOlderData,
   kNothing,
 };
 

@@ -1,7 +1,9 @@
-// A simulated azimuth process, assembled from the product's code as in proxy/control/run.cpp. It
-// has the real workers. Its control thread runs either the real Group (for a node of azimuth's own
-// cluster), or the real code that tracks the topology of an externally managed primary with
-// replicas (a followed group) or of a Redis Cluster. Destroying the object simulates `kill -9`.
+// A simulated azimuth process, assembled from the product's code as in proxy/control/run.cpp. The
+// process has the real workers, which serve clients, and a control thread. In a node of azimuth's
+// own cluster, the control thread runs the real Group (membership and elections). In front of a
+// Redis Cluster or a followed group, that thread runs the real code that tracks the servers' roles.
+// A followed group is a primary with replicas whose failovers azimuth does not manage.
+// Destroying the object simulates `kill -9`.
 #pragma once
 
 #include <functional>

@@ -1,3 +1,6 @@
+// A forgiven outcome is a bad outcome that the simulator tolerates in a single run. Its ceiling is
+// the number of runs of a batch in which it may occur. The ceiling is computed from the baseline, a
+// recorded measurement of how often the outcome occurs.
 #include "tests/sim/ceilings.h"
 
 #include <array>
@@ -11,10 +14,10 @@ namespace {
 // The highest acceptable probability that a count exceeds its ceiling by bad luck alone.
 constexpr double kFalseAlarmChance = 1e-4;
 
-// A row of the baseline holds four counts of runs: the mode `cluster` with plain sessions,
-// `cluster` with stateful sessions, `following` with plain sessions, and `following` with stateful
-// sessions. The other two modes need no column, because no forgiven outcome occurs in them.
-// README.md says how to measure the counts.
+// A row of the baseline holds four counts of runs. The first two are for `--mode cluster`, and the
+// last two for `--mode following`. Each pair has the count for `--sessions plain`, then the count
+// for `--sessions stateful`. The simulator's other modes need no column, because no forgiven
+// outcome occurs in them. README.md says how to measure the counts.
 using BaselineRow = std::array<unsigned, 4>;
 constexpr BaselineRow kBaselineRuns = {300, 100, 200, 200};
 

@@ -14,8 +14,8 @@ namespace azimuth::sim {
 
 class Ceilings {
  public:
-  // Adds the forgiven outcomes of one run to the tallies. Scenarios and runs with --nodes are
-  // ignored, because the baseline was measured without them.
+  // Adds the forgiven outcomes of one run to the tallies. Scripted scenarios and runs with a fixed
+  // cluster size (--nodes) are ignored, because the baseline was measured without them.
   void count(const RunOptions& options, const RunResult& result);
   // Prints each count with its ceiling. Returns false if a ceiling is exceeded.
   bool report() const;
@@ -27,8 +27,8 @@ class Ceilings {
   };
 
   // There is one tally for each combination of mode and RunOptions::stateful. The tallies must not
-  // be added up: the statistical test needs independent runs, and the runs of one seed share a
-  // plan.
+  // be added up, because the statistical test needs independent runs. Runs of the same seed in
+  // different tallies are not independent: they share their random setup.
   std::map<std::pair<Mode, bool>, Tally> tallies_;
 };
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Checks that the simulator fails a batch of runs that exceeds a ceiling (see ceilings.h).
+"""Checks that the simulator fails a batch of runs in which a tolerated bad outcome is too frequent (ceilings.h).
 
 The simulator tolerates a single run in which a client is told of lost data although it has lost none. This test finds
 a seed with that outcome and runs it 20 times in one batch, which must fail.

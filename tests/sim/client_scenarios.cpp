@@ -108,8 +108,9 @@ void expect_notice_of_loss(World& world, ScriptedClient& client, const ScriptedW
 
 // --- at a node that knows of no epoch yet --------------------------------------------------------
 
-// Plans three voters and a reader (a member with a Redis but no vote). A sidecar, which has no
-// Redis, would not do, because a node admits clients only while some Redis answers.
+// Plans three voters and a reader (a member with a Redis but no vote). The scenarios connect a
+// client to the reader while it is isolated. The reader needs its own Redis for that, because a
+// node admits clients only while it can reach some Redis.
 void three_and_a_near_reader(Plan& plan, Random& random) {
   three_and_a_sidecar(plan, random);
   plan.machines.back().node.member = true;
@@ -117,9 +118,9 @@ void three_and_a_near_reader(Plan& plan, Random& random) {
   plan.machines.back().node.bootstrap_expect = 0;
 }
 
-// Returns a client of a node that knows of no epoch yet. To get that node, the non-voting member
-// (the reader) is isolated and restarted with an empty disk. This also stops the background writes,
-// and delays replication to all replicas by 5 s.
+// Returns a client of a node that has not heard of any election yet, and so knows of no epoch. To
+// get that node, the non-voting member (the reader) is isolated and restarted with an empty disk.
+// The function also stops the background writes, and delays replication to all replicas by 5 s.
 std::unique_ptr<ScriptedClient> client_before_first_epoch(Stage& stage, const Stage::Cast& cast) {
   const std::size_t reader = cast.others.back();
   stage.set_writing(false);
@@ -131,8 +132,8 @@ std::unique_ptr<ScriptedClient> client_before_first_epoch(Stage& stage, const St
   return client;
 }
 
-// Gives the isolated reader time to receive its client's requests, and only then reconnects it to
-// the cluster.
+// Gives the isolated non-voting member `reader` time to receive its client's requests, and only
+// then reconnects that member to the cluster.
 void reconnect_reader(Stage& stage, std::size_t reader) {
   stage.pass(ms(20));
   expect_staged(stage.world, stage.world.epoch_at(reader) == 0, "the reader knows of no epoch");
@@ -181,8 +182,9 @@ void takeover_without_disks(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
 }
 
-// A client writes to the source Redis before azimuth takes it over, and stays idle until every
-// member's Redis has restarted empty. The client must then be told of the loss.
+// A client writes to the source, a standalone Redis whose data the cluster then takes over. The
+// client stays idle until every member's Redis has restarted empty. Its next read must report that
+// the write was lost.
 void write_at_source_is_lost(Stage& stage) {
   World& world = stage.world;
   stage.pass(seconds_of(4));
@@ -221,7 +223,7 @@ void watch_follows_moved_transaction(Stage& stage) {
 
 // --- transactions on a shared connection ---------------------------------------------------------
 
-// MULTI, two writes and EXEC.
+// A transaction that consists of MULTI, two writes and EXEC.
 struct ScriptedTransaction {
   explicit ScriptedTransaction(Simulation& simulation) : first(simulation), second(simulation) {
     simulation.ledger.on_transaction({{0, first.id}, {0, second.id}});
@@ -245,8 +247,9 @@ void expect_replies(Simulation& simulation, ScriptedClient& client, std::string_
     simulation.fail(0, "I7", "a client gets " + got + " instead of " + std::string(expected));
 }
 
-// Returns twelve clients, so that several are served by the same worker. Each has already run one
-// transaction, so azimuth may send the next one over a Redis connection that clients share.
+// Returns twelve clients, so that several are served by the same worker thread. Each client has
+// already run one transaction. Having seen EXEC succeed, azimuth may send their next transactions
+// over a Redis connection that clients share.
 std::deque<ScriptedClient> transacting_clients(FrontWorld& world) {
   world.tcp.whole_bytes = 4096;
   world.pass(seconds_of(1));
@@ -292,7 +295,8 @@ void transactions_share_a_connection(FrontWorld& world) {
 void shared_transaction_is_refused(FrontWorld& world) {
   using enum Obstacle;
   struct Case {
-    // Maps a command's index in the transaction (0 is MULTI) to the obstacle that refuses it once.
+    // Maps a command's index in the transaction (0 is MULTI) to the reason for which Redis refuses
+    // that command once.
     std::map<std::size_t, Obstacle> refusals;
     std::string_view replies;
   };
@@ -345,8 +349,9 @@ void shared_transaction_is_lost(FrontWorld& world) {
   expect_replies(world, clients[1], "+OK +QUEUED *1 $-1");
 }
 
-// Azimuth has seen EXEC succeed, but then Redis restarts with that command renamed. The next
-// transaction therefore stays open at Redis. No other client's write may be queued in it.
+// Azimuth has seen EXEC succeed, but then Redis restarts with that command renamed. The next EXEC
+// is an unknown command, which leaves its transaction open on a Redis connection that clients
+// share. No other client's write may be queued in that transaction.
 void exec_is_renamed(FrontWorld& world) {
   std::deque<ScriptedClient> clients = transacting_clients(world);
   const std::size_t primary = world.shards[0].primary();
@@ -378,9 +383,10 @@ void read_is_lost_while_slot_moves(FrontWorld& world) {
   world.server(target).pause(world.scheduler.now() + ms(60));
   const ScriptedWrite write(world);
   client.send({ScriptedWrite(world).set(), ScriptedWrite::get(), write.set()});
-  // Azimuth sends only the first command to the target, and waits for its reply before sending the
-  // other two. Let that reply through, and hold the two commands in the network. Then reverse the
-  // cut, so that they run but their replies are blocked.
+  // Azimuth sends only the first command to the target shard, and waits for its reply before
+  // sending the other two. First block the direction from azimuth to the target, so that the reply
+  // arrives but the two commands wait in the network. Then block only the opposite direction, so
+  // that the two commands run but their replies do not arrive.
   world.pass(ms(50));
   world.network.cut(0, target, true);
   world.pass(ms(50));
@@ -395,9 +401,10 @@ void read_is_lost_while_slot_moves(FrontWorld& world) {
   expect_staged(world, replies.find("-UNCERTAIN") != std::string::npos, "the replies are lost");
 }
 
-// A transaction reads keys A and B, and is redirected because A has moved. The source shard answers
-// a pipelined GET of B. Then B changes and moves before the target runs the transaction. The GET
-// must not show an older value than the transaction.
+// A client pipelines a transaction that reads keys A and B, and then a GET of B. Their slot is
+// migrating, and only A has moved. The old shard redirects the transaction, but answers the GET.
+// Then B changes and moves before the new shard runs the transaction. The client's GET must not
+// show an older value of B than the transaction.
 void read_passes_redirected_transaction(FrontWorld& world) {
   constexpr std::size_t kEarly = 0, kLate = kKeySlots;
   world.tcp.whole_bytes = 512;
@@ -454,8 +461,8 @@ void script_redirects_while_slot_moves(FrontWorld& world) {
 }
 
 // A script returns a made-up -TRYAGAIN soon after a failover. Redis itself gives that error only
-// while a slot moves, so the failover cannot explain it (unlike -CLUSTERDOWN). Azimuth must pass
-// the error to the client instead of running the script again.
+// while a slot migrates, never because of a failover. Azimuth must therefore treat the error as the
+// script's result, and pass it to the client instead of running the script again.
 void script_refuses_after_a_failover(FrontWorld& world) {
   world.pass(seconds_of(1));
   ScriptedClient client(world, 0);

@@ -1,5 +1,6 @@
-// Scenarios in which a scripted client sends one pipeline at a moment that random sessions hardly
-// ever hit. A scenario that cannot set up its situation reports a failure of the kind "stage".
+// Scenarios in which a scripted client sends one pipeline at a moment that the randomized clients
+// hardly ever hit. If a scenario cannot set up the situation that it tests, the run fails with the
+// label "stage".
 #pragma once
 
 #include <vector>

@@ -50,7 +50,7 @@ move_key 0; 2 EXEC; 2 GET {b}0; 2 GET {b}4; 2 MGET {b}0 {b}4; 3 GET {b}0
 move_key 4; 2 MGET {b}0 {b}4; end_move; 2 GET {b}0; 4 MGET {b}0 {b}4; 4 CLUSTER SLOTS; 2 CLUSTER NODES
 """
 
-# The scripts and users of traffic/catalog.h.
+# These Lua scripts and ACL users must match the simulator's definitions in traffic/catalog.h.
 GET = "return(redis.call('GET',KEYS[1]))"
 SET = "redis.call('SET',KEYS[1],ARGV[1])return(1)"
 FAIL = "redis.call('SET',KEYS[1],ARGV[1])return{err=ARGV[2]}"
@@ -134,11 +134,12 @@ def simulated(sim: str, mode: str, lines: list[list[str]]) -> list[Any]:
 
 
 class RealServers:
-    """Plays the lines against redis-servers."""
+    """Runs the lines of a conversation against real redis-server processes."""
 
     def __init__(self, mode: str, has_obstacles: bool) -> None:
         self.shards: list[Any]
-        # With obstacles there is no replication, because a busy primary would not report its offset.
+        # The OBSTACLES conversation runs without replication. play() would wait for the replicas to reach the
+        # primary's offset, which the primary does not report while a script keeps it busy.
         self.replicates = not has_obstacles
         if mode == "shards":
             self.cluster = redis_cluster.RedisCluster(shards=3, replicas=1)

@@ -76,9 +76,10 @@ void Faults::take_images() {
 
 // Injects a random disk-related fault at `machine`. `alone` means that no other fault is under way.
 // One of the faults rolls the whole disk back to an earlier image. No consensus protocol survives a
-// voter that forgets its promises or the set of voters, so that fault is limited to two safe cases.
-// In the first, the image has the current election state. In the second, `alone` is set, and the
-// image lists the current voters, of which there are at least two.
+// voter that forgets its votes or the set of voters, so the rollback happens only in two safe
+// cases:
+// - The image has the node's current election state.
+// - `alone` is set, the image lists the current voters, and there are at least two voters.
 void Faults::any_of_disk(std::size_t machine, Time how_long, bool alone) {
   Node& node = world_.node(machine);
   const auto image = images_.find(machine);

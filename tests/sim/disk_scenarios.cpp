@@ -1,3 +1,8 @@
+// Scenarios in which members restart, and the cluster must find the newest data on their disks.
+// A member is an azimuth node with its Redis, and a member's "file" is that Redis's AOF or RDB
+// file. The leader is the member whose Redis is the primary. A `quorum` write is acknowledged only
+// once enough members have a copy. A checkpoint is a replication position that azimuth stores in
+// Redis's data, so that an election can tell how recent a file is.
 #include "tests/sim/disk_scenarios.h"
 
 #include <algorithm>
@@ -58,9 +63,9 @@ void all_return_unaided(Stage& stage) {
   recovers_unaided(stage, *stage.world.checker.ready_epochs().rbegin());
 }
 
-// Crashes all processes so that only the second replica's file has the last writes. The leader
-// loses its files, and the first replica is made to lag. The first replica is chosen for this
-// because it would win an election in which both files looked equally recent.
+// Crashes all processes so that only the file of `cast.others[1]` has the last writes. The leader
+// loses its files, and `cast.others[0]` lags behind. On purpose, the lagging replica is the one
+// that would win an election in which both replicas' files looked equally recent.
 void leave_one_file_with_all(Stage& stage, const Stage::Cast& cast) {
   stage.origin = cast.leader;
   stage.pass(ms(50));
@@ -123,8 +128,9 @@ void one_and_a_reader_without_disks(Plan& plan, Random& random) {
 }
 
 // Plans a cluster that the first machine (the founder) starts alone, and that two others join
-// later. There are no client sessions, because they could write to the founder after its disk is
-// rolled back, while it believes that it is the whole cluster.
+// later. The scenario rolls the founder's disk back, after which the founder believes that it is
+// the whole cluster. The plan has no client sessions, because they could write to the founder in
+// that state.
 void founder_and_two_that_join(Plan& plan, Random& random) {
   append_only(plan, random);
   plan.sessions = 0;
@@ -213,10 +219,11 @@ void leader_gets_an_older_file(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// The disk of the founder (the cluster's first node) is rolled back to when it was the only voter.
-// While isolated, the founder is restarted and elects itself until it has the highest epoch. It is
-// then reconnected to the replica first, and to the primary later. Neither may follow the founder,
-// whose data is old.
+// The disk of the founder (the cluster's first node) is rolled back to a time when the founder was
+// the only voter. The founder is isolated and restarted repeatedly. It elects itself each time,
+// until its epoch is the highest in the cluster. The founder is then reconnected to the current
+// replica first, and to the current primary later. Neither may follow the founder, whose data is
+// old.
 void founder_is_put_back(Stage& stage) {
   World& world = stage.world;
   if (!stage.cast()) return;
@@ -245,7 +252,7 @@ void founder_is_put_back(Stage& stage) {
 
 // All voters crash and return while the reader (the last machine, which has no vote) is cut off.
 // The reader still has the data that the voters have lost, so the voters must not elect a leader
-// that would overwrite it.
+// that would overwrite the reader's data.
 void voters_return_before_the_reader(Stage& stage) {
   if (!stage.cast()) return;
   const std::size_t reader = stage.world.size() - 1;
@@ -257,10 +264,10 @@ void voters_return_before_the_reader(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
-// Voter A's datagrams are lost, so the leader stops counting A's copies, although A still
-// replicates. Voter B is briefly cut off from the leader. Then A and the leader crash, and B is
-// elected without A. This is safe only if no `quorum` write was acknowledged on the strength of A's
-// copy.
+// The leader has two replicas, A and B. A's UDP messages are lost, so the leader stops counting A
+// towards `quorum` writes, although A still replicates. B is briefly cut off from the leader. Then
+// A and the leader crash, and the cluster must recover without A. No `quorum` write may be lost, so
+// the leader must not have acknowledged a write that only A had copied.
 void silent_one_has_the_only_copy(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -276,9 +283,10 @@ void silent_one_has_the_only_copy(Stage& stage) {
   recovers_unaided(stage, world.epoch_at(cast->others[1]));
 }
 
-// As in silent_one_has_the_only_copy(), but voter A's datagrams arrive again while voter B is still
-// cut off. As soon as a `quorum` write is acknowledged, A and the leader crash. They are the only
-// nodes that have the write, and the next leader must not lack it.
+// The leader has two replicas, A and B. A's UDP messages are lost for a while, and begin to arrive
+// again when B is cut off from the leader. As soon as the next `quorum` write is acknowledged, A
+// and the leader crash. They are the only nodes that have the write, and the next leader must not
+// lack it.
 void silent_one_is_heard_again(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -299,10 +307,10 @@ void silent_one_is_heard_again(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
-// One member crashes, and the leader loses power while it still counts that member for `quorum`
-// writes. The third member has the writes that the leader's AOF has lost. The cluster may be unable
-// to elect a leader. In that case `azimuth status` must advise a forced election, and that election
-// must succeed.
+// Replica A crashes. The leader loses power soon afterwards, while it still counts A towards
+// `quorum` writes. Replica B has the writes that the leader's AOF has lost. Without A, the cluster
+// may be unable to elect a leader. In that case `azimuth status` must advise a forced election, and
+// that election must succeed.
 void advice_is_followed(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -342,8 +350,9 @@ void removed_one_gets_other_data(Stage& stage) {
     world.fail(reused, "I5", "has joined, and lost data of its own");
 }
 
-// A rolling restart lowers the lease from 4 s to 1 s. The leader is cut off when only the replicas
-// have the new setting. Its lease must still end before the replicas elect a successor.
+// A rolling restart lowers the duration of the leader's lease from 4 s to 1 s. The leader is cut
+// off when only the replicas have the new setting. The leader's lease must still end before the
+// replicas elect a successor.
 void lease_is_lowered(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -372,8 +381,8 @@ void leaders_file_is_shorter(Stage& stage) {
   all_return_unaided(stage);
 }
 
-// After a crash, the member without a vote has the longest AOF. It must lead until the voters have
-// its data, and then hand over.
+// After a crash, the member without a vote has the longest AOF. That member must lead until the
+// voters have copied its data, and then hand the leadership to a voter.
 void readers_file_is_longest(Stage& stage) {
   World& world = stage.world;
   if (!stage.cast()) return;
@@ -483,8 +492,9 @@ void one_stays_away_after_a_stop(Stage& stage) {
   recovers_unaided(stage, epoch);
 }
 
-// Azimuth must write no checkpoints while clients only read and Redis pings its replicas. Both
-// forms of checkpoint are tested, the function library and the key.
+// Azimuth must write no checkpoints while clients only read and Redis pings its replicas. Azimuth
+// stores a checkpoint as a Redis function library, or as a key if Redis refuses the library. Both
+// forms are tested.
 void idle_cluster_writes_nothing(Stage& stage) {
   for (const auto refused : {RefusedCheckpoints::kNone, RefusedCheckpoints::kLibrary}) {
     const auto cast = stage.cast();

@@ -32,7 +32,7 @@ class FakeUsers {
   // Simulates the start of a Redis process, which loads users and settings from its files.
   void start();
   void lose_files();
-  // Whether the command is about users or shared settings.
+  // Returns whether the command is about ACL users, or about the settings that azimuth replicates.
   bool knows(const config::Command& command) const;
   std::string command_stats() const;  // Returns the text of INFO commandstats.
   // Runs a command for which knows() is true. Returns nullopt for an unsupported subcommand.

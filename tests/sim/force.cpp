@@ -35,9 +35,9 @@ bool too_few_are_fit(const World& world, const Electorate& electorate) {
     const std::size_t i = world.index_of(voter);
     if (!remembers_group(world.node(i))) continue;
     const GroupState& state = *world.node(i).state();
-    // When an operator declares the old voters lost, the survivors go on with new voters (a new
-    // era). A new voter may be a former non-voting replica that has never caught up, and then it
-    // does not count as fit.
+    // When an operator declares the voters lost, the surviving members become the voters, which
+    // begins a new era. Such a voter is `behind` if its data has never caught up. It then counts
+    // like a voter that has lost its data.
     const bool behind = state.accepted < era_of(electorate.version) &&
                         state.intact_run_id != world.node(i).facts().run_id;
     if (!world.member(i) || (!world.server(i).forgot && !behind)) ++fit;
@@ -56,8 +56,9 @@ bool one_without_a_vote_has_data(const World& world, const Electorate& electorat
   return false;
 }
 
-// Whether a voter has restarted with data whose position is unknown. Such data has no replication
-// offset, and its checkpoint is missing or may be stale because Redis has refused checkpoints.
+// Returns whether a voter has restarted with data whose age azimuth cannot tell. Such data has no
+// replication offset, and no reliable checkpoint (a replication position that azimuth stores in the
+// data). The checkpoint is either missing, or may be stale because Redis has refused to update it.
 bool files_are_in_doubt(const World& world, const Electorate& electorate) {
   return std::ranges::any_of(electorate.voters, [&](const std::string& voter) {
     const std::size_t i = world.index_of(voter);

@@ -8,9 +8,9 @@
 
 namespace azimuth::sim {
 
-// Returns whether the cluster has lost so much that it is allowed to stay without a leader until an
-// operator forces an election. README.md lists the cases under "When an operator may be needed".
-// Call only while all nodes are running.
+// Returns whether the cluster has lost so much data or election state that it may stay without a
+// leader until an operator forces an election. README.md lists the cases under "When an operator
+// may be needed". Call only while all nodes are running.
 bool may_need_force(const World& world);
 
 // The status of a node without a leader may advise the operator to force the election of a certain

@@ -1,3 +1,6 @@
+// Scenarios in which machines work badly but do not stop. A machine or an availability zone is
+// "sick" if the scenario gives it a bad network or too little CPU. A member is "impaired" once
+// azimuth has detected such trouble.
 #include "tests/sim/gray_scenarios.h"
 
 #include <algorithm>
@@ -43,8 +46,9 @@ void quiet_and_last_is_distant(Plan& plan, Random& random) {
   plan.lines.push_back({.inside = {2}, .delay = ms(40), .jitter = ms(2)});
 }
 
-// Plans a cluster with `partition = "merge"`. That setting makes a new primary save one more file,
-// which matters when disks are slow.
+// Plans a cluster with `partition = "merge"`, in which every side of a network split accepts
+// writes. With that setting a new primary saves one more file, so slow disks delay a failover
+// further.
 void quiet_with_splits(Plan& plan, Random& random) {
   quiet_zones(plan, random);
   plan.splits = true;
@@ -137,7 +141,7 @@ void impaired_one_is_no_successor(Stage& stage) {
   if (!cast) return;
   const std::size_t replica = stage.world.random.pick(cast->others);
   stage.faults.sicken({replica}, Sickness::kDelay, kUntilHealed);
-  stage.set_writing(false);  // so that both replicas have the same data
+  stage.set_writing(false);  // Stop the writes, so that both replicas have the same data.
   expect_no_move(stage, kMovesWithin, {replica});
   expect_switchover(stage, cast->leader, {}, kMovesWithin);
   if (!expect_primary_outside(stage, {cast->leader, replica}, seconds_of(1))) return;
@@ -165,9 +169,9 @@ void all_are_starved(Stage& stage) {
 
 void one_was_always_distant(Stage& stage) { expect_no_move(stage, seconds_of(60), {}); }
 
-// The zone that the setting `prefer` names is slow every other minute. Azimuth moves the primary
-// back only after the zone has been healthy for a full minute. The healthy periods here are just
-// shorter, so the primary must stay away.
+// The primary's preferred zone (the setting `prefer`) is slow every other minute, so azimuth moves
+// the primary out of that zone. The primary may return only after the zone has been healthy for a
+// full minute. The healthy periods here are slightly shorter, so the primary must stay away.
 void sick_every_other_minute(Stage& stage) {
   if (!settled_cast(stage) || !expect_primary_outside(stage, {1, 2}, kMovesWithin)) return;
   stage.world.checker.expect_no_loss({});
@@ -180,8 +184,9 @@ void sick_every_other_minute(Stage& stage) {
   expect_primary_outside(stage, {1, 2}, seconds_of(120));
 }
 
-// The preferred zone turns slow again after the primary has moved back to it. Before the next move
-// back, azimuth must wait until the zone has been healthy for two minutes instead of one.
+// The preferred zone turns slow twice, and the primary leaves the zone each time. After the first
+// time, the primary may return once the zone has been healthy for one minute. After the second
+// time, azimuth must wait two minutes.
 void preferred_zone_relapses(Stage& stage) {
   if (!settled_cast(stage) || !expect_primary_outside(stage, {1, 2}, kMovesWithin)) return;
   stage.world.checker.expect_no_loss({});
@@ -249,8 +254,8 @@ void switchover_with_slow_disks(Stage& stage) {
   expect_no_blocking_sync(stage);
 }
 
-// The leader saves to disk when users change, and when a replica falls behind or returns. It must
-// keep its lease although those saves are slow.
+// The leader saves its state to disk when ACL users change, and when a replica falls behind or
+// returns. The leader must keep its lease although those saves are slow.
 void slow_saves_cost_no_lease(Stage& stage) {
   World& world = stage.world;
   const auto cast = settled_cast(stage);

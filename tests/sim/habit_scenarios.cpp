@@ -20,8 +20,8 @@ std::size_t any_successor(Stage& stage, std::size_t leader) {
   return (leader + 1 + stage.world.random.below(kSidecarMachine - 1)) % kSidecarMachine;
 }
 
-// Asks `from` for a switchover until it agrees, so that one switchover can directly follow another.
-// Returns false after 2 s of refusals.
+// Asks the leader `from` for a switchover to `to`. A refused request is repeated, so that one
+// switchover can directly follow another. Returns false after 2 s of refusals.
 bool begin_switchover(Stage& stage, std::size_t from, std::size_t to) {
   World& world = stage.world;
   const auto agrees = [&] { return world.node(from).switch_over(world.name_of(to)).empty(); };
@@ -48,8 +48,9 @@ void three_and_a_sidecar_with_single_workers(Plan& plan, Random& random) {
 // successor lags.
 void switchovers_go_unnoticed(Stage& stage) {
   World& world = stage.world;
-  // Azimuth disconnects a subscriber after a partial write of a handshake or of QUIT. A real idle
-  // socket accepts such small writes whole, so the simulated sockets must too.
+  // Turn off the simulator's random short writes for up to 512 bytes, since a real idle socket
+  // accepts that much at once. Azimuth would disconnect a subscriber if it could write only part of
+  // a handshake or of QUIT.
   world.tcp.whole_bytes = 512;
   if (!stage.cast()) return;
   // These two sessions may be disconnected, because some of their state cannot move to a new
@@ -75,9 +76,9 @@ void switchovers_go_unnoticed(Stage& stage) {
   if (world.history.told() != 0) world.fail(0, "I16", "a session was told of a loss");
 }
 
-// The subscribers' node is paused, or cut off from the successor, for about as long as the
-// switchover takes. A subscriber may be disconnected, but must miss no message if it stays
-// connected.
+// During each switchover, the node that serves the subscribers is paused or cut off from the new
+// primary, for about as long as the switchover takes. A subscriber may be disconnected, but must
+// miss no message if it stays connected.
 void subscribers_are_late(Stage& stage) {
   World& world = stage.world;
   if (!stage.cast()) return;
@@ -100,9 +101,9 @@ void subscribers_are_late(Stage& stage) {
   }
 }
 
-// Checks that clients which block in XREAD, have a transaction open, track keys or scan stay
-// connected through a failover. They send nothing while the primary dies, because a write in flight
-// would have an unknown outcome, which azimuth could not hide.
+// Checks that four kinds of client stay connected through a failover: those blocked in XREAD, those
+// inside MULTI, those with CLIENT TRACKING, and those in a SCAN. The clients send nothing while the
+// primary dies, because azimuth could not hide the failover from a client with a write in flight.
 void habits_outlive_a_failover(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
@@ -129,8 +130,9 @@ void habits_outlive_a_failover(Stage& stage) {
   stage.pass(seconds_of(1));
 }
 
-// The primary's azimuth freezes. The first clients to write afterwards make their node detect the
-// freeze, and may be disconnected. Later writers must only be delayed.
+// The azimuth process on the primary's machine freezes. Another node detects the freeze when its
+// clients first write, and may disconnect those clients. Clients that begin to write later must
+// only be delayed.
 void writers_come_after_a_freeze(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;

@@ -1,5 +1,5 @@
-// Scenarios that check what the clients of a surviving node see when the primary moves (I16).
-// scenarios() lists them.
+// Scenarios that check what the clients of a surviving node see when the primary moves (invariant
+// I16 in session/invariants.md). scenarios() lists these scenarios.
 #pragma once
 
 #include "tests/sim/scenarios.h"
@@ -7,8 +7,9 @@
 namespace azimuth::sim {
 
 void three_and_a_sidecar(Plan& plan, Random& random);
-// Gives each node one worker, because each worker has its own link to the primary and would have to
-// detect a frozen primary separately.
+// Like three_and_a_sidecar(), but gives each node a single worker thread. With several workers,
+// each would have its own connection to the primary, and would have to detect a frozen primary
+// separately.
 void three_and_a_sidecar_with_single_workers(Plan& plan, Random& random);
 
 void switchovers_go_unnoticed(Stage& stage);

@@ -10,8 +10,8 @@ void TrueHoldings::on_executed(WriteId id, Position end) {
 }
 
 void TrueHoldings::on_safe(WriteId id) {
-  // The write may have no entry yet. on_executed() is not called for writes that ran at the source
-  // Redis, the server that the cluster replaces in a takeover.
+  // The write may have no entry in `writes_` yet. If the cluster took its data over from a
+  // standalone Redis, on_executed() was not called for the writes that ran at that Redis.
   if (writes_.size() <= id) writes_.resize(id + 1);
   std::size_t copies = 0;
   for (std::size_t machine = 0; machine < world_.size(); ++machine) {

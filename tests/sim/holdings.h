@@ -39,8 +39,9 @@ class TrueHoldings {
   // in Redis's data.
   bool shows(std::size_t machine, WriteId id) const;
   // Returns whether the machine has the write, although no election protocol could find that out.
-  // There are two cases. In the first, Redis's file has the write, but ends before the checkpoint
-  // that covers it. In the second, the file cannot be told from a new, empty one.
+  // That happens in two cases:
+  // - Redis's AOF or RDB file has the write, but lacks the checkpoint that followed the write.
+  // - The data set is empty, and Redis's file looks like a newly created one.
   bool hides(std::size_t machine, WriteId id) const;
 
  private:

@@ -28,14 +28,15 @@ class Leaver {
   // Call when a node has saved its file leave.state. `bytes` is the file's content.
   void on_state(const std::string& bytes);
   void on_redis_gone();
-  // Records that this machine may have lost the key with which azimuth encrypted Redis's original
-  // `masterauth`. judge() then accepts that this Redis ends up without a login for its primary.
+  // Azimuth keeps Redis's original `masterauth` in encrypted form, to restore it on leaving. This
+  // call records that `machine` may have lost the encryption key. judge() then accepts an empty
+  // `masteruser` and `masterauth` at that machine's Redis.
   void excuse_login(std::size_t machine) { keyless_.insert(machine); }
   // Whether some node has saved the decision to leave, which dissolves the cluster.
   bool has_left() const { return !primary_.empty(); }
   // Returns whether the cluster has no leader because it is waiting for `machine`, which is down.
-  // This happens if `machine` was the primary during `azimuth leave`, and another node has promised
-  // to wait for its decision.
+  // During `azimuth leave`, the other nodes promise to wait until the primary has decided whether
+  // to dissolve the cluster. They are stuck if `machine` was that primary.
   bool awaits(std::size_t machine) const;
 
   // Checks the outcome, once the faults have ended. Returns true if the cluster is dissolved.

@@ -6,7 +6,8 @@ namespace azimuth::sim {
 
 namespace {
 
-constexpr std::size_t kOldVoters = 3;  // the first machines, in the region "old"
+// The first kOldVoters machines are the initial voters. They are in the region named "old".
+constexpr std::size_t kOldVoters = 3;
 
 bool holds(Stage& stage, bool what, std::size_t machine, const std::string& otherwise) {
   if (stage.going() && !what) stage.world.fail(machine, "liveness", otherwise);
@@ -17,8 +18,8 @@ std::size_t a_survivor(Stage& stage) {
   return kOldVoters + stage.world.random.below(stage.world.size() - kOldVoters);
 }
 
-// Tells the node `asked` that `names` are lost. Returns an empty string on success, or else the
-// reason.
+// Sends the node `asked` an operator's declaration that `names` (here a region) is lost for good.
+// Returns an empty string on success, or else the reason for the failure.
 std::string say_lost(Stage& stage, std::size_t asked, Wish::Kind kind, const std::string& names) {
   const std::uint64_t wish = stage.world.members.ask(asked, kind, names);
   if (!stage.wait_for(seconds_of(15), [&] { return stage.world.members.answer(wish) != nullptr; }))
@@ -26,7 +27,8 @@ std::string say_lost(Stage& stage, std::size_t asked, Wish::Kind kind, const std
   return *stage.world.members.answer(wish);
 }
 
-// Waits for a healthy cluster, and checks that it refuses to give up voters that still answer.
+// Waits for a healthy cluster. Then checks that an operator cannot declare the region "old" lost
+// while its voters still answer.
 bool begins_whole(Stage& stage) {
   if (!stage.cast()) return false;
   stage.pass(seconds_of(2));
@@ -48,7 +50,8 @@ bool new_voters_lead(Stage& stage) {
 }
 
 // Declares the region "old" lost as an operator would, first without and then with confirmation.
-// Then restarts one of the new voters.
+// That makes members outside the region the new voters. One member outside the region is then
+// restarted.
 bool give_up_old_region(Stage& stage) {
   stage.pass(stage.world.random.between(seconds_of(2), seconds_of(5)));
   const std::size_t asked = a_survivor(stage);
@@ -105,8 +108,8 @@ void primary_region_dies(Stage& stage) {
   if (give_up_old_region(stage)) old_region_gives_way(stage);
 }
 
-// The region that is declared lost is only cut off. It goes on acknowledging writes, and holds its
-// own elections.
+// An operator declares the primary's region lost, although the region is only cut off from the
+// others. Its nodes go on acknowledging writes, and hold their own elections.
 void region_is_given_up_alive(Stage& stage) {
   if (!begins_whole(stage)) return;
   const auto leader = stage.world.leader();

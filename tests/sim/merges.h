@@ -1,7 +1,7 @@
-// Simulates the jobs of a merge (proxy/merge), which the product starts on its merge thread. A
-// former primary's unreplicated writes (its tail) are saved, and each is repeated at the primary as
-// a new write (its copy). The rules for merging values are not simulated. A job takes time, and may
-// fail at each step.
+// Simulates the background jobs of a merge (proxy/merge). A merge rescues the tail of a former
+// primary, meaning the writes that were never replicated. The tail is saved to a file, and each of
+// its writes is repeated at the current primary as a new write, called a copy. The rules for
+// merging values are not simulated. A job takes time, and may fail at each step.
 //
 // audit() checks that no write is applied twice (I6). It also checks that each acknowledged write
 // is at the primary or kept in a file, unless it was lost with a Redis process or a disk (I10).
@@ -67,8 +67,8 @@ class Merges {
   std::map<WriteId, Origin> origins_;
   std::map<WriteId, WriteId> original_of_;  // maps each copy to the write that it repeats
   // The copies made so far, keyed by merge id and original write. A retried merge uses this map to
-  // skip the writes that the primary already has. A real merge puts markers into the primary's
-  // replication stream instead.
+  // skip the writes that the primary already has. The product has no such map, and recognizes those
+  // writes by markers in the primary's replication stream.
   std::map<std::pair<std::string, WriteId>, std::vector<WriteId>> copies_;
   std::vector<WriteId> acked_;
   std::set<WriteId> filed_;

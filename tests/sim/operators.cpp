@@ -12,7 +12,8 @@ namespace {
 using config::Verdict;
 using ConfigStep = config::Request::Step;
 
-// Stands in for the product's setting hold.timeout_ms.
+// How long a request to prepare or commit a change may wait for its verdict. The product takes this
+// limit from the setting hold.timeout_ms.
 constexpr Duration kVerdictWithin = seconds(5);
 constexpr Time kCommandWithin = seconds_of(5);
 constexpr std::size_t kOperatorsMost = 8;
@@ -118,8 +119,9 @@ void Operators::pass_on(std::size_t from, std::size_t to, std::uint64_t boot,
                          });
 }
 
-// Like a write, the command is held until some primary accepts it. That primary may differ from the
-// leader that prepared the change.
+// Sends the operator's command to the primary. Like a client's write, the command waits and is
+// retried until some primary accepts it. The primary may have changed since the kPrepare request in
+// begin().
 void Operators::send(std::uint64_t number, const Attempt& attempt) {
   if (!open_.contains(number)) return;
   Node& node = world_.node(attempt.machine);

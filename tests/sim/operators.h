@@ -28,9 +28,10 @@ class Operators {
   void remove(std::size_t machine, const config::Name& user) { begin({machine, user, true}); }
   // Sends ACL SAVE through the azimuth on `machine`, or CONFIG REWRITE if Redis has no ACL file.
   void save(std::size_t machine);
-  // Runs `azimuth align`, and does not retry if that fails.
+  // Runs `azimuth align`, which gives all members the primary's users and settings. A failure is
+  // not retried.
   void align(std::size_t machine);
-  // Sends a random command to a random node: it changes a user or a setting, or saves the users.
+  // Sends a random node a random command that changes a user or a setting, or saves the users.
   void any();
   // Returns whether every command so far has been answered with OK.
   bool idle() const { return open_.empty(); }

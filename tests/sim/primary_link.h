@@ -1,5 +1,6 @@
-// A simulated replica's TCP connection to its primary. It is either direct, or goes through the
-// local port of azimuth's replication tunnel. At the primary, a RedisConnection serves it.
+// A simulated replica's TCP connection to its primary. The replica connects either directly, or to
+// a local port from which azimuth forwards the replication traffic. A RedisConnection serves the
+// primary's end.
 // Owned by the replica's FakeRedis.
 #pragma once
 

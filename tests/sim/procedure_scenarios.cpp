@@ -1,3 +1,6 @@
+// Scenarios in which an operator's tasks overlap with each other or with faults. In a takeover, a
+// new cluster replicates from an existing Redis (the source), and then elects its own primary to
+// replace the source. `azimuth leave` dissolves a cluster into a plain Redis primary with replicas.
 #include "tests/sim/procedure_scenarios.h"
 
 #include "tests/sim/procedures.h"
@@ -42,9 +45,10 @@ void first_primary_dies(Stage& stage) {
   });
 }
 
-// In a takeover, the cluster's first primary restarts, and so copies the users of the source Redis
-// to its own Redis a second time. Just before that, an operator changes one of those users, and the
-// request to record the change is delayed. The copy must not undo an acknowledged change.
+// In a takeover, the cluster's first primary copies the source's ACL users to its own Redis. Here
+// that node restarts, and so copies the users a second time. Just before the second copy, an
+// operator changes one of those users, and the request to record the change is delayed. The second
+// copy must not undo an acknowledged change.
 void users_change_at_takeover(Stage& stage) {
   World& world = stage.world;
   world.procedures.play(stage, [&] {
@@ -78,9 +82,9 @@ void pod_leaves_during_takeover(Stage& stage) {
   });
 }
 
-// A switchover moves the primary to the first member that has copied the restored data, while three
-// other members still lack it. The clients are paused until then. Otherwise the switchover would
-// wait for their `quorum` writes, which complete only once more members have the data.
+// While a backup is being restored, a switchover moves the primary to the first member that has
+// copied the restored data. Three other members still lack that data. The clients are paused until
+// the switchover, which would otherwise wait until their `quorum` writes had reached more members.
 void primary_moves_during_restore(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
     stage.set_writing(false);
@@ -105,7 +109,8 @@ void backup_is_read_at_once(Stage& stage) {
 
 void leave_follows_key_change(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
-    stage.pass(seconds_of(16));  // Wait until the former key is retired.
+    // Wait until the nodes no longer accept the cluster's previous secret key.
+    stage.pass(seconds_of(16));
     stage.faults.crash_node(stage.world.random.below(3), ms(10));
     stage.pass(seconds_of(1));
     stage.cast();
@@ -113,8 +118,9 @@ void leave_follows_key_change(Stage& stage) {
   });
 }
 
-// The other nodes have agreed to `azimuth leave`, but the primary is cut off before they hear its
-// decision. They must not elect another primary.
+// All nodes have agreed to `azimuth leave`, and the primary has decided to dissolve the cluster.
+// The primary is cut off before the other nodes hear that decision. They must not elect another
+// primary.
 void primary_leaves_alone(Stage& stage) {
   World& world = stage.world;
   world.procedures.play(stage, [&] {

@@ -1,4 +1,5 @@
-// Scenarios with two procedures (procedures.h).
+// Scenarios in which two of an operator's tasks overlap, such as a restore and a switchover.
+// procedures.h calls these tasks procedures.
 #pragma once
 
 #include <vector>

@@ -1,3 +1,6 @@
+// Runs procedures, which are an operator's tasks with several steps (see procedures.h). One of them
+// is the takeover: a new cluster replicates from an existing Redis (the source), and then elects
+// its own primary to replace the source.
 #include "tests/sim/procedures.h"
 
 #include <algorithm>
@@ -101,11 +104,13 @@ void Procedures::play(Stage& stage, const std::function<void()>& course) {
   if (!stage.has_ended && away_) scale_up_again(stage);
 }
 
-// The second procedure and the faults come in random order, each after a random number of steps.
+// Starts the plan's second procedure and up to two faults, in random order. Each starts after the
+// nodes have logged a random number of further events (`steps_`).
 void Procedures::draw_course(Stage& stage) {
   Random& random = world_.random;
   if (world_.plan.procedures[0] == Procedure::kKeyChange && random.chance(0.5))
-    stage.pass(seconds_of(16));  // Wait until the former key is retired.
+    // Wait until the nodes no longer accept the cluster's previous secret key.
+    stage.pass(seconds_of(16));
   const std::uint64_t events = 1 + random.below(3), second = random.below(events);
   for (std::uint64_t event = 0; event < events && stage.going(); ++event) {
     const std::uint64_t step = steps_ + static_cast<std::uint64_t>(random.mostly_little(1, 60));
@@ -194,8 +199,8 @@ void Procedures::take_over() {
   world_.scheduler.after(seconds_of(1), [this] { take_over(); });
 }
 
-// Gives the new key file to the node on `machine`, and then to each later node after a random
-// delay. The nodes are not restarted.
+// Gives the cluster's new secret key to the node on `machine`, and then to each node with a higher
+// machine number, after random delays. The nodes are not restarted.
 void Procedures::change_key(std::size_t machine) {
   keys_changed_ = machine == world_.size();
   if (keys_changed_) return;
@@ -241,9 +246,9 @@ void Procedures::scale_up_again(Stage& stage) {
                         !world_.node(*leader).view().electorate.has(world_.name_of(pod))
                   : may_need_force(world_);
   };
-  // The pod must lose its vote, with one exception. Members that have agreed to `azimuth leave` may
-  // be unable to elect a leader without this pod. That is no failure: azimuth's log advises the
-  // operator to scale up again, which is done below.
+  // The cluster must remove the stopped pod from its voters, with one exception. If that pod was
+  // the primary during `azimuth leave`, the other members may be waiting for it, unable to elect a
+  // leader. Azimuth's log then advises the operator to scale up again, which is done below.
   if (!stage.wait_for(kProcedureEndsWithin, is_removed) && stage.going() && !leaver_.awaits(pod))
     world_.fail(0, "liveness", "a pod beyond `replicas` keeps its vote: " + world_.why_not_whole());
   away_.reset();
@@ -271,8 +276,8 @@ void Procedures::judge(Stage& stage) {
   if (world_.plan.has_source && stage.going()) judge_takeover(stage);
 }
 
-// Checks that the users copied from the source Redis are replicated like any others. A replica's
-// Redis is restarted, and azimuth must give it the source's user again.
+// Checks that the ACL users copied from the source Redis are replicated like any others. A
+// replica's Redis is restarted, and azimuth must recreate source_user() there.
 void Procedures::judge_takeover(Stage& stage) {
   const auto has_user = [&](std::size_t machine) {
     return world_.server(machine).users.table().contains(source_user());

@@ -1,6 +1,6 @@
-// A procedure is an operator's task with several steps, such as a switchover, a restore or a key
-// change. This file runs two procedures at a time, injects a crash, a network cut or a pause at any
-// step, and checks the outcome of each procedure.
+// A procedure is an operator's task with several steps, such as a switchover, a restore or a change
+// of the cluster's secret key. This file runs two procedures at a time, injects a crash, a network
+// cut or a pause at any step, and checks the outcome of each procedure.
 // Owned by one simulation.
 #pragma once
 
@@ -48,8 +48,8 @@ class Procedures {
     stepped_ = machine;
     if (!caught_up_ && line.find("stage=\"caught up\"") != line.npos) caught_up_ = machine;
   }
-  // Returns the first member that has caught up with the source Redis during a takeover, or nullopt
-  // if none has yet.
+  // In a takeover, the members replicate from an existing Redis that the cluster will replace.
+  // Returns the first member that has caught up with that Redis, or nullopt if none has yet.
   std::optional<std::size_t> caught_up() const { return caught_up_; }
   Leaver& leaver() { return leaver_; }
   // The StatefulSet's `replicas`, as the Kubernetes API reports it.

@@ -1,7 +1,8 @@
 // The files of a redis-server, as Redis 7.0 keeps them.
 //
-// Invariants: what is written survives the process, and only what is flushed survives a power cut.
-// After a full sync the old append-only file stays as it is until a rewrite has ended. Pure.
+// Invariants: written data survives a crash of Redis, but only fsynced data survives a power cut.
+// After a full resync, the old AOF stays unchanged until a rewrite has ended. This code does no
+// I/O.
 #pragma once
 
 #include <cstdint>
@@ -15,8 +16,8 @@ namespace azimuth::sim {
 struct AppendOnlyFile {
   DataSet data;
   // `base_keys` and `base_bytes` describe the AOF's base, which is the snapshot that the last
-  // rewrite put at the start of the file.
-  // Azimuth's checkpoint (a replication position stored in the data) counts as one of these keys.
+  // rewrite put at the start of the file. Azimuth's checkpoint (a replication position stored in
+  // the data) counts as one key in `base_keys`.
   std::uint32_t base_keys = 0;
   std::uint64_t base_bytes = 0;
 

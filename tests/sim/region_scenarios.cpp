@@ -43,8 +43,8 @@ void ask_to_move(World& world, const std::string& region) {
   world.members.ask(world.random.below(world.size()), Wish::Kind::kMove, region);
 }
 
-// Moves the primary region. The request is retried, because it is refused while a distant member is
-// briefly suspected of being down.
+// Moves the primary and the voting rights to the members in `region`. The request is retried,
+// because the cluster refuses it while a distant member is briefly suspected of being down.
 void move_region(Stage& stage, const std::string& region) {
   const auto is_recorded = [&] {
     const auto leader = stage.world.leader();
@@ -152,9 +152,10 @@ void region_moves_under_faults(Stage& stage) {
     if (stage.world.random.chance(0.1)) ask_to_move(stage.world, "eu");
   }
   stage.faults.heal();
-  stage.world.members.let_all_in();  // This also ends the operators' pending requests.
-  // Skip the move if the cluster has not recovered, since it may need an operator. The run's final
-  // checks cover that case.
+  // Add any removed members again, and stop repeating the operators' pending requests.
+  stage.world.members.let_all_in();
+  // Skip the final move if the cluster has not recovered, since the cluster may need an operator to
+  // force an election. The checks at the end of the run cover that case.
   if (stage.cast()) move_region(stage, "us");
 }
 
@@ -167,8 +168,9 @@ void voters_in_two_regions(Plan& plan, Random& random) {
   plan.machines[5].node.votes = false;
 }
 
-// Checks that a failover prefers the old primary's region among replicas with the same data. To
-// keep their data the same, all writes are sent to a node that is down, so that none runs.
+// Checks that a failover prefers a replica in the old primary's region if all replicas have the
+// same data. To keep the data the same, no write may run, so all writes are sent to a node that is
+// down.
 void primary_stays_in_its_region(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();

@@ -8,8 +8,8 @@ namespace azimuth::sim {
 // Does one of three things at random: cuts a region off for `how_long`, asks to move the primary to
 // a region, or declares the primary's region lost. The plan must have several regions.
 void any_region_trouble(Stage& stage, Time how_long);
-// Checks that the last requested move of the primary region completes: the primary must be in that
-// region, and exactly that region's members must vote. Call after the faults have ended.
+// Checks that the last request to move the primary to a region completes: the primary must be in
+// that region, and exactly that region's members must vote. Call after the faults have ended.
 void expect_move_to_end(Stage& stage);
 
 // Machines 0 to 2 are voters in "eu". Machines 3 to 5 are members without a vote in "us".

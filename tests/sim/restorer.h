@@ -1,6 +1,7 @@
-// Simulates the job thread of `azimuth restore` (proxy/backup/take_restore.cpp). It makes the same
-// calls to the real Group as that thread, and loads a backup into the simulated Redis. Loading
-// sometimes fails on purpose. If the node's process ends, the restore is abandoned.
+// Simulates the thread that carries out `azimuth restore` (proxy/backup/take_restore.cpp). The
+// Restorer makes the same calls as that thread to the node's real Group (membership and elections),
+// and loads a backup into the simulated Redis. Loading sometimes fails on purpose. If the node's
+// process ends, the restore is abandoned.
 // Owned by one simulation.
 #pragma once
 

@@ -1,6 +1,6 @@
-// The parts that all four modes share: virtual time, randomness, a network, Redis servers, clients,
-// and the checkers of the clients' replies. World adds azimuth's own cluster, and FrontWorld the
-// other modes.
+// The base of every simulation: virtual time, randomness, a network, Redis servers, clients, and
+// the checkers of the clients' replies. The subclass World adds azimuth's own cluster. The subclass
+// FrontWorld puts azimuth in front of Redis servers that it does not manage.
 //
 // Invariant: all randomness comes from `random`, so that a seed always gives the same run.
 #pragma once
@@ -57,19 +57,22 @@ class Simulation {
   ItemStore items{*this};
   StreamBytes stream_bytes;
   Time copies_take = 0;  // the minimum time that a full resync takes to transfer
-  // Whether the listeners have the default session scope, in which a read shows every write that
-  // its node has acknowledged. If false, each connection is a separate session.
+  // If true, a read must show every write that the same azimuth node has acknowledged to any client
+  // (the default `session_scope`). If false, that guarantee covers only the connection's own
+  // writes.
   const bool shares_floors;
-  // A scenario sets this time to declare that no failover will lose earlier writes. A client that
-  // has been idle since before then must not be told of lost data.
+  // A scenario sets this time to declare that no failover will lose a write made before it. A
+  // client whose last activity was before this time must not be told of lost data.
   Time kept_until = 0;
   // The fraction of SELECT commands that Redis refuses at random with -LOADING. If the fraction is
   // above 0, a server that is really loading its data refuses every SELECT.
   double refused_selects = 0;
-  Obstacles obstacles;                    // decides which commands Redis refuses; may be null
-  std::set<std::string> obstacle_errors;  // the errors that obstacles have caused so far
+  Obstacles obstacles;  // decides which commands Redis refuses; may be null
+  // The error texts with which Redis has refused commands because of `obstacles`.
+  std::set<std::string> obstacle_errors;
   RefusedCheckpoints refused_checkpoints = RefusedCheckpoints::kNone;
-  bool deleting = false;  // each write deletes its key, so that the data set becomes empty
+  // While true, each write deletes its key, so that the data set becomes empty.
+  bool deleting = false;
 
   RedisServer& server(std::size_t machine) { return *servers_[machine]; }
   const RedisServer& server(std::size_t machine) const { return *servers_[machine]; }
@@ -90,7 +93,8 @@ class Simulation {
   }
 
   bool verbose() const { return verbose_; }
-  // Adds an event to the run's fingerprint, and prints it in a verbose run.
+  // Adds an event to the run's fingerprint (a hash of all its events), and prints the event in a
+  // verbose run.
   void trace(std::size_t machine, std::string_view what);
   // Prints an event in a verbose run, without changing the fingerprint.
   void say(std::size_t machine, std::string_view what) const;
@@ -99,7 +103,7 @@ class Simulation {
   const std::optional<Failure>& failure() const { return failure_; }
   virtual std::string name_of(std::size_t machine) const = 0;
 
-  // --- what clients and their judges ask
+  // --- called by clients and by the checkers of their replies
   virtual WriteId new_write() = 0;
   // The newest epoch that azimuth on this machine may know of.
   virtual std::uint64_t epoch_at(std::size_t machine) const = 0;
@@ -111,15 +115,16 @@ class Simulation {
   virtual std::optional<std::size_t> open_primary() const = 0;
   // Whether azimuth replicates users in this run. If false, all servers have the same fixed users.
   virtual bool shares_users() const { return false; }
-  // Whether azimuth on this machine has restarted without the key that signed the given sync token.
+  // Returns whether azimuth on this machine has restarted without the secret key that signed the
+  // given token. The token is a reply to AZIMUTH TOKEN.
   virtual bool lacks_key_of(std::size_t /*machine*/, std::string_view) const { return false; }
   // Whether each side of a network partition is allowed to have its own primary.
   virtual bool has_sides() const { return false; }
   // Whether several sides of a partition have a primary at this moment.
   virtual bool has_rival_primaries() const { return false; }
-  // Returns the maximum staleness of a `causal` read that is sent to this machine at the time
-  // `asked`. The read must show every write that is older than this bound, whichever node the write
-  // went through. Returns nullopt if no bound is promised.
+  // Returns the maximum staleness of a read with `causal` consistency that is sent to this machine
+  // at the time `asked`. The read must show every write that is older than this bound, whichever
+  // node the write went through. Returns nullopt if no bound is promised.
   virtual std::optional<Time> follows_within(std::size_t /*machine*/, Time /*asked*/) const {
     return std::nullopt;
   }

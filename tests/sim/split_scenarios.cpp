@@ -1,3 +1,6 @@
+// Scenarios with network partitions under `partition = "merge"`. A side is a set of nodes that can
+// still reach each other. Each side has its own leader and accepts writes. When the partition
+// heals, one leader remains, and the other sides' writes are merged into its data.
 #include "tests/sim/split_scenarios.h"
 
 #include <algorithm>
@@ -56,8 +59,8 @@ void chaos_with_splits(Plan& plan, Random& /*random*/) {
 }
 
 // Four nodes are partitioned into two pairs. The leader's pair acknowledges `quorum` writes until
-// the lease ends. The other pair writes more data, but the `quorum` writes must survive when the
-// partition heals.
+// the leader's lease ends. Those writes must survive when the partition heals, although the other
+// pair has written more data.
 void two_against_two(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -69,8 +72,9 @@ void two_against_two(Stage& stage) {
   stage.pass(seconds_of(2));
 }
 
-// All three nodes are isolated in turn. The first one misses some `quorum` writes, and later forms
-// a majority with a node that has them. The leader of that majority must have those writes.
+// All three nodes end up isolated. The replica `early` is cut off first, and misses some `quorum`
+// writes that the replica `late` still gets. These two later reconnect and form a majority, whose
+// leader must have those writes.
 void three_sides(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -85,8 +89,8 @@ void three_sides(Stage& stage) {
   stage.other_leads(cast->leader, seconds_of(10));
 }
 
-// During a partition, a replica moves from the majority to the minority side. It brings along
-// recent writes that the minority's leader lacks, and they must not be lost.
+// During a partition, a replica moves from the majority to the minority side. The replica has
+// recent writes that the minority's leader lacks, and those writes must not be lost.
 void one_changes_sides(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
@@ -117,9 +121,10 @@ void side_fails_over(Stage& stage) {
   stage.pass(seconds_of(2));
 }
 
-// As a partition heals, the old primary's replica learns of the winning leader, but is cut off
-// again before its full resync. The replica then leads its own side, with the same writes that the
-// old primary is merging.
+// The primary and one replica form the minority side. As the partition heals, the replica learns of
+// the majority's leader, but is isolated before its full resync. The replica then leads a side of
+// its own. It still has the minority's writes, which the old primary is meanwhile merging into the
+// majority's data.
 void cut_again_while_healing(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;

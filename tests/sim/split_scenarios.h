@@ -1,5 +1,5 @@
-// Scenarios with `partition = "merge"`. The minority sides of a partition keep accepting writes,
-// which are merged afterwards.
+// Scenarios with the setting `partition = "merge"`. During a network partition, even the nodes
+// without a majority keep accepting writes. Those writes are merged after the partition heals.
 #pragma once
 
 #include "tests/sim/scenarios.h"

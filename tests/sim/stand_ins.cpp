@@ -1,6 +1,7 @@
 // Replacements for the product's functions that cannot run in the simulator. The linker picks these
-// definitions instead of the real ones. The real merge needs Redis's data types, and the real query
-// for a StatefulSet's size needs the Kubernetes API. The simulator has neither.
+// definitions instead of the real ones. Merging a former primary's unreplicated writes needs
+// Redis's data types, and querying a StatefulSet's size needs the Kubernetes API. The simulator has
+// neither.
 #include "proxy/group/scale/scale_question.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/save.h"
@@ -42,8 +43,9 @@ std::optional<ScaleAnswer> ScaleQuestion::poll(Instant now) {
   return ScaleAnswer{*std::exchange(asked_, std::nullopt), calling_world().procedures.replicas()};
 }
 
-// Wraps Asker::ask(), which sends a question to other nodes, to implement Node::links_down. If that
-// flag is set at either end, the question goes to a port on which nothing listens, and so fails.
+// Wraps Asker::ask(), which sends a request (`question`) to other nodes. If Node::links_down is set
+// at the sender or the receiver, the request is diverted to a port on which nothing listens, and so
+// fails.
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
 extern "C" {
 

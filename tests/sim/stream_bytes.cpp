@@ -31,9 +31,10 @@ void StreamBytes::encode(const StreamMessage& message, std::string& out) {
     out.append(item.command, item.command.size() - (item.end - item.begin));
   } else if (message.item) {
     const std::size_t end = out.size() + (message.item->end - message.item->begin);
-    // resize() pads the item to its length in the stream. It may also truncate the index, because
-    // azimuth's own replication connection can start in the middle of an item. That is harmless,
-    // since azimuth does not decode the index.
+    // resize() pads "#INDEX" to the item's length in the stream. If a connection starts in the
+    // middle of an item, the remaining length may be so short that resize() truncates the index.
+    // That is harmless: only azimuth's own replication connection starts there, and azimuth does
+    // not decode the index.
     out.append("#").append(index_text(items_.size())).resize(end, '.');
     items_.push_back(*message.item);
   }

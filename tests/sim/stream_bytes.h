@@ -1,7 +1,7 @@
 // Converts the simulated replication stream to bytes and back, because azimuth's real code forwards
-// and reads that stream. A write is encoded with its real length, and a snapshot with its real
-// framing, but the content of both is only an index into a table in this class. Commands that no
-// client has sent, such as pings and azimuth's checkpoints, are encoded as real RESP.
+// and reads that stream. A client's write is encoded as an index into `items_`, padded to the
+// write's real length. A snapshot is encoded as an index into `snapshots_`, with Redis's real
+// framing. All other commands, such as pings and azimuth's own writes, are encoded as real RESP.
 // This code does no I/O.
 #pragma once
 

@@ -9,8 +9,8 @@ namespace azimuth::sim {
 namespace {
 
 constexpr Time kAlikeWithin = seconds_of(25);
-// The time within which azimuth must notice a change that was made directly at Redis. A member
-// reads its Redis's users every two seconds, and the third second is a margin.
+// The time within which azimuth must notice a change that was made directly at Redis. Azimuth polls
+// Redis's ACL users every two seconds, and one more second is allowed as a margin.
 constexpr Time kNoticedWithin = seconds_of(3);
 
 config::Name user_named(const char* name) { return {config::Kind::kUser, name}; }
@@ -59,10 +59,10 @@ void take_away_directly(Stage& stage) {
   expect_alike(stage);
   const bool saves = world.random.chance(0.5), deletes = world.random.chance(0.3);
   const ChangeId id = world.operators.change_directly(user, deletes, saves);
-  // Azimuth normally gets kNoticedWithin to notice a direct change. But if Redis restarts from a
-  // file with a version of the user that azimuth has never seen, azimuth must notice at once. A
-  // deletion is exempt from this test, because a file without the user looks just like Redis's
-  // original file.
+  // Sometimes restart a Redis before azimuth has had time to notice the direct change. Redis then
+  // loads a version of the user that azimuth has never seen, and azimuth must not overwrite that
+  // version. Deletions are not tested this way, because a file without the user looks just like
+  // Redis's original file.
   if (saves && !deletes && world.random.chance(0.7)) {
     world.user_checker.on_made_directly(user, id);
     stage.faults.kill_redis(world.random.below(world.size()), ms(50));
@@ -132,7 +132,7 @@ void expect_alike(Stage& stage) {
   world.fail(0, "liveness", "members are not alike: " + why_not_alike(world));
 }
 
-// Restarts come right after changes of users have been answered, or while they are still under way.
+// Operators change ACL users, and processes restart during those changes or right after them.
 void users_and_restarts(Stage& stage) {
   for (int round = 0; round < 4 && stage.cast(); ++round) {
     for (int change = 0; change < 4; ++change) stage.world.operators.any();
@@ -162,9 +162,10 @@ void one_lacks_a_user(Stage& stage) {
   stage.pass(seconds_of(6));
 }
 
-// The replicas' disks are full, so a change of a user reaches their Redis but is saved only at the
-// leader. Then the leader dies, the replicas' azimuths restart, and one replica's Redis restarts
-// too. This can lose the change, so azimuth must not have acknowledged it.
+// An operator changes a user while the replicas' disks are full. The change reaches every Redis,
+// but only the leader saves it to disk. Then the leader dies, the replicas' azimuths restart, and
+// one replica's Redis restarts too. These faults can lose the change, so azimuth must not have
+// acknowledged it.
 void user_is_on_one_disk(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;

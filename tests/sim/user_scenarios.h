@@ -1,4 +1,5 @@
-// Scenarios in which operators change users and settings (I12).
+// Scenarios that check that an operator's changes of ACL users and Redis settings reach all members
+// (invariant I12).
 #pragma once
 
 #include "tests/sim/scenarios.h"
@@ -8,8 +9,8 @@ namespace azimuth::sim {
 // Plans a cluster in which operators change users. The last machine is a sidecar, a node with no
 // Redis and no vote.
 void with_users(Plan& plan, Random& random);
-// Plans changes of users under an ordinary seed's conditions, which may include witnesses, late
-// members, a bad network and lost disks.
+// Plans changes of users in a randomly drawn cluster. The cluster may have witnesses (voters
+// without a Redis), members that join late, a bad network and lost disks.
 void any_world_with_users(Plan& plan, Random& random);
 
 void users_and_restarts(Stage& stage);

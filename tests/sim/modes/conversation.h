@@ -1,14 +1,18 @@
-// Lets tests/sim/conversations_test.py talk to the simulated servers. Each line of standard input
-// is one of these, and each frame that is read goes to standard output:
+// Lets tests/sim/conversations_test.py talk to the simulated Redis servers. Their replies go to
+// standard output as RESP frames. Each line of standard input has one of these forms:
 //
-//   CONNECTION WORD...     sends a command, and reads a frame; 2 and 2b both lead to machine 2
-//   CONNECTION WORD... &   only sends
-//   CONNECTION             only reads
-//   begin_move KEY SHARD   and move_key KEY, end_move: see sharding.h
-//   promote MACHINE        a switchover in the first shard
-//   obstacles NAME...      from now on, commands meet these (traffic/obstacles.h) and no others
+//   CONNECTION WORD...     sends the words as a command, and reads one frame
+//   CONNECTION WORD... &   sends the command without reading
+//   CONNECTION             reads one frame without sending
+//   begin_move KEY SHARD   begins to migrate the key's slot to the shard (sharding.h)
+//   move_key KEY           migrates one key of that slot
+//   end_move               completes the migration
+//   promote MACHINE        makes the machine the primary of the first shard
+//   obstacles NAME...      sets the reasons for which Redis refuses commands (traffic/obstacles.h)
 //
-// The word #N stands for the value of write N, and '' is empty. Replicas catch up after each line.
+// CONNECTION is a machine number with an optional letter: 2 and 2b are two connections to machine
+// 2. The word #N stands for the value of write N, and '' for the empty string. Replicas catch up
+// after each line.
 #pragma once
 
 #include "tests/sim/modes/mode.h"

@@ -34,7 +34,8 @@ class FrontRun {
 
  private:
   Time now() const { return world_.scheduler.now(); }
-  // Returns a random duration that is usually short, but sometimes longer than hold_timeout_ms.
+  // Returns a random duration that is usually short. Sometimes it exceeds hold_timeout_ms, the
+  // longest time for which azimuth lets a request wait for a primary.
   Time a_while() {
     return random_.mostly_little(ms(5), random_.chance(0.1) ? seconds_of(12) : seconds_of(1));
   }

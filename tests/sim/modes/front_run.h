@@ -9,7 +9,8 @@
 namespace azimuth::sim {
 
 RunResult run_in_front(const RunOptions& options);
-// Runs Scenario::play_in_front instead of random faults, with one azimuth and no sessions.
+// Runs a scenario's script (Scenario::play_in_front) instead of random faults, with one azimuth and
+// no randomized clients.
 RunResult run_scenario_in_front(const RunOptions& options);
 
 }  // namespace azimuth::sim

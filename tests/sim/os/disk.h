@@ -23,7 +23,8 @@ class Disk {
   struct Inode {
     std::string bytes;
     std::size_t synced = 0;  // how many of `bytes` are synced
-    bool has_block = false;  // the file can be overwritten in place
+    // Whether the file has a disk block allocated, and so can be overwritten in place.
+    bool has_block = false;
   };
   using Files = std::map<std::string, std::string>;
   // How much free space the disk has. With kInPlace it is full, but existing bytes can be

@@ -47,8 +47,8 @@ class DiskFile final : public File {
   std::size_t at_;
 };
 
-// Applies `change`, which returns 0 or an errno, to the running program's disk. Like a libc call,
-// this returns 0 on success, and otherwise sets errno and returns -1.
+// Applies `change` to the running program's disk. `change` must return 0 or an errno. Like a libc
+// call, change_disk() returns 0 on success, and otherwise sets errno and returns -1.
 int change_disk(const std::function<int(Disk&)>& change) {
   Disk* const disk = Program::current->disk;
   errno = disk != nullptr ? change(*disk) : EIO;

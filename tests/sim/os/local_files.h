@@ -1,4 +1,5 @@
-// The kinds of file, other than TCP connections and files on a disk, that azimuth opens.
+// Simulated pipes, listening sockets, UDP sockets and timerfds. TCP connections are in socket.h,
+// and files on a disk in file_calls.cpp.
 #pragma once
 
 #include <deque>

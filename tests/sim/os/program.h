@@ -78,8 +78,9 @@ class Program {
   std::function<void(Address to, std::string_view bytes)> on_datagram;
   // Called when an event loop spins without ever sleeping.
   std::function<void()> on_spin;
-  // Called when the control thread makes a blocking call. No time can pass within a loop iteration,
-  // so the next iteration is delayed by `how_long` instead.
+  // Called when azimuth's control thread makes a call that blocks for `how_long`. Simulated time
+  // cannot pass within an iteration of an event loop, so the callback delays that thread's next
+  // iteration instead.
   std::function<void(Time how_long)> block_control;
 
  private:

@@ -182,8 +182,8 @@ void Socket::receive() {
 }
 
 // Makes arriving bytes readable, and breaks the connection if the limit set by cut_after() is
-// reached. Each end learns of the break after its own random delay. It gets either a reset or a
-// FIN, since a middlebox may send either.
+// reached. After its own random delay, each end of a broken connection gets a reset or a FIN, since
+// a middlebox may send either.
 void Socket::receive_data(std::size_t bytes) {
   const std::size_t passed = std::min(bytes, bytes_until_cut_.value_or(bytes));
   arrived_ += passed;

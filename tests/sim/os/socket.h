@@ -52,8 +52,8 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   // exists.
   std::uint64_t delivered() const;
 
-  // Simulates a crash of this socket's machine. Data in flight is lost, and the peer gets a reset 2
-  // s later.
+  // Simulates a crash of this socket's machine. Data in flight is lost, and the peer gets a reset
+  // two seconds later.
   void vanish();
   // Breaks the connection after `bytes` more bytes have arrived at this end.
   void cut_after(std::size_t bytes) {
@@ -99,7 +99,8 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   bool spared_ = false;
   std::size_t window_ = 0;
   std::size_t wake_bytes_ = 1;
-  double choppiness_ = 0;  // the chance that a write is short, or that it arrives in two pieces
+  // The probability that a write arrives in two pieces. A short write is a quarter as likely.
+  double choppiness_ = 0;
   // The bytes that the peer has written, in three parts. Those before the offset `read_` are
   // consumed, those from `read_` to `arrived_` are readable, and the remainder is still in flight.
   std::string buffer_;

@@ -1,4 +1,5 @@
-// All sockets of a simulation, and who listens where. Machine N has the address 10.0.0.N.
+// The registry of a simulation's sockets and listening addresses. Machine N has the IP address
+// 10.0.0.N.
 #pragma once
 
 #include <map>

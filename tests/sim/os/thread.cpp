@@ -91,8 +91,8 @@ void __wrap__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_
 
 // Replaces std::thread::join(). No simulated time passes during the join, so the thread must
 // already have been told to stop.
-// The function must have an even address. std::async calls it through a pointer to member, and the
-// C++ ABI takes an odd value there for a virtual function.
+// The function is aligned because std::async calls it through a pointer to member. In the C++ ABI,
+// an odd address in such a pointer would denote a virtual function.
 [[gnu::aligned(2)]] void __wrap__ZNSt6thread4joinEv(std::thread* handle) {
   const auto thread = Program::current->threads.extract(handle->get_id());
   thread.mapped()->joined = true;
@@ -106,9 +106,10 @@ std::int64_t __wrap__ZNSt6chrono3_V212steady_clock3nowEv() {
   return Program::current->tcp.scheduler.now() * 1000;
 }
 
-// Replaces the wait inside std::future::wait_for(). The product waits only for the thread that it
-// has just started, so the newest thread is run at once. If that thread blocks on a slow disk
-// instead of finishing, the calling control thread is stalled for its whole timeout.
+// Replaces the wait inside std::future::wait_for(). The only caller is azimuth's control thread,
+// which waits for a thread that it has just started. So the newest thread is run at once. If the
+// new thread blocks on a slow disk instead of finishing, the control thread is stalled for the
+// whole timeout.
 bool __wrap__ZNSt28__atomic_futex_unsigned_base26_M_futex_wait_until_steadyEPjjbNSt6chrono8durationIlSt5ratioILl1ELl1EEEENS2_IlS3_ILl1ELl1000000000EEEE(
     void*, unsigned*, unsigned, bool, std::chrono::seconds whole, std::chrono::nanoseconds rest) {
   Program& program = *Program::current;
@@ -131,9 +132,9 @@ void __wrap__ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE(
   Program::current->waiting.erase(condition);
 }
 
-// Replaces std::condition_variable::notify_one(). The only product thread that waits on a condition
-// variable is one that writes files. Its wakeup is delayed by up to 200 ms to simulate the disk's
-// latency.
+// Replaces std::condition_variable::notify_one(). The waiting thread wakes up to 200 ms late. The
+// delay simulates disk latency, because the only product thread that waits on a condition variable
+// is one that writes files.
 void __wrap__ZNSt18condition_variable10notify_oneEv(const std::condition_variable* condition) {
   Program& program = *Program::current;
   if (const auto found = program.waiting.find(condition); found != program.waiting.end())

@@ -36,8 +36,8 @@ class Thread : public std::enable_shared_from_this<Thread> {
   void resume_after(Time delay);
   bool ended() const { return ended_; }
 
-  // Whether azimuth's control thread has waited for this thread's result, as it does for a thread
-  // that saves a file.
+  // Whether azimuth's control thread has waited for this thread's result with
+  // std::future::wait_for(). For example, the control thread waits for a thread that saves a file.
   bool awaited = false;
   // Whether join() was called. No simulated time passes from then until the thread ends.
   bool joined = false;

@@ -14,7 +14,8 @@
 
 namespace azimuth::sim {
 
-// The parameters that all sessions of a run share. They may change at any time.
+// The parameters that all simulated clients (sessions) of a run share. The values may change at any
+// time.
 struct Traffic {
   std::size_t proxies = 1;  // Machines 0 to `proxies` - 1 run azimuth.
   Time think_max = ms(300);
@@ -32,7 +33,7 @@ struct Traffic {
 
 class Application {
  public:
-  // The client connects after a short random delay. `traffic` must outlive it.
+  // The client connects after a short random delay. `traffic` must outlive the client.
   Application(Simulation& simulation, Traffic& traffic, Promises promises);
   virtual ~Application() { leave(); }
   Application(const Application&) = delete;

@@ -75,8 +75,9 @@ inline const LuaScript* script_named(std::string_view text) {
   return nullptr;
 }
 
-// A blocking command has no value that could carry its id. So a BLPOP has a second, nonexistent key
-// that begins with the id, and an XREAD adds the id to a large COUNT. For example, with id 17:
+// The checkers identify a command by an id, which a write carries in its value. A blocking command
+// has no value argument. So a BLPOP gets a second, nonexistent key that begins with the id, and an
+// XREAD adds the id to a large COUNT. For example, with id 17:
 //
 //   BLPOP l{b}0 17l{b}0 0.25        XREAD COUNT 1000017 BLOCK 250 STREAMS x{b}0 $
 constexpr WriteId kLargeCount = 1'000'000;

@@ -1,8 +1,9 @@
-// The strings, lists, streams and channels of catalog.h, in each database.
+// Stores the simulated Redis's items: the strings, lists, streams and channels that catalog.h
+// names.
 //
-// All servers of a run share one store, as if replication were instant and lossless. So these items
-// test the handling of requests, while the keys of keyspace.h test replication. Only pub/sub
-// messages travel with the replication stream.
+// All servers of a run share one store, as if replication were instant and lossless. These items
+// therefore test only how azimuth handles requests. Replication is tested with separate keys
+// (keyspace.h). As an exception, pub/sub messages do travel with the replication stream.
 #pragma once
 
 #include <deque>
@@ -19,11 +20,12 @@ class Simulation;
 
 class ItemStore {
  public:
-  using Key = std::pair<std::size_t, std::size_t>;  // database and item
+  // A database number and an index into kItemNames.
+  using Key = std::pair<std::size_t, std::size_t>;
   struct Version {
     WriteId write = 0;
     Time since = 0;
-    // True for a message that was published while several sides of a partition had a primary.
+    // True for a message that was published while a network partition had left several primaries.
     bool one_sided = false;
   };
 
@@ -34,7 +36,7 @@ class ItemStore {
   const std::vector<Version>& versions(Key key) { return history(key); }
   WriteId get(Key key) { return history(key).back().write; }
   void set(Key key, WriteId id);
-  // Returns the list's length.
+  // Appends the value of write `id` to the list, and returns the list's new length.
   std::size_t push(Key key, WriteId id);
   // Removes and returns the first element, or returns 0 if the list is empty. `by` is the id of the
   // BLPOP.

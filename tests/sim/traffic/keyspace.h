@@ -1,6 +1,6 @@
-// The eight keys, and the value that each write gives its key. A value begins with its write's id
-// and is computed from that id. So a reader can tell whether the value is intact, and which write
-// set it. Pure.
+// Defines the eight keys with which simulated clients test replication, and the value that each
+// write stores. A value begins with its write's id and is computed from that id. So a reader can
+// tell whether the value is intact, and which write set it. This code does no I/O.
 #pragma once
 
 #include <array>
@@ -13,13 +13,13 @@
 
 namespace azimuth::sim {
 
-// Keys that are kKeySlots apart share a slot of a Redis Cluster.
+// Two keys whose indexes in kKeyNames differ by kKeySlots are in the same Redis Cluster hash slot.
 constexpr std::size_t kKeySlots = 4;
 constexpr std::array<std::string_view, kKeys> kKeyNames = {"{b}0", "{c}1", "{d}2", "{a}3",
                                                            "{b}4", "{c}5", "{d}6", "{a}7"};
-// Two keys have larger values, whose sizes fall on both sides of a threshold in azimuth. For
-// kMediumKey, the threshold is the largest request of which azimuth keeps a copy. For kLargeKey, it
-// is the size from which azimuth streams a request.
+// Two keys have larger values, whose sizes vary around a threshold in azimuth. For kMediumKey, the
+// threshold is the largest request that azimuth keeps for resending. For kLargeKey, the threshold
+// is the size from which azimuth streams a request instead of buffering it whole.
 constexpr std::size_t kMediumKey = 6, kLargeKey = 7;
 
 inline std::optional<std::size_t> key_named(std::string_view name) {

@@ -1,4 +1,5 @@
-// Checks I6 and I9 by comparing the writes that Redis has run with the replies that clients got.
+// Compares the writes that Redis has run with the replies that clients got, to check the following
+// rules (invariants I6 and I9 in session/invariants.md).
 //
 // No write may run twice. An acknowledged write must have run, and a refused write must never run.
 // A write sent inside MULTI runs in a transaction or not at all. A transaction runs with all of its
@@ -48,8 +49,9 @@ class Ledger {
 
   // --- called by Redis servers
   // Call when Redis refuses a MULTI, after which the transaction's commands run one by one. The
-  // ledger cannot tell whose MULTI it was. So it allows the writes of every transaction registered
-  // so far to run outside a transaction, except for writes whose client gets +QUEUED.
+  // ledger cannot tell which client sent that MULTI, so it allows the writes of every transaction
+  // registered so far to run on their own. A write whose client gets +QUEUED must still run in a
+  // transaction.
   void on_multi_refused() { first_atomic_ = transactions_.size(); }
   // Checks that a newly queued write belongs to the open transaction. `queue` holds the writes that
   // the Redis connection has received since MULTI, with the new one last.

@@ -7,10 +7,10 @@
 namespace azimuth::sim {
 namespace {
 
-// Returns whether the request is exempt from the check in a Redis Cluster. Two kinds of request can
-// get -UNCERTAIN there although a shard has answered them and the writes behind them. An MSET is
-// split across shards, and another shard's reply may be lost. A script may return a redirect, and
-// azimuth may get no reply when it asks Redis whether the redirect is genuine.
+// Returns whether, in a Redis Cluster, the request can get -UNCERTAIN although a shard has answered
+// it. The writes pipelined behind such a request are allowed to run. There are two cases:
+// - An MSET is split across shards, and only one shard's reply is lost.
+// - A script returns a redirect. Azimuth asks Redis whether it is genuine, and gets no reply.
 bool may_be_answered(const Request& request) {
   return request.kind == Request::Kind::kMset ||
          (request.words.size() > 1 && script_named(request.words[1]) == &kErrorScript);
@@ -27,8 +27,8 @@ void LossJudge::on_reply(const Request& request, const resp::Value& reply, std::
   std::erase_if(losses_, [&](const Loss& each) { return each.arrived < request.end; });
   if (request.kind == Request::Kind::kQueued) return;
   const bool uncertain = reply.is_error() && reply.text.starts_with("UNCERTAIN ");
-  // An -UNCERTAIN that says "the command ran" does not mean that Redis's reply was lost, so later
-  // writes may run. It means that the write has too few copies, or ran only in part.
+  // An -UNCERTAIN that says "the command ran" reports a write that reached too few replicas, or ran
+  // only in part. No reply from Redis was lost in that case, so later writes may run.
   const bool lost = uncertain && !reply.text.starts_with("UNCERTAIN azimuth: the command ran") &&
                     !(by_key_ && may_be_answered(request));
   for (const Step& step : request.steps) {

@@ -1,8 +1,9 @@
-// Checks a part of invariant I6 for one connection: after a write gets -UNCERTAIN, the writes that
-// the client had already pipelined behind it must not run.
-// A later write counts as already pipelined if it had reached azimuth's machine when azimuth sent
-// the -UNCERTAIN. The check fails if that later write runs without getting -UNCERTAIN too. In a
-// Redis Cluster, the rule applies only if both writes have the same key or one is a PUBLISH.
+// Checks a part of invariant I6 for one connection. Azimuth answers -UNCERTAIN if it cannot tell
+// whether a write has run. The writes that the client had already pipelined behind that write must
+// then not run.
+// For example, a client sends writes A and B, and B reaches azimuth's machine before azimuth
+// answers A with -UNCERTAIN. The check fails if B runs without getting -UNCERTAIN too. In a Redis
+// Cluster, the rule applies only if A and B have the same key or one is a PUBLISH.
 #pragma once
 
 #include <deque>

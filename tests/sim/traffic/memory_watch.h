@@ -1,6 +1,7 @@
-// Checks I8. While a client requests far more than azimuth may buffer and reads none of it, the
-// heap must not grow by more than azimuth's limit. The simulated servers and sockets use almost no
-// memory, so any growth is azimuth's. Under a sanitizer, the heap cannot be measured.
+// Checks that azimuth's memory is bounded (invariant I8). While a client requests far more data
+// than azimuth may buffer and reads none of it, the heap must not grow by more than azimuth's
+// limit. The simulated servers and sockets use almost no memory, so any growth is azimuth's. Under
+// a sanitizer, the heap cannot be measured.
 #pragma once
 
 #include "conf/limits.h"
@@ -8,11 +9,12 @@
 
 namespace azimuth::sim {
 
-constexpr std::size_t kBufferedBytesMax = 24 * kMiB;  // limits.buffered_bytes_max
+// The value of the setting limits.buffered_bytes_max in every simulated azimuth.
+constexpr std::size_t kBufferedBytesMax = 24 * kMiB;
 
-// Returns the heap bytes in use, excluding zstd's contexts. They are excluded because they do not
-// depend on the clients: all simulated nodes share this heap, and each new compressed link between
-// nodes takes some megabytes.
+// Returns the heap bytes in use, excluding zstd's contexts. Each new compressed connection between
+// any two simulated nodes allocates some megabytes of contexts, which would otherwise be mistaken
+// for a client's buffers.
 std::size_t heap_bytes();
 
 inline void watch_memory(Simulation& simulation, std::size_t machine, Time until,

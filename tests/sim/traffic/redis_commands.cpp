@@ -215,8 +215,9 @@ std::string RedisSession::try_now(const Words& words) {
 }
 
 // Implements SCAN. The order of the keys differs between Redis processes, as it does with a real
-// hash seed. On purpose there are only 9 orders. After a restart, azimuth's cursors can tell only 9
-// Redis processes apart, and the simulation must stay within that documented limit.
+// hash seed. Azimuth detects a change of process by a tag in the cursor, and then starts the scan
+// over. In the worst case that tag has only 9 values (session/scan_cursor.h). So there are only 9
+// orders here, to keep the simulation within that documented limit.
 std::string RedisSession::scan(const Words& words) {
   if (words.size() != 4 || words[2] != "COUNT") return unknown(words);
   Random hash(fnv1a(redis().run_id()) % 16'383 % 9);
@@ -369,13 +370,13 @@ std::string RedisSession::describe(const Words& words) {
     return text(simulation_.server(machine_).users.command_stats());
   if (words[0] == "INFO") return text(redis().execute(words)->text);
   if (words == Words{"COMMAND", "INFO", "?"}) return resp::array_head(1) + nil();
-  // Before a takeover, azimuth compares the command lists of the source Redis and the local Redis.
-  // An empty list from every server is enough to pass that comparison.
+  // Before a cluster takes over the data of an existing Redis, azimuth compares that server's
+  // COMMAND reply with the local Redis's. An empty list from every server passes that comparison.
   return simulation_.shares_users() ? resp::array_head(0) : unknown(words);
 }
 
 std::string RedisSession::control(const Words& words) {
-  // In the modes where azimuth does not replicate users, it only compares them between servers with
+  // If azimuth does not replicate ACL users in this run, it only compares them between servers with
   // ACL GETUSER. All servers have the same users, so a fixed reply is enough.
   if (!simulation_.shares_users()) {
     if (words[0] != "ACL" || words.at(1) != "GETUSER") return unknown(words);
@@ -394,8 +395,8 @@ std::string RedisSession::control(const Words& words) {
   return (reply->kind == RedisReply::Kind::kError ? "-" : "+") + reply->text + "\r\n";
 }
 
-// Implements WAIT. Azimuth sends it for a `quorum` write in two cases: the write ran at the source
-// Redis of a takeover, or at a primary that has just been demoted.
+// Implements WAIT. Azimuth sends WAIT for a `quorum` write in two cases: the write ran at an
+// external Redis whose data the cluster is taking over, or at a primary that has just been demoted.
 std::string RedisSession::wait(const Words& words) {
   if (!redis().master()) return resp::error(kWaitAtReplica);
   blocked_ = {words, simulation_.scheduler.now() + ms(std::stol(words.at(2))), redis().offset()};

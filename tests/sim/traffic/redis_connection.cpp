@@ -116,8 +116,8 @@ bool RedisConnection::run_next() {
   words.reserve(request.elements.size());
   for (const resp::Value& word : request.elements) words.emplace_back(word.text);
   for (char& each : words[0]) each = static_cast<char>(std::toupper(each));
-  // CONFIG and REPLCONF identify the connections with which azimuth manages its Redis. Exempt them
-  // from random cuts, because a primary that loses one gives up its role.
+  // CONFIG and REPLCONF identify the connections with which azimuth manages its Redis. Exempt those
+  // connections from random cuts, because the primary's azimuth steps down if it loses one.
   if (words[0] == "CONFIG" || words[0] == "REPLCONF") socket_->spare();
   const std::string option = words[0] == "REPLCONF" ? words.at(1) : "";
   is_control_ = is_control_ || words[0] == "CONFIG";

@@ -2,8 +2,8 @@
 // the replies. After PSYNC it carries the replication stream.
 //
 // Invariants: a command runs when its last byte has been read, even if its sender has gone by then.
-// Unlike in Redis, commands wait while many replies are unsent. Otherwise memory_watch.h would
-// blame azimuth for those replies' memory.
+// Unlike in Redis, commands wait while many replies are unsent. The simulated Redis shares its heap
+// with azimuth, so piled-up replies would fail the check of azimuth's memory (memory_watch.h).
 #pragma once
 
 #include <deque>
@@ -27,9 +27,9 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   void linger(Time how_long) { linger_ = is_control_ || is_tap_ ? how_long : 0; }
 
  private:
-  // Records one write of the peer to the socket: the byte offset at which it ends, and
-  // Simulation::writable_epoch() at that moment. This lets a command be checked against the lease
-  // at the time when it was sent, and not when it runs.
+  // Records one write() by azimuth to this connection: the byte offset at which the data ends, and
+  // Simulation::writable_epoch() at that moment. The record tells whether azimuth held the leader's
+  // lease when it sent a command, even if the command runs later.
   struct Mark {
     std::uint64_t end = 0, epoch = 0;
   };

@@ -175,9 +175,9 @@ std::string RedisSession::denial(const Words& words) const {
 }
 
 // Returns the Redis Cluster error for the commands, such as MOVED, or an empty string if they may
-// run here. The keys of catalog.h are not migrated on their own. Each counts as migrated once the
-// first keyspace.h key of its slot has moved. A client that tracks a migrated key gets an
-// invalidation along with the ASK.
+// run here. The simulator migrates only the keys in kKeyNames. A key in kItemNames counts as
+// migrated along with the first of those keys in its slot, for example "s{b}0" along with "{b}0". A
+// client that tracks a migrated key gets an invalidation along with the ASK.
 std::string RedisSession::redirect(const std::vector<Words>& commands) {
   const Sharding* const sharding = simulation_.server(machine_).sharding;
   if (sharding == nullptr) return {};

@@ -32,7 +32,8 @@ class RedisSession {
   // `epoch` is Simulation::writable_epoch() when the command's last byte was sent. `behind_reply`
   // is true if an earlier reply is still unsent.
   std::string execute(Words words, std::uint64_t epoch, bool behind_reply);
-  // Returns what has become due between commands: pushes, and the reply to a blocked command.
+  // Returns the output that has become ready since the last command: pushes, and the reply to a
+  // blocked command.
   std::string poll();
   // Called when the owner should call poll(). The owner must also poll periodically while the
   // client is blocked.

@@ -34,9 +34,9 @@ void ReplyJudge::on_request(const Request& request, bool alone) {
   for (const Step& step : request.steps) {
     if (step.write == 0 || request.kind == Request::Kind::kExec) continue;
     unanswered_.push_back(step.write);
-    // History::on_send() requires that the write runs on data with everything that its session has
-    // seen. That cannot be required of a pipelined write, which may run before the client has read
-    // an earlier reply that reports lost data.
+    // History::on_send() turns on a check that the Redis which runs the write has all data that the
+    // client has seen. A pipelined write is exempt: a failover may have lost that data, and the
+    // write may run before the client reads the error that reports the loss.
     if (alone && promises_.bound_ms == 0 && !promises_.order_by_key)
       simulation_.history.on_send(promises_.session, step.write);
   }

@@ -1,5 +1,6 @@
-// Checks I7 for one connection: each reply must be possible for its request. The reads and writes
-// that the replies report are passed on to the History (I4) and the Ledger (I6).
+// Checks for one connection that each reply is a possible reply to its request (invariant I7). The
+// results are passed on to two other checkers: the History detects stale reads, and the Ledger
+// checks that each write ran as its client was told.
 #pragma once
 
 #include <map>
@@ -13,10 +14,13 @@ namespace azimuth::sim {
 
 // The guarantees that azimuth must give one client, against which its replies are checked.
 struct Promises {
-  std::size_t session = 0;     // the session's index in the History
-  std::uint32_t bound_ms = 0;  // the staleness bound for reads, or 0 for `causal` reads
+  std::size_t session = 0;  // the session's index in the History
+  // The maximum staleness of the client's reads. 0 selects `causal` consistency instead, in which a
+  // read must show everything that the session has written or read.
+  std::uint32_t bound_ms = 0;
   bool quorum = false;
-  // The client asks for `strong` reads. They must also pass all checks for `causal` reads.
+  // Whether the client asks for `strong` consistency. Its reads must then also pass all checks for
+  // `causal` reads.
   bool strong = false;
   bool order_by_key = false;  // Writes keep their order only per key.
   // The client is never disconnected, and gets no error that a single Redis would not give (I16).

@@ -11,8 +11,8 @@ namespace azimuth::sim {
 class Simulation;
 
 // One access of a request to a key. `write` is the id of the write, or 0 for a read. `key` is an
-// index into kKeyNames (keyspace.h), or into kItemNames (catalog.h) for a stateful session. Every
-// command with a side effect counts as a write, including PUBLISH and BLPOP.
+// index into kKeyNames (keyspace.h), or into kItemNames (catalog.h) if the client is a
+// StatefulSession. Every command with a side effect counts as a write, including PUBLISH and BLPOP.
 struct Step {
   std::size_t key = 0;
   WriteId write = 0;
@@ -24,7 +24,7 @@ struct Request {
     kTakeToken,  // AZIMUTH TOKEN with an argument, which presents a token
     kGiveToken,  // AZIMUTH TOKEN without an argument, which asks for a token
     kEcho,
-    kSingle,  // GET or SET; any other command of a stateful session
+    kSingle,  // GET or SET, or another data command if the client is a StatefulSession
     kMget,
     kMset,
     kMulti,

@@ -1,3 +1,5 @@
+// A sync token is the reply to AZIMUTH TOKEN, and stands for everything that a session has written
+// and read. If the client presents the token on a new connection, its reads there show that data.
 #include "tests/sim/traffic/session.h"
 
 #include "tests/sim/simulation.h"
@@ -6,9 +8,9 @@
 namespace azimuth::sim {
 namespace {
 
-// The maximum number of connections on which a session presents the same sync token. A token is
-// refused if a failover has lost its writes, so without this limit the session would reconnect
-// forever.
+// The maximum number of connections on which a session presents the same sync token. Azimuth
+// refuses a token whose writes were lost in a failover, and the session reconnects after each
+// refusal. Without this limit it would reconnect forever.
 constexpr unsigned kTokenUsesMax = 4;
 constexpr std::size_t kFloodReplies = 1500;
 

@@ -1,5 +1,6 @@
-// A client that reads and writes the keys of keyspace.h. It sometimes reads its replies late or
-// never, and sometimes moves to another node with a sync token.
+// A simulated client that reads and writes the keys of keyspace.h. The client sometimes reads its
+// replies late or never. It sometimes moves to another node, and uses AZIMUTH TOKEN so that its
+// reads there show everything that it has written or read before.
 #pragma once
 
 #include <optional>

@@ -51,9 +51,9 @@ bool StatefulJudge::is_nil(const resp::Value& reply) const {
   return reply.type == '_' && reply.text == (state_.resp3 ? "" : "-1");
 }
 
-// Returns whether a blocking command has waited for its whole timeout, with a small tolerance. When
-// azimuth resends the command, it computes the remaining timeout in whole milliseconds, on a clock
-// that drifts by up to 1 %.
+// Returns whether a blocking command has waited for its whole timeout. A small tolerance is needed
+// because azimuth may resend the command to a new primary. It then computes the remaining timeout
+// in whole milliseconds, on a clock that drifts by up to 1 %.
 bool StatefulJudge::has_timed_out(const Request& request) const {
   return simulation_.scheduler.now() - request.asked >=
          timeout_in(request.words) * 98 / 100 - ms(5);

@@ -1,6 +1,7 @@
-// Checks I7, I9 and I16 for one connection of a stateful session. The judge derives the
-// connection's state in Redis from the replies alone, and checks each frame against that state. It
-// reports the outcomes of writes to the Ledger (I6, I9). The rules are:
+// Checks the replies on one connection of a StatefulSession, a client that uses commands such as
+// AUTH, SELECT, WATCH and SUBSCRIBE. The judge derives the connection's state in Redis from the
+// replies alone, and checks each RESP frame against that state. The outcomes of writes go to the
+// Ledger, which compares them with what Redis has run. The rules (invariants I7, I9 and I16) are:
 //
 // - Only the right password logs in.
 // - A command succeeds only if the user may run it, and is denied only if the user may not.
@@ -95,8 +96,8 @@ class StatefulJudge {
   std::map<ItemStore::Key, std::set<WriteId>>
       cached_;  // the values read from each tracked key since its last invalidation
   // Whether the client has sent WATCH, even if the WATCH failed. Only then is nil a valid reply to
-  // EXEC. The key need not have changed, because EXEC also gets nil after azimuth has lost its
-  // connection to Redis.
+  // EXEC. The nil is accepted even if the watched key has not changed, because EXEC also gets nil
+  // after azimuth has lost its connection to Redis.
   bool sent_watch_ = false;
   bool first_of_batch_ = false;  // whether the next reply is the first of its batch
 };

@@ -27,7 +27,7 @@ void start_stateful_sessions(Simulation& simulation, Traffic& traffic, bool shar
     sessions.emplace_back(simulation, traffic, Promises{.order_by_key = sharded});
 }
 
-// --- what it does --------------------------------------------------------------------------------
+// --- choosing the next requests ------------------------------------------------------------------
 
 StatefulSession::Batch StatefulSession::greet(Request first) {
   judge_.emplace(simulation_, machine_, promises_);
@@ -179,7 +179,7 @@ void StatefulSession::add_transaction(Batch& batch, std::size_t slot) {
   batch.push_back(std::move(exec));
 }
 
-// --- its requests --------------------------------------------------------------------------------
+// --- building single requests --------------------------------------------------------------------
 
 Request StatefulSession::login() {
   const AclUser& user = kAclUsers[random_.below(kAclUsers.size())];
@@ -266,8 +266,8 @@ std::int64_t StatefulSession::any_timeout_ms() {
 }
 
 // Returns a new write id. The id determines the size of the value, and most ids with large values
-// are skipped because they slow the run. A session that must stay connected gets only small values.
-// Azimuth keeps no copy of a request above 4 KiB, and so could not resend it to a new primary.
+// are skipped because they slow the run. A session that must stay connected gets only small values,
+// because azimuth cannot resend a request above 4 KiB to a new primary.
 WriteId StatefulSession::new_write() {
   const WriteId id = simulation_.new_write();
   if (promises_.stays && key_of(id) >= kMediumKey) return new_write();
@@ -283,7 +283,7 @@ std::size_t StatefulSession::any_slot() {
   return last_slot_;
 }
 
-// --- what it gets --------------------------------------------------------------------------------
+// --- replies and pushes --------------------------------------------------------------------------
 
 bool StatefulSession::take_push(const resp::Value& frame) {
   if (!judge_->on_push(frame)) return false;

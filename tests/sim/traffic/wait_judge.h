@@ -1,5 +1,6 @@
-// Checks I16 for blocking commands. The check runs at Redis, because clients cannot see that
-// azimuth resends a command.
+// Checks that a blocking command survives a change of the primary (invariant I16). Azimuth resends
+// the command to the new primary. Clients cannot see the resent command, so the check runs at
+// Redis.
 //
 // A command that was interrupted by the primary's demotion must be resent with at most its
 // remaining timeout. After expect_every_entry(), a resent XREAD must skip no entry, even if the

@@ -1,5 +1,6 @@
-// Clients that only write, at a steady rate, and never wait for a reply before the next write. Each
-// node has one for `async` writes and one for `quorum` writes. Owned by one simulation.
+// Simulated clients that only write, at a steady rate, and never wait for a reply before the next
+// write. Each node has two such clients, one with AZIMUTH DURABILITY `async` and one with `quorum`.
+// Owned by one simulation.
 #pragma once
 
 #include <deque>
