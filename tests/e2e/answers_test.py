@@ -1,6 +1,9 @@
 #!/usr/bin/python3
-"""A replica answers as the primary would, whatever state its Redis is in. The tests compare random reads at a replica's
-node and at the primary's. They also cover state that Redis does not replicate, and client-side caches."""
+"""Tests that a replica answers reads as the primary would, whatever state the replica's Redis is in.
+
+A node is the azimuth process beside one Redis. The tests compare random reads at a replica's node and at the primary's
+node. They also cover state that Redis does not replicate, and client-side caches.
+"""
 # load: 40 s, 50 % of a core
 # checks: dev --only scripts_run a_cache whoever what_is_read
 import hashlib
@@ -17,7 +20,7 @@ from reading import reads, reads_next_door, replicas_of, route, whole_pipeline_c
 from resp import encode, parse
 
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 1 end)"
-NEWER = "redis-8.0"  # a newer server than the one installed on the machine
+NEWER = "redis-8.0"  # This Redis version is newer than the one installed on the machine.
 # The number of reads in each pipeline. After an error at the replica, the primary answers the rest of the pipeline, so
 # longer pipelines would test the replica less.
 READS = 100
@@ -79,8 +82,8 @@ class Comparison:
 
     def share_of_replica(self, count, login):
         """Compares `count` reads. Returns the fraction that a replica answered."""
-        # Reads that only the primary may answer use separate connections, `apart`. If one client sent both kinds,
-        # azimuth would route all its reads to the primary for a while.
+        # Reads that only the primary may answer use their own connections, `apart`. If one client mixed those reads
+        # with reads that a replica may answer, azimuth would route all that client's reads to the primary for a while.
         sides, apart = self.sides(login), self.sides(login)
         local = self.local_rows(sides[1].client)
         others = [row for row in self.rows if row not in local]
@@ -227,7 +230,10 @@ def whoever_is_told_of_a_change_finds_it(stage):
 
 @only_azimuth
 def what_is_read_next_door_is_in_use_to_the_primary(stage):
-    """Only the primary evicts keys, by its own LRU or LFU data, so it must learn of reads at replicas."""
+    """Azimuth must tell the primary which keys are read at replicas.
+
+    Only the primary evicts keys, and it picks them by its own LRU or LFU data.
+    """
     policy = ("--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru")
     with Cluster(stage, redis=policy) as cluster:
         primary = cluster.wait_whole()

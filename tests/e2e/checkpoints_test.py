@@ -42,7 +42,10 @@ def stored(node: ClusterNode) -> tuple[Any, Any]:
 
 
 def quorum_client(node: ClusterNode, resp: int = 2) -> Client:
-    """Returns a client with quorum durability. Once one of its writes is answered, Redis holds a checkpoint."""
+    """Returns a client with quorum durability, whose writes are answered only once enough members have them.
+
+    After the first such answer, Redis holds a checkpoint.
+    """
     client: Client = node.client(resp=resp)
     assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
     return client
@@ -170,7 +173,8 @@ def no_form_disturbs_a_client_and_leave_deletes_both(stage: Stage) -> None:
 def restore_and_crash(stage: Stage, cluster: Cluster, file: str, value: bytes) -> None:
     """Restores the backup `file`, crashes and restarts all members, and checks that the key "k" has `value`.
 
-    One member is down during the restore. It keeps a later checkpoint than the backup's, but its data must not win.
+    One member is down during the restore, and keeps a later checkpoint than the backup's. That member's data must not
+    replace the restored data.
     """
     primary = wait_checkpoints(cluster)
     restorer, absent = (node for node in cluster.nodes if node is not primary)

@@ -1,4 +1,4 @@
-"""CLIENT LIST, KILL and UNBLOCK at one node of a cluster cover the clients of all its nodes."""
+"""Tests that CLIENT LIST, KILL and UNBLOCK at one node of a cluster cover the clients of all nodes."""
 # checks: dev
 # checks: tsan
 import contextlib
@@ -53,8 +53,8 @@ def every_node_lists_the_clients_of_all(stage):
         assert [row["name"] for row in listing(at["s1"], "ID", *(ids[name] for name in order))] == order
         at["s2"].cmd("SUBSCRIBE", "news")
         assert names(at["a1"], "TYPE", "pubsub") == ["s2"]
-        # Use enough clients to reach both workers of s2. Their long names make the list larger than the flow-control
-        # window of a stream between nodes.
+        # Use enough clients to reach both worker threads of the node s2. The clients' long names make the reply to
+        # CLIENT LIST larger than the flow-control window of a stream between nodes.
         crowd = {name: named(cluster.by_id("s2"), name) for name in (f"{i}" + "x" * 20_000 for i in range(30))}
         assert names(at["s1"]) == sorted([*at, *crowd])
 

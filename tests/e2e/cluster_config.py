@@ -16,7 +16,7 @@ from holding import GIVEN_UP, refused, within_hold
 from reading import reads_next_door, replicas_of, route
 from resp import Client, Closed, RespError
 
-Login = Sequence[str]  # the arguments of AUTH; empty for none
+Login = Sequence[str]  # A Login holds the arguments of AUTH. An empty Login means that the client sends no AUTH.
 
 FENCE_LINE = "min-replicas-to-write 999999"
 RIGHTS_TO_LEAD = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
@@ -56,8 +56,9 @@ def ask(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> A
 def served(node: ClusterNode, client: Client, *commands: Sequence[str | bytes]) -> list[Any]:
     """Sends the commands as a pipeline, and returns the replies.
 
-    Raises Late if azimuth gave up on a command because the hold timeout expired or a primary lost its lease. A stall of
-    the test machine can cause both, so they count as a missed deadline and not as a wrong reply.
+    Raises Late if azimuth gave up on a command because it had waited too long for a primary, or because the primary
+    lost its lease. A stall of the test machine can cause either, so both count as a missed deadline and not as a wrong
+    reply.
     """
     try:
         replies = within_hold(client, *commands)
@@ -75,7 +76,7 @@ def ask_served(node: ClusterNode, command: str | Sequence[str], login: Login = (
 
 
 def change(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
-    """As ask(), but the command must succeed."""
+    """Sends one command to the node and returns the reply, like ask(). An error reply fails the test."""
     reply = ask_served(node, command, login)
     assert not isinstance(reply, RespError), f"{command} at {node.id}: {reply}"
     return reply
@@ -145,7 +146,7 @@ def never_reads_the_salary(node: ClusterNode, login: Login, until: Callable[[], 
 
 
 def reads_locally(node: ClusterNode, login: Login = ()) -> bool:
-    """Whether a new session's reads go to the node's own replica."""
+    """Returns whether a new client's reads go to the node's own replica."""
     with contextlib.suppress(Closed, ConnectionError), logged_in(node.client(timeout=40), login) as client:
         if not any(isinstance(client.cmd("GET", "k"), RespError) for _ in range(3)):
             return route(client, "GET", "k") == (node.id, "read-local")
@@ -172,7 +173,7 @@ def command_line(node: ClusterNode, *words: str) -> subprocess.CompletedProcess[
 
 
 def switch_over(cluster: Cluster, successor: ClusterNode) -> str:
-    """Switches over with the command line, which needs no Redis login. Returns the command's output."""
+    """Makes `successor` the primary with `azimuth switchover`, which needs no Redis login. Returns the output."""
     def done() -> str:
         result = command_line(successor, "switchover", "--to", successor.id)
         assert result.returncode == 0 or is_passing(result.stdout), result.stdout
@@ -183,7 +184,7 @@ def switch_over(cluster: Cluster, successor: ClusterNode) -> str:
 
 
 def restart_redis(cluster: Cluster, node: ClusterNode) -> ClusterNode:
-    """Kills and starts the node's Redis. Returns the primary, once azimuth has taken the new process into the group."""
+    """Kills and restarts the node's Redis. Returns the primary, once the new Redis has rejoined the cluster."""
     node.redis.kill()
     wait_until(lambda: not is_ready(node), what="its Redis is missed")
     node.redis.restart()
@@ -203,7 +204,7 @@ def wait_serving(cluster: Cluster) -> ClusterNode:
 
 
 def is_ready(node: ClusterNode) -> bool:
-    """Whether the node itself says that its Redis is in sync."""
+    """Returns whether the node's own status page reports the node's Redis as in sync."""
     return any(each["id"] == node.id and each["ready"] for each in (node.status() or {}).get("members", []))
 
 

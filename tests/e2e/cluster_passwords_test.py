@@ -1,4 +1,4 @@
-"""Changes the password of azimuth's own Redis login, through azimuth. Running clients must notice nothing."""
+"""Tests changing the password with which azimuth logs in to Redis. Running clients must notice nothing."""
 # load: 25 s, 40 % of a core
 # checks: release --server redis-6.0 --only subscribers
 import contextlib
@@ -152,7 +152,7 @@ def requirepass_is_set_changed_and_removed(stage: Stage) -> None:
 
 @only_azimuth
 def clients_that_are_logged_in_stay_so_when_requirepass_changes(stage: Stage) -> None:
-    """A single redis-server keeps such clients logged in, so the cluster must too.
+    """A plain redis-server keeps its clients logged in when `requirepass` changes, so the cluster must too.
 
     The old password stays on each Redis's command line, so azimuth has to apply the change again after a restart.
     """
@@ -242,7 +242,7 @@ def acl_load_does_not_lock_azimuth_out(stage: Stage) -> None:
 
 @only_azimuth
 def subscribers_move_to_a_successor_that_has_never_led(stage: Stage) -> None:
-    """Azimuth must not use its own login on the connections that it opens for the subscribers at the new primary.
+    """After a switchover, azimuth reconnects subscribers to the new primary. It must not log in there as itself.
 
     Redis 6.0 has no RESET with which to undo that login.
     """

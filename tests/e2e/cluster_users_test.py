@@ -92,8 +92,8 @@ def a_password_that_is_taken_away_is_gone_over_rest(stage: Stage) -> None:
         for each in cluster.nodes:
             check(each)
         down.redis.kill()
-        # Check twice. The node's time-limited permission to serve reads expires during the first check, so the second
-        # check covers a node that starts without that permission.
+        # A node may serve reads only under a time-limited permission. The permission of `down` expires during the first
+        # check, so the second check covers a node that has no such permission.
         check(down)
         check(down)
         down.redis.restart()
@@ -230,8 +230,8 @@ def i12_a_revoked_select_is_refused_at_once_at_every_node(stage: Stage) -> None:
         for each in cluster.nodes:
             check(each)
         down.redis.kill()
-        # Check twice. The node's time-limited permission to serve reads expires during the first check, so the second
-        # check covers a node that starts without that permission.
+        # A node may serve reads only under a time-limited permission. The permission of `down` expires during the first
+        # check, so the second check covers a node that has no such permission.
         check(down)
         check(down)
         down.redis.restart()
@@ -341,7 +341,8 @@ def align_strengthens_persistence_and_never_weakens_it(stage: Stage) -> None:
         direct(strong, "CONFIG SET timeout 999")
         wait_reported(primary, "differences", "timeout")
         away.start()
-        # Changes arrive in order. Once the restarted member has this one, it also has all changes from `align`.
+        # Changes reach a member in order. Once `away` has the new timeout, it also has all the earlier changes from
+        # `azimuth align`.
         change(primary, "CONFIG SET timeout 998")
         wait_until(lambda: setting_at(away, "timeout") == "998", what="the record")
         for node in (strong, away):
@@ -392,7 +393,9 @@ def scripts_are_known_at_every_node_after_a_failover(stage: Stage) -> None:
 
 @only_azimuth
 def a_full_store_drops_the_scripts_that_were_least_recently_used(stage: Stage) -> None:
-    """The oldest script must be kept, because it stays in use, although only at a node that never saw its text.
+    """When azimuth's store of Lua scripts is full, it must keep the oldest script, `in_use`, which clients still run.
+
+    Clients run `in_use` only by EVALSHA at the node s1, which never saw the script's text.
 
     The other scripts, which fill the store, run twice or never.
     """
@@ -427,7 +430,10 @@ def many_users(stage: Stage) -> None:
         print(f"       {len(names)} users in {time.monotonic() - began:.1f} s", flush=True)
 
         def sample(node: ClusterNode) -> tuple[list[bytes], list[Any]]:
-            """Samples the users without ACL LIST, which blocks Redis 7.0 for seconds with this many users."""
+            """Returns all user names and the rules of every 97th user.
+
+            ACL LIST is avoided, because it blocks Redis 7.0 for seconds with this many users.
+            """
             return direct(node, "ACL USERS"), [direct(node, f"ACL GETUSER {name}")[2:8] for name in names[::97]]
 
         expected = sample(primary)

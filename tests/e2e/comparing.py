@@ -28,7 +28,7 @@ NEAR = {b"ttl": 1, b"pttl": 3000}
 
 
 def same(command, ours, theirs, queue):
-    """Returns whether two replies to `command` are equivalent, given that they are not equal.
+    """Returns whether two unequal replies to `command` are nevertheless equivalent.
 
     For EXEC, `queue` holds the commands of the transaction.
     """

@@ -1,4 +1,7 @@
-"""SCAN, HSCAN, SSCAN and ZSCAN return every element although another Redis process answers their later pages."""
+"""Tests that SCAN, HSCAN, SSCAN and ZSCAN miss no element when another Redis process answers their later pages.
+
+Azimuth tags each scan cursor with a number that identifies the Redis process.
+"""
 # load: 7 s, 40 % of a core
 # checks: dev --only single_redis service
 import itertools
@@ -34,7 +37,7 @@ def logged_in(client: Client, *login: str) -> Client:
 
 
 def mark_of(redis: RedisServer) -> int:
-    """Returns the mark, from 0 to 62, that azimuth adds to scan cursors to identify this Redis process.
+    """Returns the tag, from 0 to 62, that azimuth adds to scan cursors to identify this Redis process.
 
     This repeats the calculation of session/scan_cursor.h for a server that is not a member of a cluster.
     """
@@ -91,7 +94,7 @@ def scan_across(event: Callable[[], object], clients: Callable[[], Sequence[Clie
 def at_any_node_through_a_switchover_and_a_failover(stage: Stage) -> None:
     """A scan may start over when the primary changes, but not when a sidecar restarts.
 
-    The clients log in as a user who may not run INFO, which would otherwise identify the Redis process.
+    The clients log in as a user who may not run INFO, the command that reports which Redis process is answering.
     """
     with Cluster(stage, sidecars=1, redis=NO_INFO) as cluster:
         sidecar = cluster.by_id("s1")
@@ -145,7 +148,7 @@ def at_two_nodes_that_follow_a_failover(stage: Stage) -> None:
 
 @only_azimuth
 def after_a_restart_of_a_single_redis_for_which_azimuth_has_no_login(stage: Stage) -> None:
-    """Also covers RESP3, a client with CLIENT TRACKING, and pages that are too large to arrive in one socket read."""
+    """This test also covers RESP3, CLIENT TRACKING, and pages that are too large to arrive in one socket read."""
     redis = stage.redis("--requirepass", "secret")
     fronts = [stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"]) for _ in range(2)]
     clients = [logged_in(front.connect(), "secret") for front in fronts]
@@ -225,7 +228,7 @@ def scan_at_two_nodes(stage: Stage, service: MockServer, bits: int = 31) -> None
 
 
 class WideCursors(MockServer):
-    """A mock service whose scan cursors have high bits set, like the cursors that azimuth has marked.
+    """A mock service whose scan cursors have high bits set, like the cursors that azimuth has tagged.
 
     It sends the first 30 bytes of each page one by one, so that the cursor arrives in pieces.
     """

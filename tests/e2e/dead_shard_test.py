@@ -1,6 +1,7 @@
 """Tests that a shard which stays dead affects only the commands for its own keys (invariant I14).
 
-Once a primary has been dead or refusing for the whole hold timeout, further commands for it must fail without waiting.
+Azimuth queues (holds) the commands for an unavailable primary for up to cluster.hold_timeout_ms, the hold timeout. Once
+a primary has been dead or refusing commands for that long, further commands for it must fail without waiting.
 """
 # load: 40 s, 35 % of a core
 import json
@@ -14,7 +15,7 @@ from redis_cluster import RedisCluster
 from resp import encode
 from sharded import Sharded, expect, expect_error
 
-HOLD_MS = 1500  # A short cluster.hold_timeout_ms, because the tests wait for that timeout to expire.
+HOLD_MS = 1500  # The hold timeout is short, because the tests wait for it to expire.
 COUNT = "return redis.call('incr', KEYS[1])"
 
 

@@ -3,6 +3,8 @@
 All connections to a node see each other's writes, and a read after a pub/sub message sees the writes that preceded the
 message. Some tests put each member in its own region. Within a region the primary announces its replication offset to
 the other nodes, which would keep reads fresh even if the tested mechanism were broken.
+
+A session is a group of client connections that see each other's writes.
 """
 # load: 25 s, 30 % of a core
 # checks: tsan --only i4_a_read_behind_a_message
@@ -95,7 +97,8 @@ def a_connection_that_is_never_idle_returns_to_its_replica(stage: Stage) -> None
                     before = sum(reads(near).values())
                     reader.send("GET", "k")
                     wait_until(lambda: sum(reads(near).values()) > before, what="the first read is on its way")
-                time.sleep(0.05)  # wait out the time for which reads stay diverted to the primary
+                # Azimuth has diverted the first read to the primary. Wait until it stops diverting later reads.
+                time.sleep(0.05)
                 local = reads(near).get("read-local", 0)
                 reader.send("GET", "k")
                 assert [reader.read(), reader.read()] == [b"v", b"v"]

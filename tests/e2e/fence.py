@@ -1,4 +1,4 @@
-"""The fence is the setting that makes a primary's Redis refuse writes. This module also counts those refusals."""
+"""Helpers that make a primary's Redis refuse writes (the command FENCE), and that count such refusals."""
 import re
 
 FENCE = ("CONFIG", "SET", "min-replicas-to-write", "999999")

@@ -1,4 +1,7 @@
-"""An operator changes a followed group: its users, its replicas, its Sentinels and its primary."""
+"""Tests an operator's changes to users, replicas, Sentinels and the primary in the mode "follow".
+
+In that mode, Sentinel or a managed service does the failover instead of azimuth.
+"""
 # load: 5 s, 25 % of a core
 import harness
 from followed import Follower, MockSentinel, Sentinel, ServiceEndpoint, ask, group, info, replicate
@@ -104,7 +107,7 @@ def a_replica_that_acknowledges_nothing_delays_no_quorum(stage: Stage) -> None:
 def a_write_that_a_demoted_primary_refuses_counts_as_lost(stage: Stage) -> None:
     """Covers the moment in which the primary has become a replica, but azimuth has not noticed yet.
 
-    The endpoint removes the role from INFO, so that this moment lasts for the whole test.
+    The mock service endpoint removes the role from INFO, so that azimuth never notices during this test.
     """
     server, nobody = stage.redis(), stage.redis(start=False)
     assert ask(server, "REPLICAOF", nobody.host, nobody.port) == "OK"

@@ -1,6 +1,10 @@
 """Tests the mode "follow", in which Sentinel or a managed service does the failover instead of azimuth.
 
 faults/sentinel_test.py tests the same mode under load.
+
+While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms. A
+session is a group of client connections that see each other's writes. A session token (AZIMUTH TOKEN) lets another
+connection see all that the session has written and read.
 """
 # load: 30 s, 25 % of a core
 # checks: dev
@@ -249,9 +253,10 @@ def i4_nothing_runs_behind_a_lost_write_and_a_refused_multi(stage):
 
 @only_azimuth
 def i7_a_wait_that_tells_of_a_lost_write_leaves_the_next_blocking_command_alone(stage):
-    """The user may not publish, so azimuth cannot send its usual SPUBLISH in front of the WAIT.
+    """Tests WAIT for a user who may not publish.
 
-    With Redis 7.2 and later, azimuth then counts the replicas itself. This test covers that path.
+    Azimuth usually sends an SPUBLISH first, which makes WAIT cover writes on other connections. For this user it
+    cannot, and with Redis 7.2 and later it counts the up-to-date replicas itself instead.
     """
     a, b = group(stage, 2, *"--user app on >secret ~* +@all -@pubsub".split())
     node = Follower(stage, [a, b])
@@ -490,8 +495,8 @@ def an_address_moves_while_its_connections_stay_with_the_old_primary(stage):
 def a_connection_that_finds_itself_at_a_replica_is_replaced(stage):
     a, b = group(stage, 2, "--rename-command", "reset", "") if harness.server_has((6, 2)) else group(stage, 2)
     service = ServiceEndpoint(stage, a)
-    # If azimuth has a login of its own and the server lacks RESET, azimuth does not check the server's role on new
-    # connections. That lets this test lead a connection to the replica.
+    # This test needs azimuth to connect to the replica without noticing. Azimuth skips its role check on new
+    # connections if it has a login of its own and the server lacks RESET, so the test sets up both conditions.
     node = Follower(stage, [service], redis='username = "default"\npassword = "any"')
     node.wait_primary(service)
     with a.connect() as direct:

@@ -1,6 +1,8 @@
 """Fixtures for the mode "follow", in which Sentinel or a managed service does the failover instead of azimuth.
 
 They provide replicated servers, real and mock Sentinels, and an azimuth node that follows those servers.
+
+A session is a group of client connections that see each other's writes.
 """
 import contextlib
 import json
@@ -56,7 +58,7 @@ def group(stage, count=3, *options, command="REPLICAOF"):
 
 
 class Sentinel(RedisServer):
-    """A real Sentinel, which the caller must start. `lines` are its configuration."""
+    """A real Sentinel, which the caller must start. The attribute `lines` holds the lines of its configuration file."""
 
     def __init__(self, *options, **named):
         super().__init__(*options, start=False, **named)
@@ -150,7 +152,7 @@ class ServiceEndpoint(MockServer):
         super().__init__(stage)
 
     def before(self, request, previous):
-        """Is called before each request is relayed, so that a subclass can delay the request.
+        """A hook that runs before each request is relayed, so that a subclass can delay the request.
 
         `previous` is the preceding request on the same connection.
         """
@@ -171,8 +173,11 @@ class ServiceEndpoint(MockServer):
 
 
 class Follower(Node):
-    """A node in zone "here" that follows a group. The servers in `near` are in that zone too. `nodes` holds servers or
-    address strings. `follow` and `redis` are extra lines for the settings tables of those names."""
+    """An azimuth in the mode "follow", placed in the zone "here".
+
+    `nodes` lists the servers to follow, as objects or address strings. The servers in `near` are in azimuth's zone.
+    `follow` and `redis` are extra lines for the tables [follow] and [redis] of the settings file.
+    """
 
     def __init__(self, stage, nodes=(), sentinels=(), near=(), follow="", redis="", hold_ms=None, text=""):
         entries = [f'{{address = "{getattr(each, "endpoint", each)}", zone = "{"here" if each in near else "far"}"}}'

@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""How clients find a node: by SENTINEL, by the DNS listener (asked with dig, also through dnsmasq), and by HAProxy."""
+"""Tests how clients find an azimuth node: by SENTINEL commands, by azimuth's DNS listener, and through HAProxy.
+
+The DNS tests query with dig, both directly and through dnsmasq.
+"""
 # checks: dev
 # checks: tsan --only dns_and_sentinel_follow
 import contextlib
@@ -256,7 +259,8 @@ def dns_and_sentinel_follow_nodes_that_die_and_return(stage: Stage) -> None:
             wait_listed(b, c)
             assert sorted(records(dns[b], f"z-a1.zone.{NAME}")) == [ip[b], ip[c]]
 
-            # This leaves `c` without a majority. It must answer with errors, so that clients ask another node.
+            # Killing `b` leaves `c` without a majority. `c` must then answer with errors, so that clients ask another
+            # node.
             b.kill()
             wait_until(lambda: subscriber.read()[2] == b"+sdown", 60, "+sdown")
             wait_until(lambda: "SERVFAIL" in dig(dns[c], NAME), 60, "SERVFAIL")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""No connection state and no other port bypasses azimuth's checks or reveals azimuth's password."""
+"""Tests that no connection state or extra port lets a client bypass azimuth's checks or learn azimuth's password."""
 # load: 4 s, 30 % of a core
 # checks: dev
 # checks: release --server redis-6.0
@@ -136,7 +136,8 @@ def config_get_tells_nothing_of_azimuths_login(stage: Stage) -> None:
                 everything = settings_in(client.cmd("CONFIG", "GET", "*"))
                 whole = settings_in(direct(primary, "CONFIG GET *"))
                 assert everything.keys() == whole.keys() and everything[b"dir"] == whole[b"dir"]
-                # Inside a transaction this needs a CONFIG GET with several arguments, which Redis has only since 7.0.
+                # To hide its login from a CONFIG GET inside a transaction, azimuth needs a CONFIG GET with several
+                # arguments. Redis supports that only since 7.0.
                 if server_has((7, 0)):
                     queued = settings_in(client.pipeline(["MULTI"], ["CONFIG", "GET", "*"], ["EXEC"])[2][0])
                     assert {name for name in whole if not name.endswith((b"auth", b"user"))} <= queued.keys()

@@ -40,8 +40,8 @@ harness.run("")
 def outcome(first_try: str, *options: str) -> tuple[int, str]:
     """Runs PROGRAM, and returns its exit code and output.
 
-    The program's only test executes the Python code `first_try`. If the runner retries the test, it passes, unless that
-    code has put an exception into `afterwards`.
+    The program's only test executes the Python code `first_try`. A retry of that test passes, unless `first_try` has
+    put an exception into `afterwards`.
     """
     done = subprocess.run([sys.executable, "-c", PROGRAM, "--azimuth", "direct", *options], input=first_try, text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=pathlib.Path(__file__).parent)
@@ -99,7 +99,7 @@ def the_watcher_measures_a_wait_for_a_core_and_not_a_frozen_process(stage: Stage
     rivals = [harness.spawn(["sh", "-c", "while :; do :; done"], None) for _ in range(3)]
 
     def lost_s() -> float:
-        # Let the busy processes compete for the core during several of the watcher's sampling intervals.
+        # Let the busy processes compete for the core during several sampling intervals of stalls.Watcher.
         time.sleep(4 * TICK_S)
         return sum(tick.seconds for tick in watcher.take() if tick.what == f"sh {rivals[0].pid} waited for a core")
 
@@ -117,7 +117,8 @@ def the_watcher_measures_a_wait_for_a_core_and_not_a_frozen_process(stage: Stage
 
 @test
 def the_watcher_measures_its_own_standstill(stage: Stage) -> None:
-    """Freezing the watcher simulates a pause of the whole machine, which must count as a stall."""
+    """Freezes the process that measures stalls, to simulate a pause of the whole machine. The pause must be reported.
+    """
     watcher = stalls.Watcher()
     harness.freeze(watcher.process)
     time.sleep(0.5)  # The watcher stays frozen for this long, and must report that time as a stall.

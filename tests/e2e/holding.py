@@ -1,4 +1,4 @@
-"""Distinguishes a wrong reply from a command that timed out in azimuth, which a stall of the machine may explain."""
+"""Helpers that tell a wrong reply from a timeout inside azimuth. A stall of the test machine may excuse a timeout."""
 import time
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 from harness import in_time, wait_until
 from resp import Client, Closed, RespError
 
-HOLD_MS = 5000  # the default of cluster.hold_timeout_ms
+HOLD_MS = 5000  # By default, azimuth lets a command wait this long for a primary (cluster.hold_timeout_ms).
 GIVEN_UP = ("CLUSTERDOWN", "UNCERTAIN")
 
 

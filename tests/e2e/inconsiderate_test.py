@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""Clients that request more than they read, block all at once, are slow, or disconnect in mid-request. Each gets what
-redis-server would give it, and does not affect other clients (I8)."""
+"""Tests clients that request more than they read, block all at once, are slow, or disconnect in mid-request.
+
+Each such client must get what redis-server would give it, and must not affect other clients (invariant I8).
+"""
 # load: 20 s, 50 % of a core
 # checks: dev
 import os
@@ -136,7 +138,7 @@ def unread_bytes(port, remote=False):
 
 
 def block_in_one_moment(redis, front, count, while_frozen=lambda: None):
-    """Blocks `count` clients at once, which is more than Redis's listen backlog holds."""
+    """Makes `count` clients send BLPOP at once. `count` exceeds the size of Redis's listen backlog."""
     crowd = [front.connect(timeout=60) for _ in range(count)]
     for client in crowd:
         client.send("PING")

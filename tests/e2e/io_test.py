@@ -1,4 +1,4 @@
-"""The choice between io_uring and epoll: `node.io`, the fallback, and what `status` says."""
+"""Tests the choice between io_uring and epoll: the setting `node.io`, the fallback to epoll, and the status report."""
 # checks: dev
 # load: 5 s, 25 % of a core
 import contextlib

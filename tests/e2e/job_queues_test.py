@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""What job queues and their dashboards rely on (BullMQ, Celery, RQ, Sidekiq)."""
+"""Tests the Redis behaviour that job queues (BullMQ, Celery, RQ, Sidekiq) and their dashboards rely on.
+
+While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms.
+"""
 # load: 65 s, 85 % of a core
 # full: release --jobs 10000 --kills 5
 import contextlib
@@ -20,8 +23,8 @@ from resp import Closed, RespError
 def a_transaction_finds_its_script_after_a_restart(stage):
     """Libraries send a script with EVAL once, and from then on use EVALSHA, even inside MULTI.
 
-    There they cannot recover from NOSCRIPT, since the rest of the transaction has run. So azimuth must
-    load the script again.
+    Inside MULTI a library cannot recover from NOSCRIPT, since the rest of the transaction has already run. Azimuth must
+    therefore reload the script after Redis restarts.
     """
     redis = stage.redis()
     front = stage.azimuth(redis, workers=2)
@@ -233,7 +236,10 @@ def queues_outlast_the_loss_of_primaries(stage):
 
 @only_azimuth
 def celery_goes_on_after_a_lost_acknowledgement(stage):
-    """A job whose acknowledgement is lost occupies its worker's only prefetch slot until the worker reconnects."""
+    """Celery must finish its jobs although a failover loses the acknowledgement of a job.
+
+    Such a job occupies its worker's only prefetch slot until the worker reconnects.
+    """
     with Cluster(stage, 2, witnesses=1) as cluster:
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.members() if node is not primary)
@@ -278,8 +284,8 @@ def busy_workers_at_the_members_lose_no_job_in_a_rolling_restart(stage):
                 assert node.process.wait(60) == 0
                 node.start()
                 cluster.wait_whole()
-            # No job may be lost, provided that the primary handed over in order and Celery's control subscriptions were
-            # moved. A stalled machine can prevent either, so check both first.
+            # No job may be lost, provided that the primary stepped down gracefully and azimuth moved Celery's
+            # subscriptions to the new primary. A stalled machine can prevent either, so check both first.
             harness.in_time(primary.events("stepped_down"), "the primary handed over")
             promptly(not any(node.events("subscriber_not_moved") for node in cluster.nodes), "subscribers moved")
             for queue in queues:

@@ -25,7 +25,8 @@ def cards(node):
 def cluster_in(stage, zones, **options):
     """Starts a cluster with its nodes in the given zones.
 
-    `zones` has one letter for each node, such as "abca". Members come first, then witnesses, then sidecars.
+    `zones` has one letter for each node, such as "abca". Members (nodes with a Redis) come first, then witnesses (nodes
+    that only vote), then sidecars (nodes that only serve clients).
     """
     cluster = Cluster(stage, start=False, **options)
     for node, zone in zip(cluster.nodes, zones, strict=True):

@@ -1,5 +1,8 @@
-"""Covers expiring logins in all modes, which server checks logins for a Redis Cluster, and changes of users and
-settings that must reach servers which azimuth does not control."""
+"""Tests logins whose passwords expire, in all of azimuth's modes.
+
+Further tests check which server of a Redis Cluster verifies logins, and that changes of users and settings reach
+servers which azimuth does not control.
+"""
 # load: 15 s, 30 % of a core
 # checks: dev
 import contextlib

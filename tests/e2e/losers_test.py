@@ -1,7 +1,8 @@
 """Tests `azimuth losers`, which lists and restores the writes in the conflict log, on hand-written log files.
 
-A unit is the set of lines from one transaction. The tests cover units, filters and --restore, and compare the patterns
-of --key with those of KEYS.
+A merge adds a former primary's unreplicated writes to the current primary, and saves the values that it does not keep
+in the conflict log. A unit is the set of log lines from one transaction. The tests cover units, filters and --restore,
+and compare the patterns of --key with those of KEYS.
 """
 # load: 25 s, 30 % of a core
 import base64

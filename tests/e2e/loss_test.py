@@ -1,6 +1,10 @@
 #!/usr/bin/python3
-"""Redis dies with replies outstanding, or is down. Clients are disconnected, as they would be by redis-server, unless
-they have asked for errors instead. Covers invariants I6 and I7."""
+"""Tests what clients see when Redis is down, or dies with replies outstanding (invariants I6 and I7).
+
+Azimuth disconnects the clients, as redis-server would, unless they have asked for errors with AZIMUTH ERRORS on.
+
+While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms.
+"""
 # checks: dev
 # checks: tsan --only another_node_dies i4_a_session
 import socket
@@ -48,14 +52,14 @@ def kill_while_it_owes(redis, *asked):
 
 
 def end(redis):
-    """Kills a frozen Redis without thawing it first."""
+    """Kills a suspended Redis without resuming it first."""
     redis.process.kill()
     redis.process.wait(20)
 
 
 @test
 def i6_what_redis_dies_on_ends_the_connection(stage):
-    """The client gets no error, and the commands pipelined after the lost one never run."""
+    """A client whose command is unanswered when Redis dies gets no error. Its later pipelined commands never run."""
     redis = stage.redis(*DURABLE)
     front = stage.azimuth(redis)
     asked = {
@@ -177,7 +181,7 @@ def who_gives_up_has_asked_for_nothing(stage):
 
 @only_azimuth
 def a_listener_with_errors(stage):
-    """Covers listen.on_loss, and AZIMUTH ERRORS off on such a listener."""
+    """Tests a listener whose setting on_loss replaces disconnects with errors. AZIMUTH ERRORS off overrides that."""
     redis = stage.redis()
     front = stage.azimuth(redis, settings=AWAY, errors=True)
     with front.connect() as told, front.connect() as plain:
@@ -190,14 +194,14 @@ def a_listener_with_errors(stage):
         assert told.read().startswith("UNCERTAIN azimuth: ")
         assert plain.read_to_end() == b""
         assert told.cmd("INCR", "n").startswith("CLUSTERDOWN azimuth: ")
-        # An unknown command takes another path, since azimuth first asks Redis about its name. It must
-        # fail in the same way.
+        # Azimuth handles an unknown command differently, by first asking Redis about the name. Such a command must get
+        # CLUSTERDOWN too.
         assert told.cmd("A.B").startswith("CLUSTERDOWN azimuth: ")
 
 
 @only_azimuth
 def i6_no_write_runs_behind_an_uncertain_one(stage):
-    """After a write has ended in UNCERTAIN, the writes that were pipelined behind it must not run.
+    """After a write gets the error UNCERTAIN (it may or may not have run), later pipelined writes must not run.
 
     That includes writes that azimuth has not yet read from the socket. Pipelined reads still run, and so do writes that
     the client sends after it has received the error.
@@ -286,7 +290,7 @@ def half_a_request_and_half_a_reply(stage):
 
 @only_azimuth
 def the_primary_of_another_node_dies(stage):
-    """The commands travel over a link between nodes. The client's own node decides how to handle their loss."""
+    """The client's node forwards commands to the primary's node. The client's node must handle their loss."""
     with Cluster(stage, sidecars=1) as cluster:
         primary = cluster.wait_whole()
         others = [node for node in cluster.nodes if node is not primary]
@@ -327,7 +331,9 @@ def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage):
 
 @only_azimuth
 def i4_a_session_that_has_lost_a_write_is_disconnected(stage):
-    """By default azimuth disconnects such a client, because job queues would mistake -TRYAGAIN for Redis's own reply.
+    """By default, azimuth disconnects a client whose write was lost in a failover.
+
+    It sends no -TRYAGAIN, because job queues would mistake that error for Redis's own reply.
 
     No command that the client sent after the lost write may run.
     """

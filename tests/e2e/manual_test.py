@@ -1,4 +1,4 @@
-"""The manual's tutorial and main procedures: their commands run as written, and print what the pages say.
+"""Tests that the commands in the manual's tutorial and main procedures run as written and print the output shown.
 
 In a ```console block, `$ command` runs on the machine a, and `b$ command` on b. The lines below it are its output:
 `...` stands for any text within a line, and a line of only `...` for any lines.
@@ -77,7 +77,10 @@ def steps_of(page: str, heading: str) -> list[Step]:
 
 
 class Reader:
-    """Types the manual's commands, as an ordinary user with one shell on each machine. Owned by the main thread."""
+    """Simulates a reader who types the manual's commands, as an ordinary user with one shell on each machine.
+
+    Only the main thread may use a Reader.
+    """
 
     def __init__(self, machines: Machines, names: str) -> None:
         self.machines = {name: machines.add(name) for name in names}

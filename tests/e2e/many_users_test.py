@@ -1,6 +1,9 @@
 #!/usr/bin/python3
-"""Each client has its own user. The tests check how many connections that takes in each mode, that no client is
-delayed, and what clients are told at Redis's `maxclients`."""
+"""Tests azimuth with a separate ACL user for each client.
+
+The tests check how many Redis connections azimuth needs in each mode, that no client is delayed, and which error
+clients get when Redis reaches `maxclients`.
+"""
 # load: 25 s, 20 % of a core
 # checks: dev --only second_client
 from collections.abc import Callable, Sequence
@@ -55,8 +58,8 @@ def take_one_connection_each(connect: Callable[[], Client], servers: Sequence[An
             expect(client.cmd("EVAL", "return redis.call('GET', KEYS[1])", 1, key), b"v")
             expect(client.pipeline(["MULTI"], ["SET", key, "v"], ["EXEC"])[2], ["OK"])
     wait_until(lambda: max(map(connections_of_users, servers)) <= 1.25 * len(USERS), 25, "one connection for each user")
-    # Azimuth notices a deleted user when Redis closes that user's connections. This must work with whichever single
-    # connection the user has left.
+    # Azimuth notices that a user was deleted when Redis closes that user's connections. By now each user has about one
+    # connection left, and the closing of that one must be enough.
     expect(admin.cmd("ACL", "DELUSER", USERS[0], USERS[2]), 2)
     wait_until(lambda: is_closed(clients[2]), what="the deleted subscriber is disconnected")
     wait_until(lambda: is_closed(clients[0]), what="the deleted user is disconnected")

@@ -39,8 +39,10 @@ def disconnected(client: Client) -> int:
 
 
 def socket_path(stage: Stage) -> str:
-    """Returns a path for a UNIX socket. It buffers 200 KB where loopback TCP buffers 4 MB, so less traffic stalls a
-    client."""
+    """Returns a path for a UNIX socket.
+
+    Such a socket buffers only 200 KB, against 4 MB for loopback TCP, so unread replies back up in azimuth sooner.
+    """
     return f"{harness.directory()}/{stage.random.getrandbits(32)}.sock"
 
 

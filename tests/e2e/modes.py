@@ -1,4 +1,4 @@
-"""Starts azimuth in any of its four modes, for tests that run in all of them. A mode's tests share its processes."""
+"""A fixture that starts azimuth in any of its four modes (MODES). The tests of one mode share the same processes."""
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -19,7 +19,10 @@ OWN_LOGIN = ('username="own"', 'password="own"')
 
 
 class Mode:
-    """An azimuth with two workers, which reads at replicas if the mode has any. All its clients are one session."""
+    """A running azimuth with two worker threads. It reads at replicas if the mode has any.
+
+    All its clients share one session, which means that they see each other's writes.
+    """
 
     def __init__(self, name: str, options: Any, *redis_options: str) -> None:
         self.name, self.stage, self.redis_options = name, Stage(options), OWN_USER + redis_options

@@ -129,7 +129,7 @@ def a_pipeline_of_100_mb_each_way(site: Site) -> None:
 
 
 def add_proof(name: str, difference: str) -> None:
-    """Adds a test that proves a difference which the manual lists without an example.
+    """Adds a test for a difference between azimuth and plain Redis that the manual lists without an example.
 
     The test passes when a scenario that depends on the difference fails in the mode `name`. Such a failure can take a
     timeout and does not occur on every run, so the scenario runs up to 20 times.

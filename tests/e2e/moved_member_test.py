@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""Tests a member that restarts at a new address and has no seeds, like the member that `azimuth init` creates."""
+"""Tests a member that restarts at a new address and has no seeds (configured addresses of other nodes).
+
+The member that `azimuth init` creates has no seeds either.
+"""
 # load: 45 s, 10 % of a core
 import pathlib
 import signal
@@ -88,8 +91,8 @@ def a_member_that_lacks_the_address_of_the_primary_is_not_ready(stage: Stage) ->
         moved.start()
         wait_until(lambda: moved.status()["primary"] == primary.id, 20, "the lease messages arrive")
         code, text = moved.get("/readyz")
-        # A late reply to the member's previous process may have told it the primary's address. Being ready is then
-        # correct, provided that writes work.
+        # The member may have learnt the primary's address from a late reply that was meant for its previous process. In
+        # that case the member may report ready, provided that writes work.
         if code == 200:
             cluster.write(moved, "k", "v")
         else:

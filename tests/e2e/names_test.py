@@ -1,4 +1,4 @@
-"""Host names with several addresses, both address families, and machines with a second address."""
+"""Tests host names with several addresses, IPv4 together with IPv6, and machines with a second address."""
 # load: 20 s, 20 % of a core
 import json
 import os

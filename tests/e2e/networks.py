@@ -1,4 +1,4 @@
-"""The ways in which the nodes of a Cluster reach each other on loopback. A test of any subject may pick one."""
+"""Loopback network set-ups (IPv4, IPv6, host names) over which the nodes of any test's Cluster can reach each other."""
 import functools
 import pathlib
 import socket
@@ -9,8 +9,8 @@ import harness
 
 
 class Network(NamedTuple):
-    bound: str  # the host of peer.address
-    host: str  # the host of peer.advertise and of the seeds
+    bound: str  # The node listens for other nodes on this host (the setting peer.address).
+    host: str  # Other nodes connect to this host (the setting peer.advertise, and the seed addresses).
     prefix: tuple[str, ...] = ()  # A wrapper command that is put in front of each node's command line.
 
 

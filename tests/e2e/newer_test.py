@@ -1,4 +1,7 @@
-"""Commands of Redis 8.10 and commands that azimuth does not know, in every mode. A module adds them to real servers."""
+"""Tests commands of Redis 8.10 and commands that azimuth does not know, in every mode.
+
+A Redis module, newer_module.c, adds these commands to real servers.
+"""
 # load: 15 s, 40 % of a core
 import functools
 import os
@@ -139,7 +142,7 @@ def following_a_group(stage: Stage) -> None:
 def over_shards_also_when_a_slot_moves_or_a_connection_is_lost(stage: Stage) -> None:
     site = Sharded(stage, RedisCluster.shared(*module()))
     play(site.connect, site.cluster.primaries, site.keys)
-    # With errors on, the client stays connected when the test kills azimuth's connections to Redis below.
+    # With `errors=True`, the client stays connected when the test kills azimuth's connections to Redis below.
     client = site.connect(errors=True)
     expect(client.cmd("HIMPORT", "PREPARE", "u", "name"), "OK")
     expect(client.cmd("HIMPORT", "SET", site.keys[0], "u", 1), "OK")

@@ -20,7 +20,8 @@ from sharded import Sharded, expect, expect_error
 
 LIMIT = 256
 FULL = "ERR max number of clients reached"
-HOLD_MS = 1000  # A short cluster.hold_timeout_ms, because the tests wait for that timeout to expire.
+# HOLD_MS is how long azimuth lets a command wait for Redis. It is short, because the tests wait for it to expire.
+HOLD_MS = 1000
 HOLD = f"cluster.hold_timeout_ms={HOLD_MS}"
 
 

@@ -1,4 +1,4 @@
-"""A user without root's rights runs `azimuth wrap`, and makes a cluster with `init` and `join`."""
+"""Tests that a user without root's rights can run `azimuth wrap`, and make a cluster with `init` and `join`."""
 # load: 8 s, 40 % of a core
 import contextlib
 import os

@@ -12,8 +12,8 @@ from harness import Stage, only_azimuth, promptly, wait_until
 from reading import is_told_of_loss, reads_next_door, replicas_of, route
 from resp import Client
 
-# This high limit keeps azimuth from avoiding a paused replica merely because it lags. Only the minimum offset that a
-# read must see, which is what these tests check, can then divert the read.
+# This high limit keeps azimuth from avoiding a paused replica merely because it lags. A read then leaves the replica
+# only if the replica is behind the offset that the read must see. These tests check that rule.
 PATIENT = "[reads]\nlag_ms_max = 60000\n"
 
 

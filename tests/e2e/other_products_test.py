@@ -1,4 +1,4 @@
-"""Standalone mode in front of a server that answers ROLE and CLIENT SETNAME as Dragonfly does."""
+"""Tests azimuth in front of a single server that answers ROLE and CLIENT SETNAME as Dragonfly does."""
 # load: 1 s, 25 % of a core
 import socket
 

@@ -1,4 +1,4 @@
-"""The status page in Chromium. `--screenshots DIR` keeps pictures of it, light and dark."""
+"""Tests the status page in Chromium. `--screenshots DIR` saves pictures of the page in the light and dark themes."""
 # load: 35 s, 25 % of a core
 import atexit
 import contextlib
@@ -94,8 +94,8 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
                 redis.cmd("CLIENT", "UNPAUSE")
             page.wait_text("#verdict", "2 replicas in sync")
 
-            # Kill azimuth before its Redis. Otherwise it would start an election itself, and the page would not show
-            # the expired lease.
+            # Kill azimuth before its Redis. Otherwise azimuth would see its Redis die and start an election, and the
+            # page would not show that the primary's lease has expired.
             primary.kill()
             primary.redis.kill()
             page.wait_text(card(primary) + ".bad", "down")

@@ -1,4 +1,4 @@
-"""cluster.prefer, and a switchover to a zone or to the present primary."""
+"""Tests where the primary runs: the setting cluster.prefer, and a switchover to a zone or to the current primary."""
 # load: 12 s, 40 % of a core
 import subprocess
 

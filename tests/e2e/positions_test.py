@@ -1,4 +1,7 @@
-"""A primary acknowledges a write, and is replaced before it has reported the write's replication offset (I4)."""
+"""Tests a failover that comes after a write's reply, but before azimuth has learnt the write's replication offset.
+
+Later reads must not silently miss that write (invariant I4).
+"""
 # checks: dev
 import threading
 from collections.abc import Callable
@@ -16,7 +19,8 @@ LOST = "TRYAGAIN azimuth: something"
 class Interrupted(ServiceEndpoint):
     """A relay that calls `interruption` with a command's name before it forwards the command.
 
-    It does so for each GET, and for the command after `SET k lost`, with which azimuth asks for that write's offset.
+    The relay does so for each GET, and for the command that follows `SET k lost`. That following command is azimuth's
+    request for the SET's replication offset.
     """
 
     def __init__(self, stage: Stage, target: RedisServer, interruption: Callable[[bytes], object]) -> None:

@@ -48,7 +48,8 @@ def the_votes_and_the_primary_move_under_clients_and_stay_across_restarts(stage:
             history = load.stop()
         print(said, flush=True)
         assert "us is the primary region" in said, said
-        # This error is expected when a session moves to a node that does not know the session's epoch yet.
+        # The load's clients carry a token with their last replication position from node to node. A node rightly
+        # refuses a token from an epoch that it does not know yet.
         refusals = [each for each in load.refusals() if "token is of epoch" not in str(each)]
         assert not refusals, refusals
         verdict = check_sessions(history)

@@ -1,10 +1,12 @@
-"""Real job queues with two workers each: bee-queue, BullMQ, Celery, Laravel, RQ, Sidekiq. Their code: tests/clients.
+"""Fixtures that run real job queues with two workers each: bee-queue, BullMQ, Celery, Laravel, RQ and Sidekiq.
 
-Jobs are numbered from 0. A job waits until GATE_FILE is longer than its number, so that a test can have all queues at
-work in the same moment, however fast each is. Then it appends its number to DONE_FILE, so that what was done is known
-whatever the queue says. Workers log every error reply, including those that their library swallows.
+The code of the workers and producers is in tests/clients.
 
-A library that sends a job again, or puts one back, appends its number to the file `repeated` beside DONE_FILE.
+Jobs are numbered from 0. Job N waits until GATE_FILE is longer than N bytes, which lets a test keep fast and slow
+queues busy at the same moment. The job then appends N to DONE_FILE, so that the test need not trust the queue's own
+records. Workers log every error reply, including those that their library swallows.
+
+When a library resends or requeues a job, it appends the job's number to the file `repeated` beside DONE_FILE.
 """
 import collections
 import contextlib
@@ -69,7 +71,7 @@ class JobQueue:
                     harness.spawn(self.worker(), log, stdout=log, cwd=self.folder, env=self.environment))
 
     def wait_for_workers(self):
-        """Waits until all workers are ready. Call this before an outage, which makes some starting workers exit."""
+        """Waits until all workers are ready. Call this before an outage of Redis, or a starting worker may exit."""
         self._wait(lambda: self.log().count(self.ready_line) >= len(self.workers), "the workers are ready")
 
     def allow(self, jobs):
@@ -283,8 +285,9 @@ class Rq(JobQueue):
 
     def finish(self, losses):
         super().finish(losses)
-        # A finished job may rightly be in the set of failed jobs: it failed to start, a failover undid its pop, and it
-        # ran after all. So only the job's status field shows whether RQ wrongly regards it as failed.
+        # A finished job may rightly be in the set of failed jobs. For example, the job fails to start, a failover puts
+        # it back on the queue, and the second attempt succeeds. So only the job's status field shows whether RQ wrongly
+        # regards the job as failed.
         ran = self.done() & set(map(int, self.ask("ZRANGE", "rq:failed:default", 0, -1)))
         wronged = [job for job in ran if self.ask("HGET", f"rq:job:{job}", "status") == b"failed"]
         assert not wronged, f"{self.name}: finished jobs {wronged} are recorded as failed:\n{self.log()[-4000:]}"

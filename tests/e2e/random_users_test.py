@@ -191,7 +191,8 @@ class Trial:
     def wait_for_redis(self, node: ClusterNode, expected: Rights) -> None:
         """Waits until the node's Redis grants the `expected` rights.
 
-        A wait is needed because a Redis that does not serve clients yet may get a change after it was acknowledged.
+        The wait is needed because azimuth may acknowledge an ACL change before the change reaches a Redis that does not
+        serve clients yet.
         """
         def differs() -> str:
             return self.difference(f"the Redis of {node.id}", rights_at(node.redis, self.grammar), expected)

@@ -1,4 +1,6 @@
-"""A real Redis or Valkey Cluster on loopback, with its resharding and failovers. It follows --server and --tls.
+"""A fixture that runs a real Redis or Valkey Cluster on loopback, and can reshard it and fail it over.
+
+It obeys the test options --server and --tls.
 
     cluster = RedisCluster.of(stage, shards=3, replicas=1)
     front = stage.azimuth(cluster)
@@ -31,7 +33,7 @@ def slot_of(key):
 
 
 def fields(text):
-    """The reply to INFO or CLUSTER INFO as a dict."""
+    """Parses the reply to INFO or CLUSTER INFO into a dict."""
     return dict(line.split(":", 1) for line in text.decode().splitlines() if ":" in line)
 
 
@@ -72,7 +74,7 @@ class ClusterNode(RedisServer):
         return self.pipeline(command)[0]
 
     def do(self, *command):
-        """As `ask`, but an error fails the test."""
+        """Sends a command and returns the reply, like ask(). An error reply fails the test."""
         reply = self.ask(*command)
         assert not isinstance(reply, RespError), (self.endpoint, command[:6], reply)
         return reply
@@ -136,7 +138,7 @@ class Move:
 
 
 class RedisCluster:
-    """Shards are named by their index in `shards`; `owners[slot]` is such an index, or None.
+    """A running Redis Cluster. `owners[slot]` is the index in `shards` of the slot's shard, or None if it has none.
 
     No replica is promoted, and no node declared failed, except in `fail_over`.
     """
@@ -232,10 +234,11 @@ class RedisCluster:
         self.wait_whole()
 
     def fail_over(self, index, how="planned"):
-        """Makes the shard's first replica its primary, and returns the former one.
+        """Promotes the first replica of shard `index`, and returns the former primary.
 
-        "planned" loses nothing. For the other two, kill or freeze the primary first: "takeover" promotes at once,
-        and "election" lets the cluster notice and vote, which takes seconds.
+        `how` is "planned", "takeover" or "election". A planned failover loses no writes. For the other two, kill or
+        freeze the primary first. A takeover promotes at once. An election lets the cluster notice the failure and vote,
+        which takes seconds.
         """
         shard = self.shards[index]
         former, heir = shard.primary, shard.replicas[0]

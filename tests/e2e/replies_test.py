@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""Tests replies that are withheld, refused, or cut off in the middle (invariants I6 and I7)."""
+"""Tests replies that are withheld, refused, or cut off in the middle (invariants I6 and I7).
+
+While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms.
+"""
 # checks: dev
 import os
 import re
@@ -74,7 +77,10 @@ def a_withheld_reply_that_is_cut_off_ends_as_any_loss(stage):
 
 @only_azimuth
 def a_subscriber_with_half_a_message_is_disconnected(stage):
-    """If azimuth restored the subscription, the client would parse later messages as the rest of the truncated one."""
+    """Azimuth must disconnect a subscriber that has received only part of a message.
+
+    If azimuth restored the subscription, the client would parse later messages as the rest of the truncated one.
+    """
     with Cluster(stage, members=1, redis=("--client-output-buffer-limit", "pubsub 0 0 0")) as cluster:
         node = cluster.wait_whole()
         with node.client(timeout=20) as client, node.redis.connect() as admin:
@@ -126,8 +132,8 @@ def refused_transactions_run_once_and_whole(stage):
                 assert client.cmd("AZIMUTH", "DURABILITY", key) == "OK"
                 assert admin.cmd(*FENCE) == "OK"
                 replies = client.pipeline(*transaction(key, 0), *transaction(key, 1))
-                # Now send the commands one by one. The fence goes up before RPUSH in the first round, and
-                # before EXEC in the second.
+                # Now send the commands one by one. FENCE makes Redis refuse writes just before RPUSH in the first
+                # round, and just before EXEC in the second.
                 for value in (2, 3):
                     for index, command in enumerate(transaction(key, value)):
                         if index == value:
@@ -169,7 +175,8 @@ def a_transaction_that_cannot_be_begun_again_ends_its_connection(stage):
         with node.redis.connect() as admin:
             assert admin.cmd("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-discard") == "OK"
 
-            # This is retried, because azimuth may undo FENCE before the SET arrives, and Redis then accepts the SET.
+            # This check is retried, because azimuth may undo FENCE (which makes Redis refuse writes) before the SET
+            # arrives.
             def disconnected():
                 with node.client(timeout=20) as client:
                     assert client.pipeline(["AUTH", "app", "pw"], ["MULTI"]) == ["OK", "OK"]

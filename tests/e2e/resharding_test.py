@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Subscribers and SCAN do not notice that slots move and shards switch over."""
+"""Tests that slot migrations and planned failovers in a Redis Cluster disturb neither subscribers nor SCAN."""
 # load: 35 s, 30 % of a core
 import itertools
 import threading
@@ -57,10 +57,11 @@ def expect_all_once(stage: Stage, cluster: RedisCluster, change: Callable) -> No
     """Checks that azimuth's subscribers get every message once and in order, while `change` alters the cluster.
 
     `change` is called with a function that waits until more messages have been published. The cluster itself may drop
-    messages, so only those count that reached a direct subscriber (a witness) at every server.
+    messages. The test therefore subscribes directly at every server (`witnesses`), and expects only the messages that
+    all witnesses have received.
 
-    The subscriber to `*` asks for errors. Its pattern also matches keyspace events, which can be lost when a primary
-    changes, so azimuth would otherwise disconnect it.
+    The subscriber to `*` connects with `errors=True`, which keeps azimuth from disconnecting it. Azimuth would
+    otherwise do so because `*` also matches keyspace events, which can be lost when a primary changes.
     """
     near, far = Sharded(stage, cluster), Sharded(stage, cluster)
     witnesses = [subscribed(node.admin()) for node in cluster.nodes]
@@ -89,8 +90,8 @@ def subscribers_lose_nothing_when_slot_0_moves(stage: Stage) -> None:
     def change(go_on: Callable) -> None:
         go_on()
         cluster.move(0, 1).finish()
-        # After these moves, the first shard has neither slot 0 nor the lowest configuration epoch. Azimuth therefore
-        # picks another home server, the primary to which it sends PUBLISH.
+        # Azimuth sends every PUBLISH to one primary, called the home server. After these moves, the first shard has
+        # neither slot 0 nor the lowest configuration epoch, which makes azimuth pick another home server.
         cluster.move(16383, 0).finish()
         wait_new_home(cluster, cluster.primaries[0])
         go_on()

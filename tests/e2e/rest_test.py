@@ -1,4 +1,4 @@
-"""The REST listener as curl sees it: routes, formats, tokens, bad input, large values, and the loss of Redis."""
+"""Tests the REST listener with plain HTTP: routes, formats, tokens, bad input, large values, and the loss of Redis."""
 # checks: dev
 # checks: tsan --only i9_each_request streams_deliver
 import base64
@@ -90,8 +90,8 @@ def bad_input_gets_its_error_and_runs_nothing(stage):
         for path in ("/pipeline", "/multi-exec"):
             fails(client.post(path, b'[["set","k","v"]' + rest), 400, "ERR failed to parse")
     fails(client.post("/set/k", gzip.compress(b"v"), Content_Encoding="gzip"), 400, "compressed")
-    # The script has run, although its error imitates one of azimuth's. The client must get a response, because a closed
-    # connection would make it retry.
+    # This script runs, and returns an error that imitates one of azimuth's. The client must get a response, because a
+    # closed connection would make the client retry the script.
     fails(client.post("/", ["eval", "return {err='EXECABORT azimuth: x'}", 0]), 503, "EXECABORT")
     fails(client.get("/set/k/100%"), 400, "percent")
     fails(client.post("/", '["set","k","v"]'.encode("utf-16")), 400, "not UTF-16")

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""No client can do or learn through azimuth what Redis would refuse, even while azimuth cannot determine the client's
-rights."""
+"""Tests that no client can do or learn through azimuth what Redis would refuse.
+
+That must hold even while azimuth cannot determine the client's rights.
+"""
 # load: 30 s, 15 % of a core
 # checks: dev
 # checks: release --server redis-8.0 --only changed_password own_connection
@@ -97,8 +99,8 @@ def a_transaction_that_logs_in(stage):
         assert client.cmd("ACL", "WHOAMI") == b"leaver"
         assert sorted(row["user"] for row in listing(boss)) == ["default", "leaver"]
         assert boss.cmd("CLIENT", "KILL", "USER", "leaver") == 1
-        # Azimuth cannot ask which user is logged in, since "mute" may run only GET. It disconnects the client, which
-        # CLIENT KILL USER could otherwise not find.
+        # The user "mute" may run only GET, so azimuth cannot ask Redis who is logged in after the transaction. Azimuth
+        # must disconnect the client, because CLIENT KILL USER could not find a client whose user is unknown.
         client = as_user(front, "guest")
         client.pipeline(["MULTI"], ["AUTH", "mute", "mute"], ["EXEC"])
         assert client.read_to_end() == b""
@@ -159,7 +161,8 @@ def a_login_behind_a_refused_discard_is_listed(stage):
 def no_monitor_sees_azimuths_own_questions(stage):
     """After a transaction that subscribes, azimuth relays replies unparsed. MONITOR must then end the connection.
 
-    Azimuth could not filter its own commands out of the output, and they contain the secret names of renamed commands.
+    In unparsed MONITOR output, azimuth could not hide its own commands, which contain the secret names of renamed
+    commands.
     """
     with stage.azimuth(stage.redis()).connect() as client:
         assert client.pipeline(["MULTI"], ["SUBSCRIBE", "x"], ["UNSUBSCRIBE"], ["EXEC"])[3][1][2] == 0
@@ -241,7 +244,7 @@ def an_old_password(stage):
 def nobody_hides_from_client_kill(stage):
     """If Redis and azimuth may disagree on a client's user, CLIENT KILL for either user disconnects the client."""
     redis = stage.redis("--rename-command", "AUTH", "login")
-    # With a wrong login, azimuth cannot learn the names of renamed commands.
+    # Give azimuth a wrong login, so that it cannot learn the names of renamed commands.
     front = stage.azimuth(redis, settings=['redis.username="nobody"', 'redis.password="x"'])
     names = [word for _ in range(7) for word in ("SETNAME", "x")]
     victim = ["HELLO", "2", "AUTH", "victim", "victim"]
@@ -422,7 +425,8 @@ def a_renamed_command_whose_name_nobody_may_ask(stage):
     """Without COMMAND, azimuth cannot identify a renamed command. It must still keep remote clients from the commands
     that Redis allows only locally.
 
-    Any unknown command could be a renamed DEBUG, so all of them are refused if DEBUG is the restricted one.
+    Any unknown command could be a renamed DEBUG. If DEBUG is allowed only locally, azimuth therefore refuses all
+    unknown commands from remote clients.
     """
     for hidden, setting, command in (("DEBUG", "debug-command", ["SLEEP", "0"]),
                                      ("DEBUG", "debug-command", ["LOG", "x" * 600_000]),
@@ -456,8 +460,10 @@ def a_monitor_behind_a_refused_multi(stage):
 
 @only_azimuth
 def a_deleted_user_who_reads_at_a_replica(stage):
-    """The primary's Redis has closed the user's connections. The clients are disconnected although the replica still
-    accepts the user."""
+    """Azimuth must disconnect a user's clients once the primary's Redis has closed that user's connections.
+
+    That holds even though the replica still accepts the user.
+    """
     users = ["--user", "eve", "on", ">eve", "~*", "+get", "+role"]
     with Cluster(stage, members=2, witnesses=1, redis=users) as cluster:
         primary = cluster.wait_whole()
@@ -521,7 +527,8 @@ def a_changed_password_is_told_at_the_primary(stage):
 def a_login_on_a_clients_own_connection(stage):
     """A failed login on a client's dedicated Redis connection must be answered.
 
-    Azimuth first sends CLIENT SETNAME there. Newer servers would not answer a failed login pipelined behind it.
+    Azimuth first sends CLIENT SETNAME on that connection. Newer servers would not answer a failed login that was
+    pipelined behind the CLIENT SETNAME.
     """
     front = stage.azimuth(stage.redis())
     with front.connect() as boss:

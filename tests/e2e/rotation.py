@@ -15,8 +15,8 @@ from resp import Client
 class Counter(Loop):
     """Repeatedly increments a key through `client`, and reads the value back.
 
-    If `other` is given, that connection receives the session token of `client`, and must then read the same value. A
-    wrong reply or a disconnect fails the test.
+    If a second client `other` is given, it must read the same value. It first gets the result of AZIMUTH TOKEN from
+    `client`, which makes that client's writes visible to it. A wrong reply or a disconnect fails the test.
     """
 
     done: int

@@ -9,11 +9,11 @@ FIRST_LINE = re.compile(r"ERROR: (Address|Leak|Thread)Sanitizer|WARNING: ThreadS
 DEEP_FRAME = re.compile(r" +#\d\d+ ")
 LINES_MAX = 80
 
-_watched = []  # (process, the path of its log)
+_watched = []  # Each entry is a pair of an azimuth process and the path of its log.
 
 
 class Report(AssertionError):
-    """A sanitizer has found something."""
+    """Raised when a log contains a sanitizer's report."""
 
 
 @functools.lru_cache(maxsize=None)

@@ -131,8 +131,8 @@ def a_long_script_disconnects_nobody_with_a_primary_or_without(stage: Stage) -> 
                 runs_nearby(each, "EVAL_RO", WHERE)
             # The script will block the replica for 2.5 s, which is longer than azimuth lets a connection stay silent.
             set_busy_after(near, 2500)
-            # Kill azimuth before its Redis. Otherwise it might still vote for the replica, and the test needs a cluster
-            # without a primary.
+            # The test needs a cluster without a primary. Kill the primary's azimuth before its Redis, or that azimuth
+            # might still vote to promote the replica.
             primary.kill()
             primary.redis.kill()
             wait_until(lambda: all(node.status()["primary"] is None for node in cluster.nodes if node.runs()),

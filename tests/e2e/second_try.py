@@ -1,4 +1,4 @@
-"""The one rule for second tries. A failed test runs once more only with evidence that azimuth may be innocent:
+"""Decides whether the runner retries a failed test. It retries once, given evidence that azimuth may not be at fault:
 
 - the situation that the test wanted to judge did not come about (`NotStaged`), or
 - a deadline was missed (`Late`, or a timeout), and stalls.py has measured a stall that can explain the miss.
@@ -17,9 +17,9 @@ STALL_S = 0.3
 # Replaces STALL_S in tests that depend on azimuth's 50 ms timeouts, kStragglersMsMax and kReplicaSilenceMsMax. It is
 # below 50 ms because a stall is measured for one thread, while the stalls of several threads add up.
 BRIEF_STALL_S = 0.025
-# A stall can also explain a wait that began after the stall had ended, by up to AFTERMATH * `stall_s`. That makes 30 s
-# for STALL_S, because a lost lease disturbs the test's later steps too. It makes only 2.5 s for BRIEF_STALL_S, because
-# azimuth avoids a replica that was briefly silent for just a second.
+# A stall can also excuse a wait that began up to AFTERMATH * `stall_s` seconds after the stall ended. With STALL_S that
+# is 30 s, because a lost lease disturbs the test's later steps too. With BRIEF_STALL_S it is only 2.5 s, because
+# azimuth avoids a briefly silent replica for just one second.
 AFTERMATH = 100
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Client libraries in their Sentinel modes, with a cluster's nodes as their Sentinels."""
+"""Tests client libraries in their Sentinel modes, with azimuth's nodes acting as the Sentinels."""
 # load: 25 s, 80 % of a core
 import argparse
 import os

@@ -1,4 +1,7 @@
-"""Azimuth in front of a Redis Cluster, and clusters of simulated nodes."""
+"""Fixtures for the tests of azimuth in front of a Redis Cluster, which is either real or made of mock nodes.
+
+While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms.
+"""
 import json
 import time
 import types
@@ -82,7 +85,7 @@ class Sharded:
         return json.loads(self.get("/status")[1])
 
     def overtaken(self, client_id):
-        """How often azimuth has logged that a server refused a command of this client and ran a later one."""
+        """Returns how often azimuth has logged that a server refused a command of this client but ran a later one."""
         return self.front.log().count(b" event=command_overtaken id=%d " % client_id)
 
     def ask_primaries(self, *command):

@@ -1,4 +1,7 @@
-"""Real applications in front of a Redis Cluster: job queues with a hash tag, others unchanged, and cluster clients."""
+"""Tests real applications through azimuth in front of a Redis Cluster.
+
+Job queues use a hash tag, and other applications run unchanged. Cluster-aware clients are tested too.
+"""
 # load: 35 s, 60 % of a core
 import subprocess
 

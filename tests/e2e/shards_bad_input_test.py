@@ -1,4 +1,7 @@
-"""What clients see of a Redis Cluster that is set up oddly or wrongly, or whose nodes lie."""
+"""Tests what azimuth's clients see when a Redis Cluster is set up oddly or wrongly, or its nodes send false replies.
+
+While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms.
+"""
 # checks: dev
 import contextlib
 

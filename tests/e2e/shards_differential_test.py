@@ -1,4 +1,7 @@
-"""Random pipelines get the same replies over shards as from one Redis, while slots move and a shard switches over."""
+"""Tests that random pipelines get the same replies from a Redis Cluster behind azimuth as from a single Redis.
+
+Meanwhile slots migrate, and shards go through planned failovers.
+"""
 # load: 5 s, 15 % of a core
 import argparse
 import hashlib

@@ -1,6 +1,8 @@
 """Moves slots and fails shards over step by step, and checks what azimuth's clients see at each step.
 
 faults/shards_test.py does the same under load.
+
+While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms.
 """
 # load: 35 s, 25 % of a core
 # checks: dev
@@ -311,7 +313,7 @@ def writes_are_held_until_the_cluster_has_elected(stage):
     send(client, ["INCR", b], ["INCR", c], ["MSET", a, 5, b, 5], ["MULTI"], ["INCR", b], ["EXEC"], ["DBSIZE"])
     site.cluster.fail_over(1, "election")
     expect(client.read_n(7), [1, 1, "OK", "OK", "QUEUED", [6], 3])
-    # The outcome is UNCERTAIN because the change cannot reach the dead former primary.
+    # Azimuth answers UNCERTAIN, because the ACL change cannot reach the dead former primary.
     expect_error(site.connect().cmd("ACL", "DELUSER", "nobody"), "UNCERTAIN azimuth")
 
 
@@ -368,7 +370,8 @@ def i7_nor_is_one_that_the_target_of_a_moving_slot_refuses(stage):
 @only_azimuth
 @only_plain
 def i4_a_read_is_repeated_behind_one_that_the_target_of_a_moving_slot_sends_back(stage):
-    """Simulates a target whose import is cancelled after the first read, and restarted after the second."""
+    """Simulates a slot migration that is cancelled at its target after the first read, and restarted after the second.
+    """
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
     (_, source, target), key, client = cluster.nodes, site.keys[1], site.connect()
@@ -397,8 +400,8 @@ def a_reply_of_azimuths_own_overtakes_nothing(stage):
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
     for node in cluster.nodes:
-        # A script could have returned this error itself, so azimuth probes the server. The second refusal answers that
-        # probe, and confirms that the script has not run.
+        # The first DOWN answers the EVAL. A script could have returned that error itself, so azimuth probes the server.
+        # The second DOWN answers the probe, and confirms that the script has not run.
         node.refusals = [DOWN, DOWN]
     result, refusal = site.connect().pipeline(["EVAL", "return 1", 0], ["RENAME", *site.keys[:2]])
     expect(result, 1)

@@ -1,6 +1,8 @@
 """Tests reads at those replicas of a Redis Cluster that are in azimuth's zone.
 
 A read must never return older data than its session has already written or read (invariant I4).
+
+A session is a group of client connections that see each other's writes.
 """
 # load: 25 s, 25 % of a core
 import contextlib
@@ -21,7 +23,7 @@ def beside_replicas(stage, cluster=None):
 
 
 def session(site, *level, **options):
-    """A client that shares its session with no other."""
+    """Returns a client that has a session of its own."""
     client = site.connect(**options)
     expect(client.cmd("AZIMUTH", "SESSION", "connection"), "OK")
     if level:
@@ -364,7 +366,7 @@ def i3_what_a_lost_primary_alone_had_is_never_confirmed(stage):
     expect(waiter.cmd("INCR", key), 1)
     writer.send("INCR", key)
     wait_until(lambda: shard.primary.do("GET", key) == b"2", what="the write has run")
-    # This round trip follows the writer's INCR, so afterwards azimuth has received Redis's reply to that INCR too.
+    # This INCRBY follows the writer's INCR. Once it is answered, azimuth has received Redis's reply to the INCR too.
     expect(session(site).cmd("INCRBY", key, 0), 2)
     shard.primary.kill()
     replica.thaw()
@@ -408,8 +410,8 @@ def wait_notices_a_restart_behind_a_watched_transaction(stage):
 
 @only_azimuth
 def wait_outlasts_a_broken_connection_and_a_planned_failover(stage):
-    # The test watches for an INFO from azimuth at shard 1. It needs a new cluster, in which shard 1 is certain not to
-    # be the home server. That server answers commands without keys, and gets INFO for other reasons too.
+    # The test watches for an INFO from azimuth at shard 1. Azimuth sends unrelated INFOs to its home server, the
+    # primary that answers commands without keys. Only in a new cluster is shard 1 certain not to be that server.
     site = Sharded(stage, RedisCluster.of(stage, replicas=1), workers=1)
     first, second, third = (site.connect() for _ in range(3))
     key, primary = site.keys[1], site.cluster.primaries[1]

@@ -1,4 +1,4 @@
-"""Per-connection state in front of a Redis Cluster: logins, subscriptions, blocking, caching, memory and REST."""
+"""Tests per-connection state in front of a Redis Cluster: logins, subscriptions, blocking, caching, memory and REST."""
 # load: 25 s, 30 % of a core
 # checks: dev
 import contextlib

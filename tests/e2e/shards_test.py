@@ -101,7 +101,7 @@ def random_commands_of_every_type_are_answered_as_by_a_single_redis(stage):
 
 @test
 def no_command_that_the_server_lists_shows_a_redirect(stage):
-    """Tries every command with keys that the server lists, and checks that the client never sees MOVED.
+    """Tries every command in the server's COMMAND reply that takes keys. The client must never see MOVED.
 
     Newer servers have commands that azimuth does not know, and new arguments for commands that it does know.
     """

@@ -1,4 +1,7 @@
-"""What monitoring sees: each Redis's figures, the last backup, departed nodes, and warnings only for faults."""
+"""Tests what azimuth reports to monitoring: each Redis's metrics, the last backup, and nodes that have left.
+
+Azimuth must log warnings only for real faults.
+"""
 # load: 8 s, 30 % of a core
 import re
 import subprocess

@@ -1,4 +1,4 @@
-"""Measures when the machine kept a test's threads waiting: for a core, for the disk, or because it stood still itself.
+"""Measures stalls: times in which a test's thread waited for a core or the disk, or the whole machine was paused.
 
 The figures are the kernel's, for each thread of the test program and of its descendants. A thread that sleeps, waits
 for a lock or was frozen by a test is not stalled. The watcher is a process of its own, because a thread would mistake

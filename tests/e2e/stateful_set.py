@@ -200,12 +200,12 @@ def findings(node: ClusterNode) -> list[dict[str, str]]:
 
 
 def is_counted(pod: ClusterNode) -> bool:
-    """Whether a disruption budget counts the pod as available."""
+    """Returns whether a Kubernetes PodDisruptionBudget would count the pod as available."""
     return bool(pod.get("/readyz/synced")[0] == 200)
 
 
 def wait_finding(node: ClusterNode, name: str, words: str) -> None:
-    """Waits until `status` reports the finding `name`, with `words` in its text or advice."""
+    """Waits until the node's status reports the problem `name`, with `words` in the problem's text or advice."""
     def found() -> bool:
         return any(each["name"] == name and words in each["text"] + each["advice"] for each in findings(node))
     try:

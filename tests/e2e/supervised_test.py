@@ -1,4 +1,4 @@
-"""`redis.command`: azimuth runs its redis-server, alone and in a cluster."""
+"""Tests the setting `redis.command`, with which azimuth runs its own redis-server, both alone and in a cluster."""
 # load: 35 s, 30 % of a core
 # checks: dev
 # checks: release --server redis-6.0 --only users_and_settings the_users_file a_snapshot

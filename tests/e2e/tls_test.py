@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""What is particular to TLS: certificates, handshakes, renewal, and a cluster whose Redises listen by TLS only.
+"""Tests TLS certificates, handshakes and renewal, and a cluster whose Redis servers accept only TLS.
 
-That everything else works over TLS is shown by the other programs, with --tls."""
+The other test programs cover all other features over TLS when they run with --tls.
+"""
 # load: 50 s, 15 % of a core
 # checks: dev
 # checks: tsan --only sessions_resume sighup_renews

@@ -29,8 +29,8 @@ class Connection:
     since: float
     token: str = ""
     logins: int = 0
-    # True if azimuth uses this connection for its clients, which shows in a login by HELLO. The connections that
-    # azimuth uses for itself either log in by AUTH or send ACL GETUSER.
+    # True if azimuth uses this connection for its clients. The mock recognises such a connection by a login with HELLO.
+    # The connections that azimuth uses for itself either log in with AUTH or send ACL GETUSER.
     for_clients: bool = False
     reads: bool = False
     writes: bool = False
@@ -52,7 +52,7 @@ class TokenService(MockServer):
         super().__init__(stage)
 
     def serving(self) -> list[Connection]:
-        """The connections that have carried a command of the application's."""
+        """Returns the connections that have carried a command from the application."""
         return [each for each in self.connections.copy() if each.reads or each.writes or each.listens]
 
     def all_have(self, token: str) -> bool:
@@ -106,7 +106,8 @@ class TokenService(MockServer):
 
 
 class Application:
-    """Reads, writes, runs transactions, blocks and listens, without a password and without reconnecting."""
+    """A test application that reads, writes, runs transactions, blocks and subscribes. It never logs in or reconnects.
+    """
 
     def __init__(self, connect: Callable[..., Client], errors: bool = False) -> None:
         """With `errors`, the subscribers stay connected to azimuth when the service closes their connections."""

@@ -100,9 +100,9 @@ def lives_through_rotations(front: Front, login: str, token: File, services: Seq
         assert application.missed == 0 and [each.logins >= 3 for each in serving() if each.listens] == [True] * 3
         assert ordinary.cmd("PING") == [b"pong", b""]
 
-        # With a maximum age set, azimuth must replace the connections that carry writes before the service closes them.
-        # The service then closes the subscribers' connections, and azimuth restores the subscriptions of clients that
-        # asked for errors.
+        # With connection_age_ms_max set, azimuth must replace the connections that carry writes before the service
+        # closes them. The service then closes the subscribers' connections. Azimuth must restore the subscriptions of
+        # the clients that connected with `errors=True`.
         first = set(serving())
         front.write(login + "connection_age_ms_max = 700")
         front.reload()
@@ -265,8 +265,8 @@ def a_login_that_anybody_could_use_is_refused(stage: Stage) -> None:
         assert done.returncode == 2 and cause in done.stderr.decode(), done
         front.reload("reload_refused")
         assert any(cause in line for line in front.events("reload_error"))
-    # This file removes both the listener's login and the check of client certificates. Removing the login takes a
-    # restart, so a reload would leave it open to clients without a certificate, and must be refused.
+    # The new settings remove both the listener's login and the check of client certificates. Only a restart can remove
+    # the login, so a reload would let clients without a certificate use that login. Azimuth must refuse the reload.
     front.address = running
     front.write(tls)
     front.reload("reload_refused")
@@ -303,7 +303,8 @@ def a_server_is_trusted_by_its_fingerprint(stage: Stage) -> None:
 def an_application_keeps_working_at_a_service_with_a_clock(stage: Stage) -> None:
     """The service expires tokens after 5 s, and closes connections after 20 s.
 
-    Three azimuths run at the same time, in front of a single Redis, a followed service and a Redis Cluster.
+    Three azimuths run at the same time: one in front of a single Redis, one in the mode "follow" (where the service
+    does the failover), and one in front of a Redis Cluster.
     """
     times = {"life": 5.0, "age": 20.0}
     single, followed = one_redis(stage, **times), one_redis(stage, **times)

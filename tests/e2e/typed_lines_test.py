@@ -1,4 +1,4 @@
-"""Command lines as people type them: each works, or says in plain words what to type instead."""
+"""Tests azimuth's command lines as people type them. Each must work, or say in plain words what to type instead."""
 # load: 8 s, 50 % of a core
 # checks: dev
 import os

@@ -163,7 +163,7 @@ class Feeder(Loop):
 
 
 def restart_each_member(cluster: Cluster, between: Callable[[], None]) -> None:
-    """Restarts each member together with its Redis. The primary goes first, so that the role moves more than once."""
+    """Restarts each member together with its Redis. The primary goes first, to cause several changes of primary."""
     left = cluster.members()
     while left:
         primary = cluster.wait_whole()

@@ -1,6 +1,7 @@
 """Tests the REST listener with the unmodified npm package @upstash/redis, and with libraries that are built on it.
 
-It also covers sync tokens in a cluster (invariant I4), and a failover (invariant I6).
+It also covers a failover (invariant I6), and sync tokens in a cluster (invariant I4). A client copies the sync token
+from one response into its next request, so that the request sees the client's earlier writes.
 """
 # load: 20 s, 80 % of a core
 import contextlib
@@ -21,7 +22,7 @@ TOKEN = "app:secret"
 USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
 # With this high limit on lag, azimuth keeps reading at a replica that a test has paused.
 LAGGING = "[reads]\nlag_ms_max = 60000\n"
-# Each connection is its own session, so only a token guarantees that a request sees another's writes.
+# With this setting, only a sync token guarantees that a request sees the writes made on another connection.
 TOKENS_ONLY = 'session_scope = "connection"\n'
 
 
@@ -81,8 +82,8 @@ def commands_pipelines_transactions_scripts_and_subscriptions(stage):
 def rate_limiters_and_a_session_store(stage):
     single = Single(stage, workers=1)
     play(stage, "libraries", [single.port], PASSWORD)
-    # Each of the three limiters needs EVAL only once. After that EVALSHA must find the script, although azimuth has
-    # changed its text by removing a flag that Redis rejects.
+    # Each of the scenario's three rate limiters needs EVAL only once. After that EVALSHA must find the script, although
+    # azimuth has changed the script's text by removing a flag that Redis rejects.
     assert single.calls("eval") == 3
 
 

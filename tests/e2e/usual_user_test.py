@@ -4,6 +4,9 @@ Azimuth asks with its own login instead. Such users must still get reads at repl
 and session tokens (invariants I3, I4, I9). faults/consistency_test.py tests this under load.
 
 `--previous` is the binary of an earlier release that cannot ask on a user's behalf.
+
+While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms. A
+session token (AZIMUTH TOKEN) lets another connection see all that the session has written and read.
 """
 # load: 25 s, 40 % of a core
 # full: tsan

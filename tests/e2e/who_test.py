@@ -1,6 +1,7 @@
 """Tests the features that show which client causes load.
 
-They are the rankings, MONITOR for reads at replicas, the log of refusals and administrative commands, and the counters.
+These features are the rankings of the busiest clients and keys, MONITOR for reads at replicas, the log of refusals and
+administrative commands, and the counters.
 """
 # load: 20 s, 20 % of a core
 # checks: dev

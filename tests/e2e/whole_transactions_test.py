@@ -180,7 +180,7 @@ def i6_a_lost_write_behind_a_refused_multi_is_not_repeated_and_stops_the_next(st
 @only_azimuth
 def i6_they_wait_while_redis_loads_and_run_once(stage: Stage) -> None:
     redis = stage.redis()
-    # Loading the data may take longer than the default hold timeout of 5 s.
+    # Loading the data may take longer than the 5 s for which azimuth lets a command wait by default.
     front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])
     with front.connect(timeout=60) as client:
         begin_sharing(client)

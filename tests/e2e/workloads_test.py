@@ -85,7 +85,8 @@ def check_waves(mode: Mode, wave: Callable[[list[Client], Primaries], None], con
 
 
 def whole_transactions_share_connections(mode: Mode) -> None:
-    # Warm up first. A worker thread sends transactions on shared connections only after it has seen one complete.
+    # Warm up first. A worker thread sends transactions on shared connections only after it has completed one
+    # transaction.
     with connected(mode) as clients:
         for client in clients:
             assert client.pipeline(["MULTI"], ["SET", KEYS[0], 1], ["EXEC"])[-1] == ["OK"]

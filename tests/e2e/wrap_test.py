@@ -1,4 +1,4 @@
-"""`azimuth wrap` gives a redis-server command line the same meaning as it has without azimuth."""
+"""Tests that a redis-server command line means the same under `azimuth wrap` as it does without azimuth."""
 # load: 14 s, 50 % of a core
 import contextlib
 import os
@@ -249,8 +249,8 @@ def lacks_ipv6(folder: Folder, wrapped: bool) -> bool:
         return wrapped or (addresses.exists() and " lo" in addresses.read_text())
 
 
-# Each key is the text in backticks by which the manual's list names a difference. Its probe must return true under
-# `azimuth wrap`, and false for the plain server.
+# The manual lists how `azimuth wrap` differs from a plain server. Each key here is the text in backticks that names one
+# such difference. Each value is a probe that must return true under `azimuth wrap`, and false for the plain server.
 WHILE_RUNNING: dict[str, Probe] = {
     "REPLICAOF": is_refused("REPLICAOF", "NO", "ONE"),
     "replica-priority": lambda folder, _: folder.ask("CONFIG", "GET", "replica-priority")[1] == b"0",
