@@ -7,6 +7,7 @@ While no primary is available, azimuth queues (holds) commands for up to the hol
 """
 # checks: dev
 # checks: tsan --only another_node_dies i4_a_session
+import signal
 import socket
 import time
 
@@ -218,7 +219,11 @@ def i6_no_write_runs_behind_an_uncertain_one(stage):
         behind = [["MULTI"], ["SET", "a", "1"], ["EXEC"], ["SET", "b", "1"], ["ECHO", "read"],
                   ["SET", "c", "v" * 70_000]]
         client.send_raw(requests(*behind))
+        # The kernel closes a dead process's sockets one by one. If azimuth ran meanwhile, it could send MULTI on a
+        # connection that is still open, and MULTI would then be uncertain too.
+        harness.freeze(front.process)
         end(redis)
+        front.process.send_signal(signal.SIGCONT)
         redis.start()
         replies = [each if isinstance(each, bytes) else each.split()[0] for each in client.read_n(1 + len(behind))]
         assert replies == ["UNCERTAIN", "OK", "QUEUED", "CLUSTERDOWN", "CLUSTERDOWN", b"read", "CLUSTERDOWN"], replies
