@@ -179,8 +179,8 @@ def gets_whole(side: Side) -> bool:
 
 
 def play(side: Side, row: str, results: Results) -> bool:
-    """Injects one fault while clients write from a node other than the primary's. Returns whether the side has fully
-    recovered."""
+    """Injects the fault that `row` names, while clients write from a Kubernetes node other than the primary's. Returns
+    whether the installation `side` has fully recovered."""
     primary = side.primary()
     node = side.ns.get("pod", primary)["spec"]["nodeName"]
     clients = side.clients(min(side.kube.nodes.keys() - {node}))
@@ -214,8 +214,8 @@ def play(side: Side, row: str, results: Results) -> bool:
 
 
 def play_round(lab: Lab, name: str, rows: list[str], results: Results) -> None:
-    """Installs one side and runs the faults in `rows`. If a fault leaves it broken, installs it again for the remaining
-    rows."""
+    """Sets up the installation `name`, and injects each fault in `rows`. If a fault leaves the installation broken, the
+    remaining faults get a fresh one."""
     # This call also restarts the Kubernetes node that the previous round powered off.
     kube = lab.kubernetes()
     with kube.namespace() as ns:

@@ -1,6 +1,10 @@
 #!/usr/bin/python3
-"""Measures the cost of merging the writes of a network split's losing side into the winning side: the duration,
-azimuth's memory, and the longest of the merge's transactions, during which the primary's clients must wait."""
+"""Measures the cost of a merge. After a network split, a merge applies a former primary's unreplicated writes at the
+current primary.
+
+The figures are the merge's duration, azimuth's memory, and the duration of the merge's longest transaction. The
+primary's clients must wait during that transaction.
+"""
 import os
 import sys
 import time

@@ -91,8 +91,8 @@ class Plain(Azimuths):
 
 def compare(stage: Stage, rows: Sequence[str], measure: Callable[[Azimuths], Sequence[float]],
             readers: Sequence[str] = ("us1", "ap1"), far_ms: int = 250) -> None:
-    """Runs `measure` once with azimuth and once with plain Redis. For each figure that it returns, prints a table row
-    with the title from `rows`, both values and their ratio."""
+    """Runs `measure` once with azimuth and once with plain Redis. Prints a table row for each figure that `measure`
+    returns, with the title from `rows`, both values and their ratio."""
     figures = []
     for kind in (Azimuths, Plain):
         with regions.Regions(stage, ["eu1"], ["us1", "ap1"], start=False) as world:
@@ -114,8 +114,8 @@ def compare(stage: Stage, rows: Sequence[str], measure: Callable[[Azimuths], Seq
 
 @functools.cache
 def realistic() -> list[Batch]:
-    """Returns batches of about 100 kB of realistic writes. Together they exceed the compressor's window, so that
-    sending them repeatedly does not make them compress better."""
+    """Returns batches of about 100 kB of realistic writes. Azimuth compresses the traffic between nodes. Together the
+    batches exceed the compression window, so sending them repeatedly does not make them compress better."""
     commands, batches = map(encoded, Values()), []
     for _ in range(200):
         batch = list(itertools.islice(commands, 180))

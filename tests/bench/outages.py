@@ -36,14 +36,16 @@ from unsynced_test import new_rack  # noqa: E402
 
 ROUND_TRIP_MS = 2
 BATCH, BATCH_PAUSE_S = 10, 0.02
-# A client of Sentinel asks for the new primary only after a timeout, so a long timeout would add to Sentinel's pause.
+# A Sentinel client asks for the new primary only after a request has timed out. This timeout is short, so that it adds
+# little to the write pause that is measured for Sentinel.
 CLIENT_TIMEOUT_S = 0.25
 READS = 1000
 Figures = dict[str, float]  # The keys are the headings of the table's columns.
 
 
 class System(NamedTuple):
-    """The settings of one contestant. It is plain Redis with Sentinel if `down_after_ms` is set, and else azimuth."""
+    """The settings of one of the compared systems. The system is plain Redis with Sentinel if `down_after_ms` is set,
+    and azimuth otherwise."""
     down_after_ms: int = 0
     durability: str = "async"
     redis_options: tuple[str, ...] = ()
@@ -167,7 +169,8 @@ class SentinelRack:
 
     def boot(self) -> None:
         for server, sentinel in zip(self.servers, self.sentinels):
-            # A server may refuse its damaged file. The run then goes on without it, as it would in production.
+            # Do not wait for the server, which may refuse to start from a file that the power cut has damaged. The run
+            # then goes on without that server, as production would.
             server.start(wait=False)
             sentinel.lines = pathlib.Path(sentinel.dir, "sentinel.conf").read_text().splitlines()
             sentinel.restart()
@@ -221,7 +224,8 @@ def read_own_write(stage: Stage, system: System) -> Figures:
             "write, median, ms": statistics.median(write_ms), "stale reads, %": 100 * stale / READS}
 
 
-# Each row has a measurement and its contestants. The slow rows come first, so that the others can run beside them.
+# Maps each scenario's name to the function that measures it and the systems to compare. The slow scenarios come first,
+# so that the quick ones can run in parallel with them.
 ROWS: dict[str, tuple[Callable[[Stage, System], Figures], dict[str, System]]] = {
     **{f"the primary is cut off for {seconds} s": (partial(lose_primary, cut_s=seconds), USUAL | FENCED)
        for seconds in (40, 10)},

@@ -1,8 +1,9 @@
 """Measures where the reads of an application's connection pool are answered, and how long they take. Azimuth has its
 default settings, and the load does not saturate the cores.
 
-Every node has a pool that reads nine times and writes once. One node is measured, with and without a subscriber there.
-The messages are published at the primary's node. `--before BINARY` measures another release too, in alternating turns.
+Every node has a pool that sends nine reads for each write. One node is measured, with and without a subscriber there.
+The subscriber's messages are published at the primary's node. `--before BINARY` measures another release too. The two
+releases then alternate in short runs, called turns.
 
 Needs root. Each of the four parts takes under a minute; `--only WORD` chooses among them. Not part of CI.
 
@@ -48,8 +49,8 @@ class Row(NamedTuple):
 
 
 class Layout(NamedTuple):
-    """The placement of the nodes. The letters in a node's name give its site, and simulated links join the sites. With
-    `zones`, the sites are zones of one region."""
+    """The placement of the nodes on sites, which are joined by simulated links. A node's name gives its site: "eu1" is
+    at the site "eu". If `zones` is set, the sites are zones of one region."""
     voters: Sequence[str]
     readers: Sequence[str]
     round_trip_ms: float

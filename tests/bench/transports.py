@@ -42,8 +42,8 @@ def main() -> None:
                 azimuths[-1].name = name
         print("| load | through | CPU, us a request | requests/s | CPU to epoll | to the relay |\n|" + " --- |" * 6)
         for load in (BY_NAME[name] for name in options.loads.split(",")):
-            # The relay needs small requests without pipelining, so it takes part only in the load p1 (pipeline depth
-            # 1).
+            # The relay handles only small requests without pipelining, so it is measured only under the load "p1",
+            # which has a pipeline depth of 1.
             proxies = [Target("relay", port, relay)] * (load.name == "p1") + azimuths
             result = run_load(load, redis, proxies, options.rounds, options.seconds)
             for name in (proxy.name for proxy in proxies):

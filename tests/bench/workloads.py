@@ -4,6 +4,8 @@ and through HAProxy are given as ratios to direct access.
     /usr/bin/python3 tests/bench/workloads.py --azimuth build/release/azimuth [--modes cluster] [--rows pops logins]
 
 Needs root, and takes under two minutes. results.md explains the rows.
+
+A route is one way for clients to reach Redis: directly, through HAProxy, or through azimuth.
 """
 import argparse
 import concurrent.futures
@@ -60,8 +62,8 @@ def keys(prefix: str, count: int) -> list[str]:
 
 @functools.cache
 def documents() -> list[tuple[str, str, str]]:
-    """Returns SET commands for JSON documents. Together they exceed the compressor's window, so that sending them
-    repeatedly does not make them compress better."""
+    """Returns SET commands for JSON documents. Azimuth compresses the traffic between nodes. Together the documents
+    exceed the compression window, so sending them repeatedly does not make them compress better."""
     values = Values()
     return [values.document() for _ in range(16_000)]
 
@@ -95,8 +97,8 @@ def read_after_write(_: str) -> list[Script]:
 
 def megabyte_a_second() -> list[Script]:
     steps = [step("timed", each) for each in documents()]
-    # Start at a random document. The documents of the previous run may still be in the compressor's window, and sending
-    # the same ones again would make them compress unrealistically well.
+    # Start at a random document. The documents of the previous run may still be in azimuth's compression window, and
+    # sending the same ones again would make them compress unrealistically well.
     first = random.randrange(len(steps))
     return [Script(steps[first:] + steps[:first], period_us=round(document_bytes()))]
 

@@ -2,6 +2,8 @@
 
 Depending on the test, the absent node is a voter that left earlier, a voter in the middle of a full resync, a witness,
 a non-voting replica, or a primary with a longer lease than the others.
+
+A witness is a voter that has no Redis.
 """
 # load: 60 s, 15 % of a core
 import pathlib
@@ -19,8 +21,8 @@ from sides import parted
 
 
 def goes_on(cluster: Cluster, ledger: Ledger, epoch: int) -> None:
-    """Checks that the running members elect a primary in an epoch after `epoch`, and that it has every write and
-    accepts new ones."""
+    """Checks that the running members elect a primary in an epoch after `epoch`. That primary must have every write in
+    `ledger`, and must accept new writes."""
     wait_until(lambda: (cluster.agreed() or (0,))[0] > epoch, 30, "a new primary")
     primary = cluster.wait_primary()
     ledger.write(primary)
@@ -56,7 +58,8 @@ def one_is_still_copying(stage: Stage, fault: Callable[[ClusterNode], None]) -> 
         wait_until(lambda: a.redis_info("rdb_bgsave_in_progress") == "1", what="a full copy has begun")
         ledger.write(a)
         wait_behind(c, a)
-        heard = c.status()["cluster"]["datagrams"]["received"]  # The next lease renewals tell c that it is behind.
+        # Wait for some of the primary's lease renewals, which tell node c that the primary counts c as lagging.
+        heard = c.status()["cluster"]["datagrams"]["received"]
         wait_until(lambda: c.status()["cluster"]["datagrams"]["received"] > heard + 60, what="some renewals")
         ledger.write(a)
         epoch = a.status()["epoch"]
@@ -105,8 +108,9 @@ def i3_the_advice_to_force_names_the_member_that_has_run_all_the_time(stage: Sta
         cut_power([a, c])
         put_back(flushed, a.redis.dir)
         boot([a])
-        # Wait until b's status mentions a's restart before taking its advice on whom to elect. Until a has answered b's
-        # election request, b knows of no other member that it could recommend.
+        # The status of node b advises an operator which member to elect by force. Take that advice only once the status
+        # mentions the restart of node a. Until a has answered b's election request, b knows of no other member to
+        # recommend.
         winner = wait_until(lambda: f"{a.id} has restarted" in why(b) and advised(b), 30, "an advice")
         force(b, cluster.by_id(winner))
         goes_on(cluster, ledger, epoch)

@@ -65,9 +65,12 @@ def every_node_takes_it_from_a_replica_with_the_last_write(stage: Stage) -> None
 
 
 def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServer) -> None:
-    """Checks that a backup has the latest write even if Redis attaches it to a snapshot that began before that write.
+    """Checks that a backup has the latest write, even if Redis answers the backup's request with a snapshot that was
+    already in progress before that write.
+
     Another client starts the snapshot at `source`. Then the test writes through `node`, and takes the backup as a user
-    with minimal rights."""
+    with minimal rights.
+    """
     with node.client() as client, source.connect() as admin, source.connect() as other:
         assert client.cmd("SET", "before", "1") == "OK"
         wait_until(lambda: admin.cmd("EXISTS", "before"), what="a key that takes time")
@@ -263,7 +266,8 @@ def i9_another_machine_needs_the_admin_password(stage: Stage) -> None:
 
 def heard_by_listener(stage: Stage, listener: socket.socket, *words: object, answer: bytes = b"200 OK",
                       variables: dict[str, str] | None = None) -> tuple[bytes, bytes]:
-    """Runs a command against a mock of a node's admin port. Returns what the mock got, and the command's errors."""
+    """Runs an azimuth subcommand against a mock of a node's admin port. Returns the bytes that the mock received, and
+    the subcommand's error output."""
     heard = bytearray()
 
     def serve() -> None:
@@ -317,7 +321,8 @@ def the_nodes_passwords_go_to_no_other_users_listener(stage: Stage) -> None:
                 heard, said = heard_by_listener(stage, listener, *words, "--config", settings)
                 assert heard and b"Authorization" not in heard and b"sesame" not in heard, (words, heard, said)
                 assert f"belongs to the user {stranger}".encode() in said, (words, said)
-                # Now the listener's user owns the data directory, so the command trusts the listener as the node.
+                # Give the data directory to the Unix user who owns the listening socket. The command then trusts that
+                # the listener is the node.
                 os.chown(data, stranger, 0)
                 heard, said = heard_by_listener(stage, listener, *words, "--config", settings)
                 assert b"Authorization" in heard and (b"sesame" in heard) == (b"/transfer" in heard), (words, said)

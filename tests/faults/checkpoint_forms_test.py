@@ -73,8 +73,8 @@ def an_idle_cluster_writes_nothing(stage: Stage) -> None:
 
 def write_without_checkpoints(cluster: Cluster) -> Ledger:
     """Uses an ACL rule to keep azimuth from writing checkpoints, and then writes keys while the second member's azimuth
-    is down. That member thus has less data than the others, but the same checkpoint. Returns the written keys'
-    Ledger."""
+    is down. That member thus has less data than the others, but the same checkpoint. Returns a Ledger that lists the
+    written keys."""
     a, b, _ = cluster.nodes
     wait_checkpointed(cluster.nodes, cluster.lead_by(a.id))
     assert ask(a, "ACL", "SETUSER", "default", "-function", "resetkeys", "~written:*") == "OK"

@@ -88,14 +88,14 @@ def a_member_that_was_away_gets_the_change_before_it_reads(stage: Stage) -> None
 
 @only_azimuth
 def a_member_that_returns_judges_nobody_by_older_users(stage: Stage) -> None:
-    """A member restarts after it has missed the disabling of a user, and cannot reach the primary. For two seconds it
-    must hold logins while it looks for the primary. Then it considers itself cut off, and checks logins against its own
-    saved users."""
+    """A user is disabled while a member is down. The member then restarts, and cannot reach the primary. For two
+    seconds the member must delay logins while it looks for the primary. After that it considers itself cut off, and
+    checks logins against its own saved users."""
     with reused(stage) as (cluster, primary, (away, other)):
         for name in ("stayer", "leaver"):
             change(primary, f"ACL SETUSER {name} on >{name} +@all")
-        # A restarted Redis gets this setting back only after an election. Logins below must work without waiting for
-        # that.
+        # Azimuth reapplies this setting to a restarted Redis only after an election. The logins below must work even
+        # while the setting is still missing.
         change(primary, "CONFIG SET timeout 700")
         away.kill(redis=True)
         change(primary, "ACL SETUSER leaver off")
@@ -141,7 +141,8 @@ def a_frozen_member_does_not_read_by_a_right_that_is_gone(stage: Stage) -> None:
 def a_frozen_member_with_a_longer_lease_does_not_read_by_it_either(stage: Stage) -> None:
     with Cluster(stage, start=False) as cluster:
         node = cluster.nodes[-1]
-        # Allow a large lag, so that only the expiry of the member's permission to read locally can stop the read below.
+        # A member may serve reads from its own Redis only while it has a time-limited permission. Allow a large
+        # replication lag, so that only the expiry of that permission can stop the read below.
         node.more_text = "lease_ms = 3000\n[reads]\nlag_ms_max = 60000"
         for each in cluster.nodes:
             each.start()
@@ -176,7 +177,8 @@ class Operator(Loop):
 @only_azimuth
 def a_change_during_a_failover_holds_or_is_an_error(stage: Stage) -> None:
     with reused(stage) as (cluster, primary, (one, other)):
-        # Only a client with AZIMUTH ERRORS on learns that its change was refused.
+        # "off" and "on" are each client's value for AZIMUTH ERRORS. Only with "on" does azimuth report a refused change
+        # by an error reply instead of a disconnect.
         with Loops([Operator(primary, "off"), Operator(other, "on")]) as operators:
             operators.progress(5)
             switch_over(cluster, one)
@@ -328,7 +330,8 @@ def a_deleted_user_is_forgotten_and_does_not_return(stage: Stage) -> None:
         wait_until(lambda: b"leaver" in records[stale].read_bytes(), what="the user on the disk")
         old_disk = records[stale].read_bytes()
         change(primary, "ACL DELUSER leaver founder")  # The members' ACL files still define the user `founder`.
-        # Azimuth drops deleted users from its record only once they take 64 KiB, so delete some very long names.
+        # Azimuth remembers deleted users in the file cluster.config until those entries take 64 KiB. Delete some very
+        # long names, to make azimuth forget `leaver`.
         for letter in "abc":
             change(primary, ["ACL", "DELUSER", letter * 30_000])
         wait_until(lambda: not any(b"leaver" in each.read_bytes() for each in records.values()), 30, "forgotten")
@@ -404,7 +407,9 @@ def a_witness_hands_a_change_on_and_a_new_member_gets_it(stage: Stage) -> None:
         for command in ("ACL SETUSER witnessed on", "ACL SETUSER founder resetkeys", "CONFIG SET maxmemory 1gb"):
             change(witness, command)
         first.kill(redis=True)
-        witness.kill()  # Now the changes are in no running process, and must come from the witness's disk.
+        # Restart the witness (a voter without a Redis). No running process then has the changes, so they must come from
+        # the witness's disk.
+        witness.kill()
         witness.start()
         second.start()
         never_reads_the_salary(second, ["founder", "founder"], until=cluster.agreed)
@@ -419,8 +424,8 @@ def a_witness_hands_a_change_on_and_a_new_member_gets_it(stage: Stage) -> None:
 
 @only_azimuth
 def nothing_is_changed_without_a_majority(stage: Stage) -> None:
-    """The error replies say whether a change may have taken effect. They come only after `hold_timeout_ms`, so the test
-    shortens that."""
+    """Without a majority, a change gets an error reply that says whether the change may have taken effect. Azimuth
+    sends that error only after `hold_timeout_ms`, so the test shortens this timeout."""
     with Cluster(stage, errors=True, text="hold_timeout_ms = 1000") as cluster:
         primary = cluster.wait_whole()
         replicas = replicas_of(cluster, primary)

@@ -113,7 +113,7 @@ def name_of(words: list[str]) -> str:
 
 
 class Keys:
-    """The keys of one sample or case."""
+    """The keys of one sample, or of one Case in merge_commands_test.py."""
 
     def __init__(self, prefix: str, texts: Iterable[str]) -> None:
         self.prefix = prefix

@@ -24,8 +24,8 @@ from harness import Stage, held, wait_until  # noqa: E402
 from resp import Client, Closed, RespError  # noqa: E402
 
 AOF = ("--appendonly", "yes")
-# With these options, Redis writes each command to the file before it replies. wait_written() explains why the default
-# does not ensure that.
+# With these options, Redis writes each command to the append-only file before it replies. With the default,
+# `appendfsync everysec`, Redis keeps writes in memory while an fsync is running.
 UNBUFFERED_AOF = (*AOF, "--appendfsync", "no")
 # With these options, the RDB file dates from the last full resync, SAVE or orderly stop.
 OLD_RDB = ("--save", "3600 1")
@@ -66,7 +66,7 @@ class OwnRedis:
 
 
 class OwningNode(ClusterNode):
-    """A member with `redis.command`. `options` are for its redis-server."""
+    """A member whose azimuth starts its own Redis (`redis.command`). `options` are passed to that redis-server."""
 
     def __init__(self, cluster: Cluster, name: str, options: Sequence[str] = ()) -> None:
         super().__init__(cluster, name, member=False)
@@ -203,7 +203,8 @@ def why(node: ClusterNode) -> str:
 
 
 def advised(node: ClusterNode) -> str | None:
-    """Returns the member that the node's status suggests for ELECT FORCE, or None."""
+    """Returns the id of the member that the node's status advises an operator to elect with ELECT FORCE. Returns None
+    if the status gives no such advice."""
     found = re.search(r"ELECT FORCE (\w+)", why(node))
     return found[1] if found else None
 

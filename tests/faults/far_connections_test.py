@@ -13,7 +13,8 @@ from netns import PlacedNode
 from regions import Regions
 from resp import Client
 
-# The number of idle dedicated connections that a worker keeps open. It closes any further ones after a short time.
+# A dedicated connection to the primary serves a single client, for example during a transaction. Each of azimuth's
+# worker threads keeps this many idle ones open, and closes any others after a short time.
 IDLE_MAX = 16
 
 
@@ -26,8 +27,8 @@ def connections(primary: PlacedNode, flags: str = "") -> set[str]:
 
 
 def push(client: Client, monitor: Client, key: str, sizes: list[int]) -> str:
-    """Runs one pipeline of RPUSH and checks its order. Returns the address of the connection that carried its last
-    command."""
+    """Sends one pipeline of RPUSH commands, and checks that they ran in order. Returns the address from which Redis
+    received the last command."""
     replies = client.pipeline(*(("RPUSH", key, b"x" * size) for size in sizes))
     assert replies == list(range(1, len(sizes) + 1)), replies
     addresses: list[str] = []

@@ -96,8 +96,8 @@ class Seat:
 
 
 class Crowd:
-    """Runs habits at several nodes. The constructor starts all of them. The nodes alternate between RESP2 and RESP3,
-    and the next Crowd swaps the two."""
+    """Runs client scenarios (habits) at several nodes. The constructor starts all scenarios. The clients of successive
+    nodes alternate between RESP2 and RESP3, and each new Crowd starts with the other protocol."""
 
     serials = itertools.count()
 
@@ -136,7 +136,8 @@ class Crowd:
 
     def act_meanwhile(self) -> None:
         while self.meanwhile:
-            with contextlib.suppress(*GONE):  # The habit notices the disconnect later.
+            # A disconnect can be ignored here, because the client's scenario notices it later.
+            with contextlib.suppress(*GONE):
                 self.meanwhile.pop()()
 
     def arrive_at(self, primary: RedisServer) -> None:
@@ -395,8 +396,8 @@ def is_inside_multi_and_watches(seat: Seat) -> Play:
 
 
 def is_inside_a_spoilt_multi(seat: Seat) -> Play:
-    """Redis has refused one command of the open transaction. The other command must not run at the new primary, so EXEC
-    must end in EXECABORT or a disconnect."""
+    """Redis has queued one INCR of an open transaction, and has refused a second, malformed one. The queued INCR must
+    not run at the new primary, so EXEC must end in EXECABORT or a disconnect."""
     client = begin(seat.client(), ["INCR", seat.key])
     held(client.cmd("INCR").startswith("ERR wrong number"), "INCR without a key")
     yield
@@ -415,8 +416,8 @@ def discards(seat: Seat) -> Play:
 
 
 def keep_a_cache(seat: Seat, *options: str, redirects: bool = False) -> Play:
-    """After the move, the client must be told to flush its cache. From then on, it must get an invalidation whenever a
-    key that it has read changes."""
+    """A client uses client-side caching. After the change of primary, the client must be told to flush its cache. From
+    then on, it must get an invalidation whenever a key that it has read changes."""
     client = hearer = seat.client(resp=seat.resp if redirects else 3)
     if redirects:
         hearer = seat.client()

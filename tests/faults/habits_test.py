@@ -39,8 +39,8 @@ def rounds_option(parser: argparse.ArgumentParser) -> None:
 
 
 def repeat(stage: Stage, play: Callable[[], list[Seat]]) -> None:
-    """Calls `play` once per round, and checks that the list of disconnected clients that it returns is empty. In a
-    sanitizer build, subscribers are exempt, because that build may be too slow to move them to the new primary."""
+    """Calls `play` once per round. `play` returns the disconnected clients, and there must be none. In a sanitizer
+    build, subscribers are exempt, because that build may be too slow to move them to the new primary."""
     moving = (*habits.SUBSCRIBERS, *habits.CHANGING_SUBSCRIBERS)
     for _ in range(stage.options.rounds):
         began = time.monotonic()
@@ -102,8 +102,8 @@ def standing_still(server: ClusterNode | RedisServer) -> Iterator[None]:
 
 def switch_slowly(primary: ClusterNode, successor: ClusterNode, meanwhile: Callable[[], Any],
                   abandon: bool = False) -> str:
-    """Starts a switchover to a lagging successor, and calls `meanwhile` while the primary refuses writes and waits for
-    it. With `abandon`, the successor never catches up. Returns the reply to AZIMUTH SWITCHOVER."""
+    """Starts a switchover to a lagging successor. Calls `meanwhile` while the primary refuses writes and waits for the
+    successor to catch up. With `abandon`, the successor never catches up. Returns the reply to AZIMUTH SWITCHOVER."""
     def stands() -> bool:
         operator.send("AZIMUTH", "SWITCHOVER", successor.id)
         wait_until(lambda: setting_at(primary, "min-replicas-to-write") == "999999" or not operator.silent(0.001))
@@ -195,7 +195,8 @@ def nobody_notices_two_in_a_row(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def all_go_on_after_a_switchover_that_is_abandoned(stage: Stage) -> None:
-    """Only the target of a tracking REDIRECT is disconnected, because its client id at Redis changes."""
+    """An abandoned switchover may disconnect only a client that receives invalidations through CLIENT TRACKING
+    REDIRECT. Such a client cannot continue, because its client id at Redis changes."""
     redirecting = (habits.caches_by_prefix, habits.caches_with_a_second_connection)
 
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
@@ -263,7 +264,8 @@ def the_new_primary_is_sent_the_rest_of_each_timeout(stage: Stage) -> None:
     names = [command.split()[0] for command in commands]
 
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
-        # Maps a key to the index of the timeout argument in its command, and the latest timeout.
+        # Each blocking command has its own key. This maps the key to the position of the command's timeout argument,
+        # and the timeout with which the command was last sent.
         timeouts: dict[str, tuple[int, float]] = {}
 
         def blocks(seat: Seat) -> Play:
@@ -300,7 +302,8 @@ def the_new_primary_is_sent_the_rest_of_each_timeout(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def a_node_that_stands_still_keeps_nobody_waiting_and_misses_nothing_unseen(stage: Stage) -> None:
-    """The frozen node's clients reach the new primary only after the messages and stream entries were written."""
+    """A sidecar is frozen during a switchover. By the time its clients reach the new primary, the messages and stream
+    entries that they are waiting for have already been written."""
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
         sidecar = cluster.by_id("s1")
         with Crowd([sidecar] * 2, primary.redis, ALL) as crowd:
@@ -316,8 +319,8 @@ def a_node_that_stands_still_keeps_nobody_waiting_and_misses_nothing_unseen(stag
 @only_azimuth
 @needs((6, 2))
 def a_user_needs_only_the_rights_for_its_own_commands(stage: Stage) -> None:
-    """The user may not run PING, ROLE or XREVRANGE, and has only its own keys and channels. Without XREVRANGE, azimuth
-    cannot resolve the id `$`, so a stream reader that uses it may be disconnected."""
+    """The clients' ACL user may not run PING, ROLE or XREVRANGE, and has only its own keys and channels. Azimuth needs
+    XREVRANGE to resolve the stream id `$`, so a client that reads from `$` may be disconnected."""
     rights = ("+blpop +blmove +incr +set +get +exists +select +xread +xreadgroup +bzpopmin +@transaction +subscribe "
               "+unsubscribe +client" + " +blmpop" * harness.server_has((7, 0)))
     chosen = [habit for habit in ALL if habit is not habits.subscribes_in_every_way]
@@ -407,7 +410,8 @@ def a_failover_in_the_middle_of_a_switchover_leaves_nobody_deaf(stage: Stage) ->
 
 @only_azimuth
 def i6_a_transaction_does_not_go_on_without_a_lost_command(stage: Stage) -> None:
-    """The lost command is too large for azimuth to keep a copy for a replay."""
+    """The primary's Redis dies while a transaction's second SET is in flight. That SET is too large for azimuth to keep
+    for a replay. The new primary must not run the first SET alone."""
     with reused(stage) as (cluster, primary, others), others[0].client(timeout=30) as client:
         expect(client.cmd("AZIMUTH", "ERRORS", "on"), "OK")
         begin(client, ["SET", "gap:first", 1])
@@ -459,8 +463,8 @@ def the_same_when_following(stage: Stage) -> None:
         wait_all_gone(servers)
         servers.reverse()
         replicate(new, old)
-        # A worker may learn of the new roles before it reads Redis's reply that unblocks a pop. So some blocked clients
-        # may be disconnected.
+        # Some blocked clients may be disconnected, because azimuth may learn of the new primary before it reads the old
+        # primary's reply that unblocks their pops.
         others = [seat for seat in cut if seat.habit not in habits.POPS]
         staged(others or len(cut) < 2 * len(habits.POPS), "the new roles were known before Redis had ended any pop")
         return others

@@ -354,7 +354,9 @@ def judge_ttl(case, rule):
         changed = last(since_replaced(case.ours), {"ttl"})
         ours_is_later = changed > max(changed_ttl(case.theirs), last(case.theirs) if rule == "later" else 0)
         if changed == last(case.ours, WHOLE) and case.result.expires == case.winner.expires:
-            return None  # A TTL set in the same turn as a discarded write counts as part of that write.
+            # The loser replaced the key and set its TTL in the same call of Histories.play(). The TTL counts as part of
+            # that write, and may be discarded with it.
+            return None
     if may_be_refilled(case) and case.result.expires == case.winner.expires:
         return None
     expected = case.loser if ours_is_later else case.winner

@@ -116,14 +116,14 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         writes(b, password)
         assert c.ask("GET", "k", password=password) == b"v"
 
-        # A new machine takes the name of the dead machine a, using a token that a had issued. The name becomes free
-        # only when the others have declared a dead, not while they merely suspect it.
+        # A new machine joins under the name of the dead node `a`, with a token that `a` had issued. The name becomes
+        # free only when the other nodes have declared `a` dead, not while they merely suspect a failure.
         wait_until(lambda: all("event=node_dead node=a " in each.journal() for each in (b, c)), what="a is dead")
         spare = machines.add("spare")
         assert "a is a member" in spare.run("azimuth", "join", founders, "--name", "a")
         assert spare.ask("GET", "k", password=password) == b"v"
 
-        # After a reboot, b and c must find each other although a, through which they joined, is gone.
+        # Nodes b and c both joined through node a, which is now gone. After a reboot they must still find each other.
         for machine in (spare, b, c):
             machine.power_off()
         for machine in (b, c):
@@ -305,8 +305,8 @@ def a_further_region_joins_without_votes(stage: Stage) -> None:
         assert "Voters: a." in b.run("azimuth", "join", token, "--region", "us", "--reader")
         b.start("azimuth", "status", "--addr", "127.0.0.1:9380").says("this node has an admin.password")
         assert "admin.password" not in b.run("azimuth", "doctor")
-        # Once an operator has chosen the primary region, a member that joins elsewhere gets no vote. So `join` must
-        # finish without waiting for one.
+        # Once an operator has chosen the primary's region, a member that joins in another region gets no vote. So
+        # `join` must finish without waiting for the new member to become a voter.
         a.run("azimuth", "region", "move", "eu")
         assert "Voters: a." in c.run("azimuth", "join", token, "--region", "ap")
         assert {each["id"]: each["region"] for each in a.status()["members"]} == {"a": "eu", "b": "us", "c": "ap"}

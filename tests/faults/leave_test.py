@@ -85,8 +85,8 @@ def wait_why(node: Any, text: str) -> None:
 
 
 def wait_told(stage: Stage, node: Any, text: str = "Dissolve the cluster", **more: Any) -> None:
-    """Repeats `azimuth leave`, without confirming it, until it prints `text`. At first it may refuse because a member
-    is still catching up."""
+    """Repeats `azimuth leave` until the command prints `text`, and never confirms the prompt. The first attempts may be
+    refused because a member is still catching up."""
     wait_until(lambda: text.encode() in leave(stage, node, **more).stderr, 40, f"leave says: {text}")
 
 
@@ -218,8 +218,9 @@ def an_interrupted_leave_is_given_up_or_finished(stage: Stage) -> None:
             words = [stage.binary, "leave", "--yes", "--addr", f"127.0.0.1:{witness.admin_port}"]
             return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
 
-        # The primary's azimuth dies after the others have agreed to leave, but before it has saved the final decision.
-        # They cannot know the outcome, so they must not elect a new primary, even after a restart.
+        # The primary's azimuth dies after the other members have agreed to leave, but before it has saved the final
+        # decision. The other members cannot know the outcome, so they must not elect a new primary, even after a
+        # restart.
         unblock = block(primary, "left")
         with begin() as command:
             wait_why(primary, "cannot write")
@@ -424,8 +425,8 @@ def a_node_that_dies_before_the_hand_back_starts_its_redis_with_the_clusters_use
         wait_until(lambda: users_at(owner, login) == ["app-added"], 30, "the replica has the users")
         wait_told(stage, primary, env=login)
 
-        # Freeze the replica's Redis after its node has agreed to leave. The node then cannot turn it into a plain
-        # replica (the hand-back) before the node is killed.
+        # Freeze the replica's Redis after its azimuth has agreed to leave. That azimuth is then killed before it can
+        # reconfigure the Redis as a plain replica.
         unblock = block(primary, "left")
         words = [stage.binary, "leave", "--yes", "--addr", f"127.0.0.1:{primary.admin_port}"]
         with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,

@@ -2,6 +2,8 @@
 commands do no harm (I10 in session/invariants.md).
 
 The loser is the side of a split whose writes are merged, and the winner is the side that they are merged into.
+
+The conflict log lists the writes that a merge could not apply.
 """
 # load: 9 s, 35 % of a core
 # checks: release --server redis-8.8
@@ -110,7 +112,8 @@ def play(client: Client, samples: list[Sample], values: dict[str, object]) -> No
 
 
 def after_both(fork: State, loser: State, winner: State) -> State:
-    """Returns the expected merged state of a key that the loser has set and the winner may have written later."""
+    """Returns the expected merged state of a key that the loser has set and the winner may have written later. `fork`
+    is the key's state before the split."""
     only_its_ttl = winner._replace(deadline=fork.deadline) == fork
     return loser._replace(deadline=winner.deadline) if only_its_ttl else winner
 

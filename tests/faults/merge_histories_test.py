@@ -1,5 +1,9 @@
 """Runs random writes on a former primary and on its successor, and checks that the merge follows its rules (I3, I10 and
-I11 in session/invariants.md)."""
+I11 in session/invariants.md).
+
+The merge applies the former primary's unreplicated writes at the successor, and puts discarded values into a conflict
+log.
+"""
 # load: 10 s, 60 % of a core
 # checks: dev
 # checks: tsan --only applications

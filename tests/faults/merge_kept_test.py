@@ -143,7 +143,8 @@ def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
 
 @only_azimuth
 def a_replica_that_is_ahead_after_an_orderly_stop_keeps_a_snapshot(stage: Stage) -> None:
-    """The restarted replica has no backlog, and loses its replication offset when it is asked for the snapshot."""
+    """A replica restarts with a write that the new primary lacks, so azimuth must save a snapshot of the replica. The
+    restarted Redis has no backlog, and loses its replication offset when azimuth asks for that snapshot."""
     with owning_cluster(stage, options=("--rdb-key-save-delay", "300000")) as cluster:
         primary = cluster.wait_whole()
         behind, ahead = others(cluster, primary)
@@ -258,8 +259,8 @@ def a_primary_whose_file_lost_its_end_and_an_orderly_stop_leave_nothing(stage: S
 
 @only_azimuth
 def a_redis_that_outlives_all_voters_with_the_same_data_leaves_nothing(stage: Stage) -> None:
-    """The non-voting member's Redis survives the power cut. Its replication offset is higher than the one that the
-    voters recover from their files, although its data is the same. So no snapshot of it should be kept."""
+    """Only the non-voting member's Redis survives the power cut. Its replication offset is higher than the one that the
+    voters recover from their files. Its data is the same, though, so azimuth must not keep a snapshot of that Redis."""
     with Cluster(stage, redis=AOF) as cluster:
         cluster.wait_whole()
         reader = cluster.add("r1", voter=False).start()

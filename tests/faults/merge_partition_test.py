@@ -136,8 +136,8 @@ def a_tail_is_merged_from_an_append_only_file(stage):
 
 
 def writes_behind_fence(node, *commands):
-    """Writes to a fenced Redis by briefly lifting min-replicas-to-write, to simulate writes in the last moment of the
-    lease. Returns whether all succeeded."""
+    """Simulates writes in the last moment of a primary's lease. Azimuth has already made the node's Redis refuse writes
+    through min-replicas-to-write, so this function lifts that setting briefly. Returns whether all writes succeeded."""
     with node.redis.connect() as client:
         fence = ["CONFIG", "SET", "min-replicas-to-write"]
         return not refusals_in(client.pipeline([*fence, 0], *commands, [*fence, 999999]))

@@ -4,6 +4,9 @@ twice, or run without its data (I11 in session/invariants.md).
 The clients on the majority side start only after that side has elected a primary, so no failover disturbs them. Without
 a merge, they would run each of their side's jobs exactly once, and no other job. The clients on the minority side stop
 before the partition heals. Some jobs run twice for reasons that no merge can prevent; `Cut.runs_allowed` says which.
+
+The merge applies the minority side's writes at the majority's primary once the partition has healed. Writes that it
+discards go to the conflict log.
 """
 # load: 25 s, 80 % of a core
 # full: release --cuts 10
@@ -238,8 +241,8 @@ class Cut:
             primary_of(self.cluster, [self.loser])
             play({"majority": self.majority, "minority": self.minority})
             self.minority.close()
-        # Healing the partition disconnects the workers, and a worker that is popping a job at that moment loses the
-        # job. So wait until they have stopped popping.
+        # Wait until the workers have stopped popping jobs. Healing the partition disconnects the workers, and a job
+        # that is being popped at that moment would be lost.
         if stuck:
             for queue in self.majority.queues:
                 queue.wait_for_workers()

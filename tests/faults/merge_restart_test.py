@@ -2,6 +2,8 @@
 to be newer than the fork (I5 and I10 in session/invariants.md).
 
 The fork is the replication offset at which the histories of the former and the new primary diverge.
+
+A merge applies the former primary's writes since the fork at the new primary.
 """
 # load: 20 s, 25 % of a core
 import os

@@ -1,5 +1,9 @@
-"""A former primary's unreplicated writes (its tail) are merged once and by the rules (I10). Writes that are not merged
-are "filed" in the conflict log. The former primary is called the loser, and its successor the winner."""
+"""Tests the merge, which applies a former primary's unreplicated writes (its tail) at the new primary. Each write must
+be merged once and by the rules (I10 in session/invariants.md). Writes that are not merged are "filed" in the conflict
+log.
+
+The former primary is called the loser, and its successor the winner.
+"""
 # load: 80 s, 40 % of a core
 # checks: dev
 # checks: tsan --only without_pause rejoins_first
@@ -35,8 +39,8 @@ def cluster_with_small_backlogs(stage):
 
 
 def read_snapshot(node, *commands):
-    """Loads the snapshot that the node saved after its merge failed into a temporary Redis. Returns that server's
-    replies to `commands`."""
+    """After a failed merge, the node saves a snapshot. This function loads that snapshot into a temporary Redis, and
+    returns that server's replies to `commands`."""
     (line,) = wait_until(lambda: node.events("merge_failed"), 60, "logged")
     (snapshot,) = pathlib.Path(node.data_dir).glob("merge-*.rdb")
     assert str(snapshot) in line and snapshot.stat().st_mode & 0o077 == 0, line
@@ -213,8 +217,9 @@ def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
         wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "it says why it waits")
         cluster.wait_whole()
         (saved,) = glob.glob(f"{loser.data_dir}/*.tail")
-        # The merge needs the winner's writes since the split. The loser's backlog begins only at its full resync, so
-        # wait until the loser has stored the earlier writes in its .spool file.
+        # To find conflicts, the merge needs all of the winner's writes since the split. The loser's backlog has only
+        # those that came after the loser's full resync. Wait until the loser has stored the earlier ones in its .spool
+        # file.
         missed = int(loser.redis_info("repl_backlog_first_byte_offset")) - 1 - int(merge_of(loser)["id"].split("-")[1])
         wait_until(lambda: os.path.getsize(saved.replace(".tail", ".spool")) - 512 >= missed, 60, "spooled")
         with open(saved, "rb") as file, open(f"{loser.data_dir}/copy", "wb") as copy:
@@ -241,8 +246,8 @@ def without_rights_to_keys_the_commands_are_filed(stage):
 @only_azimuth
 def beyond_the_backlogs_nothing_later_is_overwritten(stage):
     with cluster_with_small_backlogs(stage) as cluster:
-        # The filler pushes the last SELECT out of the backlogs, so the merge cannot read there which database is
-        # selected.
+        # The FILLER writes push the last SELECT out of the replication backlogs, so the backlogs cannot tell the merge
+        # which database is selected.
         ask(cluster.wait_whole(), "SET elsewhere 1", "SELECT 7", *FILLER)
         split = Split(cluster).write(loser=["SELECT 7", "SET k loser"],
                                      winner=["SELECT 7", "SET k winner", "DEL k", *FILLER])

@@ -61,7 +61,9 @@ def an_idle_side_comes_to_rest_and_its_checkpoints_are_no_conflict(stage):
 
             def rests():
                 offsets.append([side.redis_info("master_repl_offset") for side in (loser, winner)])
-                time.sleep(0.3)  # This covers several of the intervals at which timestamps and checkpoints are written.
+                # Azimuth periodically writes timestamps and replication positions to Redis. This pause spans several of
+                # those periods.
+                time.sleep(0.3)
                 return offsets.count(offsets[-1]) > 1
             wait_until(rests, 60, "the streams stand still")
         assert ask(loser, "GET n") == [b"2"]
@@ -112,7 +114,8 @@ def a_tail_that_waits_through_another_split_is_not_filed_as_well(stage):
         cluster.unplug(loser)
         for node in majority:
             at_redis(node, "CONFIG SET maxmemory 0")
-        # The loser may have rejoined as a replica already. If it has not, wait until it leads its own side again.
+        # The loser may have rejoined as a replica already. If it has not, wait until it is the primary of its own side
+        # of the split again.
         if loser.redis_role() == "master":
             write(primary_of(cluster, [loser]), "PING")
         cluster.plug_in(loser)

@@ -1,6 +1,6 @@
 """Tests how a merge treats units, which are transactions, scripts and commands with several writes. It must never apply
 part of a unit, nor undo a write that was guaranteed on the majority side (I11 and I3 in session/invariants.md). The
-setting merge.keys can limit it to some keys.
+setting merge.keys can limit the merge to some keys.
 
 The loser is the side of a split whose writes are merged, and the winner is the side that they are merged into. A write
 is "filed" if it goes to the conflict log instead of being merged.
@@ -251,8 +251,9 @@ def what_is_too_large_to_watch_or_to_read_in_parts_is_merged_whole(stage: Stage)
 
 @only_azimuth
 def clients_that_go_on_transferring_see_no_half_of_a_unit(stage: Stage) -> None:
-    """Each transfer also increments a field of the hash `moves`, which clients change too often for the merge to guard
-    it with WATCH. The merging node is killed once, and must resume the merge after its restart."""
+    """Clients keep transferring amounts between accounts during the merge. Each transfer also increments a field of the
+    hash `moves`, so that hash changes too often for the merge to guard it with WATCH. The merging node is killed once,
+    and must resume the merge after its restart."""
     pairs = 1500
 
     def transfer(source: int, target: int) -> list[Any]:

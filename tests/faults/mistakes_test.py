@@ -1,4 +1,5 @@
-"""The usual mistakes in setting up a node are named by `azimuth doctor`, and by `azimuth status` at that node."""
+"""Tests that `azimuth doctor` and `azimuth status` report the usual mistakes in setting up a node, when they are run at
+that node."""
 # load: 25 s, 30 % of a core
 import os
 import re
@@ -31,7 +32,8 @@ def start_command(node: PlacedNode, command: str) -> "subprocess.Popen[str]":
 
 
 def wait_named(command: str, expected: list[tuple[PlacedNode, str]]) -> None:
-    """Waits until `command` at each node prints a finding that matches the node's pattern, followed by advice."""
+    """`expected` pairs nodes with regular expressions. Waits until `azimuth COMMAND` at each node reports a problem
+    that matches the node's expression, followed by advice."""
     said: dict[str, str] = {}
 
     def all_named() -> bool:

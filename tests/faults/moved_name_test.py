@@ -47,11 +47,11 @@ def named(stage: Stage) -> Iterator[Named]:
 
 @only_azimuth
 def connected_clients_follow_while_the_old_server_takes_writes(stage: Stage) -> None:
-    """No write may run twice. Once a write has run at the new server, no later one may run at the old server (I6 and
-    I7)."""
+    """No write may run twice. Once a write has run at the new server, no later one may run at the old server (I6 and I7
+    in session/invariants.md)."""
     with named(stage) as site:
         writer, subscriber, watcher = site.client("PING"), site.client("SUBSCRIBE", "news"), site.client("WATCH", "w")
-        # With errors on, each write gets a reply instead of a disconnect.
+        # This makes azimuth answer a failed write with an error instead of a disconnect, so every write gets a reply.
         assert writer.cmd("AZIMUTH", "ERRORS", "on") == "OK"
         site.point_at(site.new.host)
         replies: list[Any] = []

@@ -3,6 +3,8 @@ made a replica.
 
 Files can be outdated because their member was away, because they are only a snapshot, because an AOF rewrite had not
 finished, or because someone restored an older copy. In each case the cluster must end up with every `quorum` write.
+
+The founder is the member that started the cluster as its only voter.
 """
 # load: 90 s, 20 % of a core
 import os
@@ -214,8 +216,8 @@ def outbid(cluster: Cluster, founder: ClusterNode, epoch: int) -> None:
 
 @only_azimuth
 def i5_a_founder_from_an_old_disk_that_starts_first_does_not_overwrite_the_others(stage: Stage) -> None:
-    """The other members cannot know what was on the founder's lost, newer disk. So the test also accepts that they wait
-    for an operator to force an election."""
+    """The founder's disk is rolled back to an old copy. The other members cannot know which writes the disk held before
+    the rollback. So the test also accepts that they wait for an operator to force an election."""
     with Cluster(stage, members=1, redis=AOF) as cluster:
         ledger = Ledger()
         roll_back = grow(cluster, ledger)

@@ -183,8 +183,9 @@ class MixedSession(Loop):
 
 @only_azimuth
 def mixed_and_idle_sessions_notice_no_switchover(stage: Any) -> None:
-    """The test makes more switchovers than a node remembers epochs, so the idle sessions' last writes date from a
-    forgotten epoch. The user `app` lacks the right to ask Redis for its replication offset."""
+    """Each switchover starts a new epoch, and a node remembers only a limited number of epochs. The test makes so many
+    switchovers that the nodes forget the epoch of the idle sessions' last writes. The user `app` lacks the right to ask
+    Redis for its replication offset."""
     model = stage.redis("--hz", "100")
     with Cluster(stage, sidecars=1, workers=2) as cluster, contextlib.ExitStack() as opened:
         primary = cluster.wait_whole()

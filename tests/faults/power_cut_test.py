@@ -46,7 +46,8 @@ def serve_again(stage, cluster, writers):
     primary = cluster.wait_whole()
     members = cluster.members()
     writers.progress(20)
-    # Freeze one replica, so that it lacks even writes from well before the cut. It may be the first to come back.
+    # Freeze one replica, so that it lacks even writes from well before the power cut. This outdated replica may be the
+    # first member to restart.
     late = stage.random.choice([node for node in members if node is not primary])
     late.redis.freeze()
     writers.progress(20)

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests that azimuth upholds `protected-mode yes`. Redis sees all of azimuth's clients as local, so it cannot keep
-other machines out itself. Azimuth must therefore refuse commands that would let them in without a password."""
+"""Tests that azimuth upholds `protected-mode yes`. Redis sees all of azimuth's clients as local, so Redis itself cannot
+keep remote clients out. Azimuth must therefore refuse commands that would let remote clients in without a password."""
 # load: 4 s, 30 % of a core
 # checks: release --server redis-6.0
 import contextlib

@@ -103,8 +103,8 @@ def logins_at_a_distant_primary_travel_side_by_side(stage: Stage) -> None:
 @only_azimuth
 def a_login_at_a_replica_that_is_cut_off_does_not_count_at_the_primary(stage: Stage) -> None:
     """A user is disabled while the replica is cut off, so the replica still accepts that user's login. The sidecar
-    still has a connection to the primary that was authenticated as the user earlier. It must not let a new client write
-    through that connection."""
+    still has a connection to the primary that was authenticated as the user earlier. The sidecar must not let a new
+    client write through that connection."""
     with PlacedCluster(stage, members=1, zones=[("eu-1", "eu")]) as cluster:
         primary = cluster.wait_primary()
         replica, node = cluster.add("r1", voter=False, bootstrap=2), cluster.add("s1", member=False)

@@ -1,5 +1,5 @@
-"""Tests a distant region. Moving the primary there disconnects no client, the members there answer an operator's
-commands, and their slow full resyncs do not delay the resync of a voter."""
+"""Tests a cluster with a distant region. Moving the primary to that region must disconnect no client. The distant
+members must answer an operator's commands, and their slow full resyncs must not delay the resync of a voter."""
 # load: 45 s, 40 % of a core
 import os
 import re

@@ -24,8 +24,8 @@ def nearby(node: ClusterNode) -> int:
 
 
 def write_and_prove(cluster: Regions, value: str) -> None:
-    """Sets the key k, and waits until the distant replica has the value and its node knows how far it lags. It
-    deliberately sends no read through azimuth, so that the test's next read is the node's first."""
+    """Sets the key k, and waits until the distant replica has the value and the replica's azimuth knows the replication
+    lag. This function deliberately sends no read through azimuth, so that the test's next read is the node's first."""
     cluster.write(cluster["eu1"], "k", value)
     cluster.wait_same_data()
     wait_until(lambda: "lag_ms" in cluster["ap1"].status()["cluster"], 30, "a proof at the reader")
@@ -84,8 +84,8 @@ def quiet_nodes_read_in_their_region(stage: Stage) -> None:
 
 @only_azimuth
 def a_region_that_is_cut_off_goes_on_reading(stage: Stage) -> None:
-    """The hold timeout is longer than the partition. So a read whose staleness bound cannot be met waits, and is
-    answered when the link is back."""
+    """A read waits for up to `hold_timeout_ms` if the local replica is too stale for it. Here that timeout is longer
+    than the partition, so such a read is answered when the link is back."""
     with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text="hold_timeout_ms = 30000\n",
                  start=False) as cluster:
         nodes = cluster["ap1"], cluster["ap1s"]

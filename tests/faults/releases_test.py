@@ -2,6 +2,9 @@
 load, or all stopped and then restarted from the other release's files.
 
 `--previous` names the earlier release. Without it, only a rolling restart and a change of key are tested.
+
+A checkpoint is a replication position that azimuth writes into the data, so that a restarted Redis shows how recent its
+files are.
 """
 # load: 150 s, 50 % of a core
 # checks: release --previous last
@@ -136,8 +139,8 @@ def roll(stage: Stage, cluster: Cluster, binary: str) -> None:
         writers.stop()
         primary = wait_settled(cluster)
         cluster.wait_same_data()
-        # A split means that there was an unplanned failover, which a stall of the machine can cause. In that case,
-        # tolerate lost `async` writes and report a possible stall.
+        # The event `split_found` means that there was an unplanned failover, which a stall of the machine can cause. In
+        # that case, tolerate lost `async` writes and report a possible stall.
         if any(node.events("split_found") for node in cluster.nodes):
             writers.audit(primary.redis, [(0, time.monotonic())])
             raise Late("a primary was replaced before it had handed over all writes")
@@ -195,8 +198,9 @@ def kill_primaries_during_the_upgrade(stage: Stage, with_redis: bool) -> None:
                     began = time.monotonic()
                     dead.kill(redis=with_redis)
                     cluster.wait_primary(but=dead)
-                    # The audit excuses `async` writes from this interval, because they may reach the new primary only
-                    # through a later merge.
+                    # Record the time span of the failover. writers.audit() tolerates missing `async` writes from this
+                    # span, because they may reach the new primary only later, when the old primary's unreplicated
+                    # writes are merged.
                     kills.append((began - 1, time.monotonic()))
                     writers.progress()
                     if with_redis:
@@ -318,8 +322,8 @@ def each_release_reads_the_others_elections_users_settings_and_scripts(stage: St
 
 
 def wait_marked(nodes: list[ClusterNode], primary: ClusterNode) -> None:
-    """Waits until each node (of release 0.4.0 or older) has recorded in aof.mark that its files reach the primary's
-    current offset."""
+    """Waits until each node has recorded in the file aof.mark that its append-only files reach the primary's current
+    offset. The nodes must run release 0.4.0 or older."""
     replid, offset = primary.redis_info("master_replid"), int(primary.redis_info("master_repl_offset"))
 
     def is_marked(node: ClusterNode) -> bool:
@@ -486,8 +490,9 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
             boot_with(cluster, *next_binaries)
             ledger.check(wait_settled(cluster))
             kept = [file for node in cluster.nodes for file in files_of(node, "merge-*.rdb")]
-            # Only a downgrade may leave snapshots behind. The earlier release then finds append-only files without the
-            # aof.mark that it would have written, and saves their data as being of unknown origin.
+            # Only a downgrade may leave snapshots behind. The earlier release expects append-only files to be described
+            # by the file aof.mark, which is missing after a downgrade. That release therefore treats the data as being
+            # of unknown origin, and saves a snapshot of it.
             assert not kept or next_binaries == [old], (leader, next_binaries, kept)
             for file in kept:
                 file.unlink()
@@ -501,9 +506,12 @@ def conflict_log(node: ClusterNode) -> bytes:
 
 @only_azimuth
 def a_merge_that_the_earlier_release_began_is_finished_and_its_conflict_log_is_kept(stage: Stage) -> None:
-    """Covers the files merge-ID.tail, merge-ID.spool and losers.jsonl. The former primary does a full resync and leads
-    again while its merge waits. So its own writes survive only in the .tail file, and the other side's only in the
-    .spool file."""
+    """Checks that the current release reads the earlier one's merge-ID.tail, merge-ID.spool and losers.jsonl.
+
+    A former primary's unreplicated writes are waiting to be merged. Meanwhile that node does a full resync and becomes
+    the primary again. The merge can then find the node's own writes only in the .tail file, and the interim primary's
+    writes only in the .spool file.
+    """
     previous = earlier_release(stage)
     with cluster_of(stage) as cluster:
         loser = start_all(cluster, previous)

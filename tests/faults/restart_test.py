@@ -67,7 +67,7 @@ def roll(stage: Stage, *options: str) -> None:
                 writers.progress(10)
                 others = [each for each in cluster.nodes if each is not node]
                 before = copies_given(others)
-                # Some of these expire while the member is away.
+                # Some of these keys expire while the member is stopped.
                 with primary.client() as client:
                     client.pipeline(*[["SET", f"brief{ms}", "x", "PX", ms] for ms in range(20, 3000, 20)])
                 node.end()
@@ -118,8 +118,8 @@ class Pair:
         wait_until(lambda: ask(self.node, "GET", "count") == b"%d" % self.count, what="the write arrives")
 
     def start_alone(self) -> int:
-        """Starts the replica while the primary's node is frozen, then lets it catch up. Returns the value of `count`
-        that it loaded from disk."""
+        """Starts the replica while the primary's azimuth is frozen, and reads the key `count` as the replica has loaded
+        it from disk. Then lets the replica catch up, and returns the value that was read."""
         self.node.redis.command = ["redis-server"]
         harness.freeze(self.primary.process)
         try:

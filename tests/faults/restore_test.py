@@ -237,8 +237,8 @@ def i9_a_right_that_is_taken_after_the_question_stops_the_restore(stage: Stage) 
 @only_azimuth
 def two_members_are_warned_and_a_failed_restore_is_neither_read_nor_elected(stage: Stage) -> None:
     file, wanted = saved_file(300)
-    # Shorten the hold timeout, because a read below has to wait for it. With `errors=True` the client stays connected
-    # after that timeout, and its further reads are refused at once.
+    # Shorten `hold_timeout_ms`, because a read below waits that long for a primary. With `errors=True` the client stays
+    # connected after that timeout, and its further reads are refused at once.
     with Cluster(stage, members=2, witnesses=1, errors=True, text="hold_timeout_ms = 2000\n") as cluster:
         wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
         primary, loader = wait_seen_whole(cluster), replica_of(cluster)

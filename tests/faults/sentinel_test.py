@@ -167,8 +167,8 @@ def no_stale_read_and_no_error_while_sentinel_fails_over(stage):
     hub, rounds = netns.new_hub(), stage.options.rounds
     with Place(hub, 3).net.inside():
         watched = Watched(stage, hub)
-        # As the manual advises, the hold timeout is longer than a Sentinel failover, even if the Sentinels have to vote
-        # twice.
+        # `hold_ms` limits how long azimuth lets a command wait for a primary. As the manual advises, it is longer than
+        # a Sentinel failover, even if the Sentinels have to vote twice.
         node = Follower(stage, sentinels=watched.sentinels, near=watched.servers[1:], hold_ms=60000)
         counters = [Counter(f"n{index}", lambda: node.client(timeout=90).cmd) for index in range(3)]
         library = redis.sentinel.Sentinel([each.address for each in watched.sentinels], socket_timeout=0.5)

@@ -88,8 +88,8 @@ def outages(cluster):
 
 
 class Player:
-    """A client that sends random pipelines. Its `number` determines its RESP version, whether it uses AZIMUTH ERRORS
-    on, and whether it has several keys in each slot."""
+    """A client that sends random pipelines. Its `number` determines its RESP version, whether it asks for errors
+    instead of disconnects (AZIMUTH ERRORS on), and whether it has several keys in each slot."""
 
     def __init__(self, site, number, seed, kills):
         self.random, self.kills = random.Random(seed + number), kills

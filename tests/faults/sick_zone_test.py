@@ -98,7 +98,8 @@ def start_with_dns(cluster: Zones) -> None:
 
 
 def wait_reported(node: PlacedNode, member: str) -> Any:
-    """Waits until /status, the metric and doctor name that member alone. Returns its entry in /status."""
+    """Waits until the node's /status, its metrics and `azimuth doctor` all report `member` as the only impaired member.
+    Returns that member's entry in /status."""
     eventually(lambda: set(impaired(node)) == {member}, f"/status names {member}")
     eventually(lambda: named_by_metric(node) == {member}, f"the metric names {member}")
     eventually(lambda: named_by_doctor(node, "member_impaired") == {member}, f"doctor names {member}")
@@ -201,7 +202,8 @@ def the_primary_leaves_a_zone_whose_large_packets_vanish(stage: Stage) -> None:
         with bulk_writer(healthy, 3000) as writer:
             wait_lines_measured(cluster)
             cluster.shape(sick.id, packet_bytes_max=1400)
-            # This value needs large packets, so replication gets stuck at it, and only the old primary has it.
+            # This value needs large packets, which the link now drops. Replication therefore gets stuck, and the value
+            # exists only at the old primary.
             stranded = os.urandom(3000)
             cluster.write(sick, "stranded", stranded)
             successor = wait_successor(cluster, sick)
@@ -229,8 +231,8 @@ def a_lossy_replica_delays_no_write_and_moves_nothing(stage: Stage) -> None:
             before = delays()
             writer.progress(100, PATIENCE_S)
             writer.stop()
-        # This check uses in_time(), because a stall of the machine can make the healthy replica lag too. Azimuth is
-        # then right to delay writes.
+        # A stall of the test machine can make the healthy replica lag too, and azimuth is then right to delay writes.
+        # So use in_time(), which reports a failure as a possible stall.
         in_time(delays()["count"] == before["count"], f"writes were delayed: {before}, then {delays()}")
         check_still_leads(cluster, primary, epoch)
 

@@ -47,7 +47,8 @@ def write(node, *commands):
 
 def wait_marked(primary):
     """Waits until azimuth has recorded a timestamp (in the key azimuth:merge:clock) for all of the primary's writes so
-    far. A merge will then see any further write, on either side, as later than those."""
+    far. When the sides of the partition are merged, any write made after this call then counts as newer than those
+    writes."""
     written = int(primary.redis_info("master_repl_offset"))
     with primary.redis.connect(timeout=60) as monitor:
         monitor.cmd("MONITOR")

@@ -40,7 +40,9 @@ class Site:
 
     def __init__(self, stage: Stage, mode: str, settings: Sequence[str] = ()) -> None:
         self.mode = mode
-        if mode == "shards":  # This mode keeps its default hold timeout, which is much longer than in the other modes.
+        # In front of a Redis Cluster, the test leaves `hold_timeout_ms` at its default, which is much longer than the
+        # value in the other modes.
+        if mode == "shards":
             self.redis = RedisCluster.of(stage, *OPEN, "--bind", "127.0.0.1", FAR, "--cluster-announce-ip", FAR,
                                          shards=1).primaries[0]
             self.front = stage.azimuth(types.SimpleNamespace(endpoint=f"cluster://{FAR}:{self.redis.port}"))
@@ -88,7 +90,8 @@ def sites(stage: Stage) -> list[Site]:
 
 @only_azimuth
 def forgotten_connections_are_replaced(stage: Stage) -> None:
-    """I6: a read is retried without the client noticing. A write that may have run is not retried."""
+    """Azimuth must retry a read without the client noticing, but must not retry a write that may have run (I6 in
+    session/invariants.md)."""
     with own_network():
         everywhere = sites(stage)
         for site in everywhere:
@@ -98,8 +101,8 @@ def forgotten_connections_are_replaced(stage: Stage) -> None:
         for site in everywhere:
             assert site.reader.read() == b"v", site.mode
             assert (reply := reply_or_disconnect(site.writer)) in (1, DISCONNECTED), (site.mode, reply)
-            # Wait until azimuth has replaced all dead connections. It detects each one separately, so the next write
-            # could otherwise still be sent on a dead one.
+            # Wait until azimuth has replaced all dead connections. Azimuth detects each one separately, so without this
+            # wait the next write could still be sent on a dead connection.
             wait_until(lambda: site.forgotten.isdisjoint(site.flows()), what=f"all are replaced, {site.mode}")
             assert site.connect().cmd("INCR", "n") == 2, site.mode
             assert site.logs_silence(), site.mode

@@ -1,11 +1,12 @@
-"""A soak: five members that run their own Redis, and two client nodes, serve mixed traffic for `--minutes`.
+"""A soak test. Five members that run their own Redis and two nodes without one serve mixed traffic for `--minutes`.
 
 The test keeps picking either a fault, which may disrupt ("upset") clients, or a chore such as a backup, which must not.
 Throughout the run it checks that:
 
 - every reply belongs to its request, its user and its database, and the right password is never refused;
-- no session reads backwards, no `quorum` write is lost, and no write is done twice (I3, I4, I6);
-- subscribers keep hearing, and caches get their invalidations;
+- no session reads older data than it has already seen, no `quorum` write is lost, and no write is done twice (I3, I4
+  and I6 in session/invariants.md);
+- subscribers keep receiving messages, and caches get their invalidations;
 - without a fault no client is upset, no process ends, and no election is held;
 - after a fault the cluster heals by itself within a minute, and it ends with the same data and users everywhere;
 - the two nodes that are never restarted leak no memory, file descriptors or threads.
@@ -130,8 +131,8 @@ class Soak:
         return node
 
     def let_it_last(self) -> None:
-        # This is the duration of the fault. The range includes times below and above both the lease and the hold
-        # timeout.
+        # This is the duration of the fault. It may be shorter or longer than the primary's lease, and than the time for
+        # which a command may wait for a primary (`hold_timeout_ms`).
         time.sleep(self.random.uniform(0.5, 7))
 
     def run_tool(self, node: Any, *words: str) -> None:

@@ -1,4 +1,5 @@
-"""With partition = "merge" every side of a split takes writes, and none is lost or merged twice (I3, I10)."""
+"""Tests the setting partition = "merge", with which every side of a network split accepts writes. When the split heals,
+no write may be lost or merged twice (I3 and I10 in session/invariants.md)."""
 # load: 55 s, 25 % of a core
 # full: release --seconds 30
 import contextlib
@@ -52,8 +53,8 @@ class Books(Loops):
 
 
 def answer(node, *commands):
-    """Returns the last command's reply. Retries after TRYAGAIN or a disconnect, by which azimuth reports lost writes to
-    a session."""
+    """Runs `commands` at `node`, and returns the last reply. Retries after TRYAGAIN or a disconnect, which is how
+    azimuth tells a session that its writes were lost."""
     def replied():
         with contextlib.suppress(Closed), node.client(timeout=60) as client:
             reply = client.pipeline(["AZIMUTH", "SESSION", "connection"], *[each.split() for each in commands])[-1]
@@ -113,8 +114,8 @@ def two_against_two(stage):
                 with there[0].client(timeout=60) as client:
                     assert client.cmd("AZIMUTH", "SESSION", "connection") == "OK"
                     replies = [client.cmd("AZIMUTH", "TOKEN", token), reply_or_disconnect(client, "GET", "last")]
-                # The token comes from the other side of the split, so the read must not succeed. This side either does
-                # not know the token's position, or treats the write as lost.
+                # The read-your-writes token stands for a write on the other side of the split, so the read must not
+                # succeed. This side either does not know the token's replication position, or treats the write as lost.
                 assert "TRYAGAIN" in str(replies) or replies == ["OK", DISCONNECTED], replies
             time.sleep(stage.options.seconds)  # This is the duration of the split.
 

@@ -37,9 +37,12 @@ def lease_changed(since):
 
 
 def check_stall(since, what):
-    """Raises Late if a stall of the machine can explain the failure `what` of a request that was sent at the Unix time
-    `since`. That is the case if the request took at least the hold timeout, or if a lease was gained or lost around
-    that time. Otherwise returns, and the caller reports the failure."""
+    """Raises Late if a stall of the machine can explain why a request failed, and otherwise leaves the caller to report
+    the failure. `what` describes the failure, and `since` is the Unix time at which the request was sent.
+
+    A stall is plausible if the request took at least HOLD_S seconds, or if a node gained or lost the primary's lease
+    around that time.
+    """
     stalled = time.time() - since >= HOLD_S
     with contextlib.suppress(Late):
         stalled = stalled or wait_until(lambda: lease_changed(since), HOLD_S)
@@ -105,7 +108,8 @@ class Bookkeeper(Repeater):
 
 
 def read_books(prefix=""):
-    """Returns the commands that return the Bookkeepers' keys, fields, elements and count."""
+    """Returns the commands that read what the Bookkeeper clients have written: the keys, the hash fields, the list
+    elements and the counter."""
     return f"KEYS {prefix}token:*", f"HKEYS {prefix}hash", f"LRANGE {prefix}list 0 -1", f"GET {prefix}count"
 
 
@@ -156,9 +160,9 @@ def at_redis(node, *commands):
 
 
 def next_checkpoint(node):
-    """Returns the commands with which the node's azimuth would now write a checkpoint (its replication position, stored
-    in the data). They always set the checkpoint key. They also replace the checkpoint's function library if Redis has
-    one."""
+    """Returns the commands with which the node's azimuth would now write a checkpoint, which is a replication position
+    stored in the data. The commands always set the key azimuth:checkpoint. If Redis also holds a checkpoint in the form
+    of a function library, they replace that library too."""
     with node.redis.connect() as client:
         said = client.pipeline(["FUNCTION", "LIST"], ["SELECT", 15], ["GET", "azimuth:checkpoint"])
     head, replid = re.findall(r"(azimuth_\d+_\d+)_\d+_([0-9a-f]{40})", str(said))[0]

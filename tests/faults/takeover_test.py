@@ -247,8 +247,8 @@ def a_source_with_tls_and_users_that_restarts_is_taken_over(stage: Stage) -> Non
         assert at(node, "MGET", "app:saved", "app:new", login=app) == [b"1", b"2"]
         assert at(node, "GET", "other", login=app).startswith("NOPERM")
 
-        # The source's user must now be saved in the cluster's configuration, so that azimuth can recreate it after a
-        # restart of Redis.
+        # The ACL user that was copied from the source must now be saved in cluster.config, so that azimuth can recreate
+        # the user after a restart of Redis.
         def keeps_user() -> bool:
             with open(f"{node.data_dir}/cluster.config", "rb") as file:
                 return b"~app:*" in file.read()
@@ -361,8 +361,8 @@ def a_later_primary_records_the_users_of_a_lost_source(stage: Stage) -> None:
         cluster.wait_following()
         cluster.source.kill()
         cluster.wait_refusal("--without-source")
-        # Put a directory in place of each cluster.config, so that the first primary cannot save the source's users. A
-        # later primary must then do it.
+        # Put a directory in place of each cluster.config, so that the first primary cannot save the source's ACL users.
+        # A later primary must then save them.
         records = [pathlib.Path(node.data_dir, "cluster.config") for node in cluster.nodes]
         for record in records:
             record.unlink(missing_ok=True)
@@ -480,8 +480,8 @@ def init_from_a_source_leads_to_a_cluster_that_others_join(stage: Stage) -> None
         assert "b is a member" in b.run("azimuth", "join", token)
         assert b.ask("GET", "k", password="old-secret") == b"vw"
 
-        # The source accepts writes again, and a loses its disk while b is down, so nothing tells a that the takeover
-        # has happened. Even so, a must wait for its cluster instead of replicating from the source.
+        # Remove every sign of the takeover that node `a` could see: the source accepts writes again, `a` loses its
+        # disk, and node `b` is down. Even so, `a` must wait for its cluster instead of replicating from the source.
         assert old.ask("CONFIG", "SET", "min-replicas-to-write", "0", port=6379, password="old-secret") == "OK"
         b.power_off()
         restart(a, lose_data=True)

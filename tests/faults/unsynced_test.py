@@ -72,7 +72,7 @@ class Rack:
 
     def come_back(self) -> set[bytes]:
         """Restarts the stopped members in random order, and waits until the cluster is healthy. Returns the
-        acknowledged keys that it still has."""
+        acknowledged keys that the primary still has."""
         boot([node for node in self.random.sample(self.cluster.nodes, 3) if not node.runs()])
         with self.cluster.wait_whole(60).redis.connect() as client:
             keys, count = client.pipeline(["MULTI"], ["KEYS", "key:*"], ["GET", "count"], ["EXEC"])[-1]
@@ -216,7 +216,8 @@ def with_always_one_whole_disk_may_be_lost_too(stage: Stage) -> None:
     for moment in moments(stage):
         with after_a_cut(stage, moment, *ALWAYS) as rack:
             emptied, *others = stage.random.sample(rack.cluster.nodes, 3)
-            shutil.rmtree(emptied.data_dir, ignore_errors=True)  # the mount point stays
+            # Errors are ignored because the directory is a mount point, which can be emptied but not removed.
+            shutil.rmtree(emptied.data_dir, ignore_errors=True)
             boot(others)
             both = f"the Redis of {' and '.join(sorted(node.id for node in others))} has restarted"
             winner = wait_until(lambda: rack.cluster.agreed() or next(

@@ -1,4 +1,5 @@
-"""A cluster's redis-servers are upgraded one by one. An older server cannot load a full resync from a newer one."""
+"""Tests upgrading a cluster's Redis servers one by one. The difficulty is that an older server cannot load a full
+resync from a newer one."""
 # load: 45 s, 35 % of a core
 # checks: release --newer redis-8.8 --only quorum_writers
 import argparse
@@ -63,7 +64,8 @@ def replicas_first_and_the_primary_last(stage: Stage) -> None:
         cluster.write(new, "k2", "v")
         wait_until(lambda: keys_at(old) == 2, 10, "the stream")
 
-        # After losing its data, the older Redis needs a full resync. None is started, and both nodes report why.
+        # After losing its data, the older Redis needs a full resync, which it could not load. Azimuth must not start
+        # that resync, and both nodes must report why.
         copies = new.redis_info("sync_full")
         old.redis.kill()
         old.redis.restart()

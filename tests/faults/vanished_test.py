@@ -1,4 +1,4 @@
-"""A machine vanishes silently, as in a power failure. Requests that were sent to its Redis must not hang."""
+"""Tests that requests do not hang when the machine of their Redis vanishes silently, as in a power failure."""
 # load: 20 s, 45 % of a core
 import contextlib
 import re
@@ -9,8 +9,8 @@ from harness import only_azimuth, wait_until
 from load import DISCONNECTED, reply_or_disconnect
 from netns import Place, PlacedCluster, PlacedRedis
 
-# The hold timeout, in milliseconds. It is short because the tests wait for it to expire, and because the script BUSY
-# must run for longer than it.
+# The hold timeout (`hold_timeout_ms`) limits how long azimuth lets a request wait for an unavailable Redis. It is short
+# here because the tests wait for it to expire, and because the script BUSY must outlast it.
 HOLD = 1000
 # This script keeps Redis busy for about 4.5 s, just below the 5 s after which Redis starts to answer BUSY. It cannot
 # use TIME, which stands still during a script since Redis 7.2. Instead it calls INFO in a loop, and uses the total time

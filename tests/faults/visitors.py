@@ -178,8 +178,11 @@ class Popper(Visitor):
 
 
 class Subscriber(Visitor):
-    """A subscriber that must miss no message while it stays connected (it leaves AZIMUTH ERRORS off). Each turn
-    publishes one message from another connection, and counts as progress only if that message arrives."""
+    """A subscriber that must miss no message while it stays connected. Each turn publishes one message from another
+    connection, and counts as progress only if that message arrives.
+
+    The client leaves AZIMUTH ERRORS off, so azimuth must disconnect it if a message may have been lost.
+    """
 
     def begin(self) -> None:
         verb = self.rng.choice((b"subscribe", b"psubscribe"))

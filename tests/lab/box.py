@@ -42,8 +42,9 @@ CLONE_NEWNET = 0x40000000
 TIMED_OUT = 124  # timeout(1)'s exit code
 # kubectl and helm print these messages when their own timeouts expire.
 GAVE_UP_WAITING = re.compile("timed out waiting|context deadline exceeded")
-# This shell script mounts a tmpfs at $0, writes its own pid to $0.pid, and runs the box as its child. It stays alive
-# because power_on() copies each new host's mount namespace from it, which gives all hosts the same tmpfs.
+# This shell script mounts a tmpfs at $0, writes its own pid to $0.pid, and runs the box as its child. The shell must
+# stay alive, because power_on() gives each new host a copy of the shell's mount namespace. That way all hosts share the
+# tmpfs.
 HOLD_MEMORY = 'mkdir "$0"; mount -t tmpfs -o size=4g tmpfs "$0"; echo $$ >"$0.pid"; "$@"; exit'
 
 Address = tuple[str, int]
@@ -234,8 +235,8 @@ class Host:
             raise
 
     def _plug_in(self) -> None:
-        # Enter only the box's network namespace, because the host's pid is valid only in the real machine's pid
-        # namespace.
+        # Enter the box's network namespace, but not its pid namespace. The `ip` command names this host by `self.pid`,
+        # which is valid only in the real machine's pid namespace.
         subprocess.run(["nsenter", f"--target={self.box.pid}", "--net", "ip", "link", "add", self.name, "up", "master",
                         "bridge0", "type", "veth", "peer", "name", "eth0", "netns", str(self.pid), "address",
                         f"02:00:00:00:00:{self.number:02x}"], env=self.box.environment, check=True)
@@ -269,7 +270,8 @@ def wait_patiently(condition: Callable[[], T], what: str, seconds: float = START
 
 
 class Box(Host):
-    """The outermost host, which contains the others. `folder` is the folder of a lab that new_box() has created."""
+    """The host whose pid namespace contains all other hosts. `folder` is the folder of a lab that new_box() has
+    created."""
 
     def __init__(self, folder: Path) -> None:
         facts = json.loads((folder / "lab.json").read_text())

@@ -2,7 +2,7 @@
 "caller"), so that program's resource limits also apply to the lab.
 
     caller's / azimuth-lab-ID / HOST / daemons       the host's own processes
-                                     / kubepods ...  what its engine makes
+                                     / kubepods ...  the cgroups that the host's container engine creates
 
 In version 2, a cgroup that enables controllers for its children cannot hold processes itself. While a lab runs, the
 processes of the caller's cgroup are therefore moved to its child `azimuth-callers`. Under systemd, the lab refuses to

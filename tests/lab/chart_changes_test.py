@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Changes a Helm release's size, secrets, images and chart version while clients write with `quorum` durability."""
+"""Tests changes to a Helm release's size, secrets, images and chart version while clients write with `quorum`
+durability."""
 import subprocess
 from pathlib import Path
 from typing import Any

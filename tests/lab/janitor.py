@@ -1,7 +1,9 @@
-"""janitor.py FOLDER CGROUP...: waits for end-of-file on standard input, then removes a lab's cgroups and its folder.
+"""janitor.py FOLDER CGROUP...: waits for end-of-file on standard input, then removes the cgroups and the folder of a
+lab (a set of simulated hosts).
 
-Standard input is a pipe that closes when the test program is done or dies. The janitor need not kill anything: process
-1 of the lab's outermost host reads the same pipe and exits, which ends all the lab's processes and mounts.
+Standard input is a pipe that closes when the test program is done or dies. This script need not kill anything. All
+hosts run inside one pid namespace, whose process 1 reads the same pipe and exits. That ends all the lab's processes and
+mounts.
 """
 import os
 import shutil

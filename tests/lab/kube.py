@@ -1,5 +1,5 @@
-"""Runs a Kubernetes cluster in the lab. The control plane runs in the box, which is the lab's outermost host. Each node
-is a host of its own, with containerd, the kubelet and kube-proxy."""
+"""Runs a Kubernetes cluster on the lab's simulated hosts. The control plane runs in the "box", the host that contains
+all other hosts and routes between them. Each node is a host of its own, with containerd, the kubelet and kube-proxy."""
 import functools
 import json
 import resource
@@ -196,8 +196,8 @@ class Kubernetes(Tools):
 
     def _start_api_server(self, topology_labels: bool) -> None:
         box, folder = self.box, self._folder
-        # SizeBasedListCostEstimate and, below, the watch cache are turned off. Both need progress notifications for
-        # watches, which the lab's etcd 3.4 cannot provide.
+        # Turn off the feature gate SizeBasedListCostEstimate here, and the API server's watch cache below. Both need
+        # progress notifications for watches, which the lab's etcd 3.4 cannot provide.
         gates = f"SizeBasedListCostEstimate=false,PodTopologyLabelsAdmission={str(topology_labels).lower()}"
         if box.has_daemon("api"):
             if (folder / "gates").read_text() == gates:

@@ -1,5 +1,5 @@
-"""The lab's entry point (see README.md). Importing this module adds tests/e2e to sys.path, so import it before any
-module from that folder."""
+"""The entry point of the lab, which runs Docker and Kubernetes on simulated hosts (see README.md). Importing this
+module adds tests/e2e to sys.path, so import it before any module from that folder."""
 import argparse
 import atexit
 import contextlib
@@ -27,7 +27,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def running_box() -> Box:
-    """Returns the outermost host of the running lab that AZIMUTH_LAB names. Exits if there is no such lab."""
+    """Attaches to the running lab that the environment variable AZIMUTH_LAB names, and returns its Box (the host that
+    contains all other hosts). Exits if there is no such lab."""
     folder = Path(os.environ.get(RUNNING_LAB, ""))
     if not (folder / "memory.pid").exists():
         sys.exit(f"{RUNNING_LAB}={os.environ.get(RUNNING_LAB, '')} names no running lab: run by_hand.py up anew")

@@ -22,7 +22,8 @@ from harness import Broken, Stage, running, spawn, test, wait_until
 from images import DOCKER_EXAMPLES
 from provisioner import ZONE
 
-# dockerd, the kubelet and kube-proxy normally change or create these. The lab must leave the real machine's alone.
+# dockerd, the kubelet and kube-proxy normally change or create the sysctls and paths below. In the lab, they must not
+# do so on the real machine.
 SYSCTLS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops", "kernel/hostname",
            "kernel/keys/root_maxkeys", "net/ipv4/ip_forward", "net/ipv4/conf/all/route_localnet")
 PATHS = ("/etc/cni", "/etc/docker", "/opt/containerd", "/run/containerd", "/run/docker.sock", "/usr/libexec/kubernetes",

@@ -80,7 +80,8 @@ def the_whole_examples_and_a_job_run_on_nodes_without_labels(stage: Stage) -> No
         kube, ns = release.kube, release.ns
         release.install()
         whole = (EXAMPLES / "sidecar/pod-cluster.yaml").read_text()
-        # `earlier` uses the members' pod names as seeds, as sidecars did before the chart had a Service per seed.
+        # Seeds are the addresses through which a sidecar finds the cluster. The manifest `earlier` uses the members'
+        # pod names as seeds, as sidecars did before the chart had a Service for each seed.
         earlier = re.sub(r"orders-seed-(\d)", r"orders-\1.orders-nodes", whole).replace("shop", "earlier")
         plain = (EXAMPLES / "sidecar/pod.yaml").read_text().replace("redis.default.svc", "orders-redis")
         for text in (whole, earlier.replace("bootstrap_expect = 0", "bootstrap_expect = 3"), plain):

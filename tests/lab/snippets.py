@@ -16,7 +16,8 @@ SIDECAR = ("127.0.0.1", 6380)
 
 
 class Pod(Host):
-    """A running pod. Its connect() and client() start in the pod's network, so they reach its sidecar."""
+    """A running pod. connect() and client() open their connections inside the pod's network namespace, so they can
+    reach the pod's sidecar."""
 
     def __init__(self, kube: Kubernetes, described: Any) -> None:
         self.name, self.ip = described["metadata"]["name"], described["status"]["podIP"]

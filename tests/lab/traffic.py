@@ -102,9 +102,11 @@ class Writers:
         return self.host.client(addresses[turn % len(addresses)], self.password, self.tls, **self._options)
 
     def _read_all(self, turn: int) -> list[set[bytes]]:
-        """Returns [members of the Redis set], or [] on failure so that wait_until retries.
+        """Returns a one-element list that holds the members of the Redis set, or [] on failure so that wait_until
+        retries.
 
-        It writes before it reads. Azimuth lets a client read its own writes, so a lagging replica cannot answer then.
+        The method sends a write before the read. Azimuth guarantees that a client reads its own writes, so that write
+        keeps the read away from a lagging replica.
         """
         try:
             with self._connect(turn) as client:

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""With ccache, a clone reuses the objects of another clone, and never gets a stale one."""
+"""Tests that with ccache, one clone of the repository reuses the object files of another clone, and never gets a stale
+object file."""
 # load: 20 s, 75 % of a core
 # checks: release
 import os
@@ -64,7 +65,8 @@ def a_clone_with_a_space_in_its_path_misleads_no_other(_: Stage) -> None:
 
 @test
 def an_edit_of_the_status_page_is_compiled_in(_: Stage) -> None:
-    """The assembler reads the page's files, so ccache cannot hash them and must not cache the object."""
+    """The status page's files are embedded by the assembler, so ccache does not see them change. It must therefore not
+    cache the object file that embeds them."""
     clone = Clone("release")
     clone.compile(STATUS_PAGE)
     clone.write("proxy/live/web/style.css", "/* an edited style */")

@@ -165,7 +165,8 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
     assert harness.terminate(node, False) == 0
     # An upgrade must not turn a member whose settings are missing into a standalone server.
     machine.sh(f"rm /{SETTINGS}; dpkg --install /tmp/new.deb; test ! -e /{SETTINGS}")
-    # The data of a Redis that azimuth runs survives a purge. A reinstall gives it back to the service's user.
+    # If azimuth runs its own Redis, that server's data must survive a purge of the package. A reinstall must make the
+    # service's user the owner of the data again.
     data = "/var/lib/azimuth/redis"
     machine.sh(f"install -d -o azimuth {data}; touch {data}/dump.rdb; dpkg --purge azimuth")
     assert machine.sh("find /var/lib/azimuth -type f -o -nouser") == f"{data}/dump.rdb"

@@ -216,7 +216,8 @@ def sentinels_name_one_master_unless_the_release_had_it_otherwise(_: Any) -> Non
     def names_itself(objects: dict[str, Any]) -> bool:
         return "--set=sentinel.names_itself=true" in containers(objects)[1]["args"]
 
-    # Rendered without a cluster, these objects lack the chart's annotations, like those of an older chart version.
+    # `older` stands for a release of an older chart version, whose objects lack the current chart's annotations.
+    # Rendering without a cluster leaves those annotations out too.
     older = render(values(namesItself=True))
     assert names_itself(older) and not names_itself(render(values())) and not names_itself(render_upgrade({}, values()))
     kept = render_upgrade(older, values())

@@ -72,7 +72,7 @@ class Registry:
         return str(run(*words, env=self.logged_in))
 
     def tags(self) -> dict[str, str]:
-        """Returns the digest of each NAME:TAG below the prefix."""
+        """Returns a dict from each NAME:TAG that the registry stores under some.repository/ to its digest."""
         return {f"{match[1]}:{match[2]}": link.read_text() for link in self.storage.rglob("current/link")
                 if (match := re.search(r"some\.repository/(.*)/_manifests/tags/([^/]*)", str(link)))}
 
@@ -138,7 +138,7 @@ def amd64_only() -> bool:
 
 def publish(registry: Registry, path: str = "Some-Owner/Some.Repository", folder: Path | None = None,
             user: str = USER, password: str = PASSWORD) -> subprocess.CompletedProcess[str]:
-    """Runs the script, and checks that the password is in no tool's arguments, in no output and in no leftover file."""
+    """Runs publish.sh, and checks that the password is in no tool's arguments, in no output and in no leftover file."""
     spies, temporary = new_folder(), new_folder()
     write(spies / "calls", "")
     for tool in ("skopeo", "buildah", "helm"):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""GitHub's workflows: actionlint accepts them, and nothing is published before the tests have passed."""
+"""Checks that actionlint accepts the GitHub workflows, and that they publish nothing before the tests have passed."""
 # load: 5 s, 25 % of a core
 # checks: release
 import re

@@ -1,12 +1,13 @@
-# examples/docker/compose-cluster.yaml of release 0.2.0, from which docker_cluster_test.py upgrades.
+# This is examples/docker/compose-cluster.yaml of release 0.2.0, with reworded comments. docker_cluster_test.py upgrades
+# from it.
 #
-# Three zones on one machine: in each an azimuth and a redis-server. See README.md beside this file
-# for the key, which has to be made first.
+# It runs three zones on one machine, each with an azimuth and a redis-server. The cluster key must exist first. In that
+# release the file was used like this:
 #   AZIMUTH_KEY=/etc/azimuth/cluster.key docker compose -f examples/docker/compose-cluster.yaml up --build
 #   redis-cli -p 6381 set greeting hello;  redis-cli -p 6382 get greeting
 
-# Redis replicates through its azimuth's loopback ports, so the two share a network namespace. It
-# belongs to a container that does nothing else: either of them may restart alone.
+# Redis replicates through its azimuth's loopback ports, so the two share a network namespace. A third, idle container
+# owns the namespace, so that Redis and azimuth can each restart alone.
 x-zone: &zone
   image: redis:8.8
   entrypoint: ["sleep", "infinity"]
@@ -15,8 +16,8 @@ x-zone: &zone
 
 x-redis: &redis
   image: redis:8.8
-  # It takes no writes before its azimuth knows that it may. SIGTERM saves, and so keeps what the
-  # group must know of its history.
+  # --min-replicas-to-write makes Redis refuse writes until its azimuth allows them. --save makes Redis write a snapshot
+  # on SIGTERM, which preserves the replication position that the cluster needs after a restart.
   command: ["redis-server", "--bind", "127.0.0.1", "--min-replicas-to-write", "999999", "--save", "60 1"]
   restart: unless-stopped
   stop_grace_period: 30s
@@ -32,7 +33,8 @@ x-azimuth: &azimuth
   security_opt: ["no-new-privileges:true"]
   ulimits:
     nofile: 20000
-  # A primary hands over (5 s at most), then limits.drain_timeout_ms (10 s).
+  # A stopping primary needs up to 5 s to hand over its role, and then up to 10 s to drain its clients
+  # (limits.drain_timeout_ms).
   stop_grace_period: 20s
 
 name: azimuth-cluster
@@ -49,7 +51,8 @@ services:
   azimuth-a:
     <<: *azimuth
     network_mode: "service:zone-a"
-    depends_on: [zone-a, redis-a]     # and so it is stopped first
+    # These dependencies also make Compose stop azimuth before Redis.
+    depends_on: [zone-a, redis-a]
     command: ["run", "--config", "/etc/azimuth/cluster.toml", "--set", "node.id=a", "--set", "node.zone=a",
               "--set", "peer.advertise=172.31.80.11:7380"]
     volumes:

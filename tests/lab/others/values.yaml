@@ -1,4 +1,5 @@
-# sentinel: three Redises, each with a Sentinel, behind the Service "redis".
+# `kind` selects what the chart installs.
+# sentinel: three Redis servers, each with a Sentinel, behind the Service "redis".
 # cluster: six servers behind "redis-cluster", which `redis-cli --cluster create` has yet to join.
 # managed: one Redis behind "managed-redis", with TLS and the password of the Secret orders-auth.
 kind: sentinel
@@ -6,8 +7,10 @@ kind: sentinel
 sentinel:
   downAfterMs: 10000
   failoverTimeoutMs: 180000
-  stopSeconds: 30                       # how long the preStop hook waits for its failover
-haproxy:                                # in front of the Sentinel group, as the Service "haproxy"
+  # The preStop hook of the primary's pod waits this long for a failover.
+  stopSeconds: 30
+# If enabled, HAProxy runs in front of the Sentinel group, as the Service "haproxy".
+haproxy:
   enabled: false
   checkInterval: 1s
   checkTimeout: 2s

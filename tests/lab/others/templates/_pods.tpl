@@ -1,4 +1,5 @@
-{{/* The start of a pod's template, for the label `app`: restricted, and spread over the nodes. */}}
+{{/* Renders a workload's selector and the start of its pod template. The argument is the value of the label `app`.
+The pods run as a non-root user, and are spread over the nodes. */}}
 {{- define "pod" -}}
 selector:
     matchLabels: {app: {{ . }}}
@@ -16,7 +17,7 @@ selector:
 securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
 {{- end }}
 
-{{/* A Service for the ports of `app`, and the start of its StatefulSet, which has the volume "data". */}}
+{{/* Renders a Service and the start of a StatefulSet, both named `.app`. Each pod gets the volume "data". */}}
 {{- define "servers" -}}
 apiVersion: v1
 kind: Service

@@ -1,6 +1,6 @@
 {{- if eq .Values.kind "sentinel" }}
 {{- range until 3 }}
-# An address that outlives the pod. Containers find it in REDIS_{{ . }}_SERVICE_HOST.
+# This Service gives one pod an address that outlives the pod. Containers find it in REDIS_{{ . }}_SERVICE_HOST.
 apiVersion: v1
 kind: Service
 metadata: {name: redis-{{ . }}}
