@@ -206,7 +206,8 @@ if(build STREQUAL "release")
   # The sanitizers would make all runs take too long. So the code under test is compiled once more here: optimised, and
   # with the standard library's assertions.
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/health/leadership/*.cpp)
-  add_library(checked_leadership OBJECT ${sources} ../health/redis/server_release.cpp ../health/replication/tunnel_tree.cpp)
+  add_library(checked_leadership OBJECT ${sources} ../health/base/received_text.cpp ../health/base/why.cpp
+              ../health/redis/server_release.cpp ../health/replication/tunnel_tree.cpp)
   set_target_properties(checked_leadership PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
   target_compile_definitions(checked_leadership PRIVATE _GLIBCXX_ASSERTIONS)
   target_compile_options(checked_leadership PUBLIC $<$<CONFIG:Release>:-O2>)
