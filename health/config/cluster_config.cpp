@@ -462,6 +462,12 @@ std::string ClusterConfig::describe_align(const LocalConfig::Values& values) con
     text += each.unlike + '\n';
     if (last == kAligned) last = "members still differ in what only redis.conf can set";
   }
+  for (const Sight::Peer& peer : sight_.peers) {
+    const Follower* const each = find_in(followers_, peer.id);
+    if (!peer.member || (each != nullptr && each->compared.first != 0)) continue;
+    text += peer.id + ": not compared yet, so it may keep users that the primary lacks\n";
+    if (last == kAligned) last = "members may still differ: run azimuth align again later";
+  }
   const std::size_t end = text.find('\n', kChangeBytesMax / 2);
   return end == std::string::npos ? text + last : text.substr(0, end) + "\nand so on\n" + last;
 }

@@ -20,6 +20,8 @@ constexpr Duration kJobTimeout = seconds(5);
 constexpr std::size_t kJobsMax = 4096;
 constexpr Duration kInFluxFor = seconds(2);
 constexpr std::size_t kOfferedMax = 4;
+// For this long after an election, `align` waits for the first comparison of each living member.
+constexpr Duration kFirstComparisonWithin = seconds(3);
 // Nodes without a Redis cache for a second whether clients need AUTH (proxy/data/login_rule.h).
 // After this time, every such cached answer has expired.
 constexpr Duration kLoginRuleExpires = milliseconds(1100);
@@ -123,6 +125,13 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
     const GroupView& view = sight_.view;
     const bool ready = leads() && view.leading && view.leader_ready && may_lead() && gathered_;
     std::string why;  // if several reasons apply, the last one is reported
+    // Only a comparison shows the users that a member has and the primary lacks.
+    if (ready && request.change.align && now < leading_since_ + kFirstComparisonWithin) {
+      for (const Sight::Peer& peer : sight_.peers) {
+        if (peer.member && peer.alive && follower(peer.id).compared.first == 0)
+          why = peer.id + " was not compared with the primary yet";
+      }
+    }
     if (!disk_trouble_.empty()) why = settings_.node + ": " + disk_trouble_;
     if (!ready) why = "there is no primary";
     if (request.step == Step::kPrepare && view.handing_over) why = "the primary is moving";

@@ -316,6 +316,22 @@ def differences_are_told_and_align_ends_them(stage: Stage) -> None:
         wait_alike(cluster)
 
 
+@only_azimuth
+def align_names_a_member_that_the_new_primary_has_not_compared(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        successor, away = replicas_of(cluster, primary)
+        away.end()
+        direct(away, "ACL SETUSER stray on")
+        cluster.switch_over(primary, successor.id)
+        said = command_line(successor, "align").stdout
+        assert f"{away.id}: not compared yet" in said and "all members have" not in said, said
+        away.start()
+        wait_reported(successor, "differences", "stray")
+        assert f"{away.id}: deleted the user stray" in command_line(successor, "align").stdout
+        wait_until(lambda: "stray" not in users_at(away), what="the user is deleted")
+
+
 def remedies(node: ClusterNode) -> set[str]:
     """Returns the set of remedies that `azimuth doctor` advises for differences between the members."""
     findings = json.loads(command_line(node, "doctor", "--json", "--config", node.file).stdout)
