@@ -1,11 +1,15 @@
 // Opening client endpoints, and seeing who listens already.
 #include "proxy/control/system/listening.h"
 
+#include <netinet/in.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <string>
 
+#include "proxy/net/files.h"
+#include "proxy/net/host_addresses.h"
 #include "tests/catch.h"
 
 namespace azimuth::listening_test {
@@ -36,6 +40,41 @@ TEST_CASE("port 0 is chosen once and shared by the workers") {
   const Result<Listening> beside = listen_for_workers(at(tcp_endpoint("127.0.0.2", here.port)), 1);
   REQUIRE(beside.ok());
   close_all({*opened, *beside});
+}
+
+TEST_CASE("a peer port at the IPv6 wildcard includes IPv4 unless another listener has that port") {
+  const SocketAddress any = peer_address("[::]:0");
+  if (!can_bind(any)) return;  // this machine has no IPv6
+  // This socket never listens. It keeps the kernel from giving the port to another test.
+  const OwnedFd holder(::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  set_dual_stack(holder.fd, true);
+  REQUIRE(::bind(holder.fd, any.get(), any.size) == 0);
+  const int on = 1;
+  ::setsockopt(holder.fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+  const Endpoint ipv4 = tcp_endpoint("127.0.0.1", local_address(holder.fd).port());
+
+  Settings settings;
+  settings.node.workers = 2;
+  settings.peer.emplace().address = tcp_endpoint("::", ipv4.port);
+  const auto includes_ipv4 = [&settings] {
+    const Result<std::vector<Listening>> opened = open_listeners(settings);
+    REQUIRE(opened.ok());
+    CHECK_FALSE(open_listeners(settings).ok());  // a second node must not share the IPv6 port
+    int only_ipv6 = 0;
+    socklen_t size = sizeof(only_ipv6);
+    ::getsockopt(opened->back().sockets.back(), IPPROTO_IPV6, IPV6_V6ONLY, &only_ipv6, &size);
+    close_all(*opened);
+    return only_ipv6 == 0;
+  };
+  CHECK(includes_ipv4());
+
+  const Result<Listening> other = listen_for_workers(at(ipv4), 1);
+  REQUIRE(other.ok());
+  CHECK_FALSE(includes_ipv4());
+  close_all({*other});
+
+  settings.admin.emplace().address = ipv4;
+  CHECK_FALSE(includes_ipv4());
 }
 
 TEST_CASE("a UNIX socket's file is there while it is open") {

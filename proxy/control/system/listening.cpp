@@ -96,6 +96,26 @@ Result<Listening> listen_for_clients(const Settings& settings, ListenSettings li
   return opened;
 }
 
+// Opens the port for other nodes. At [::] it includes IPv4, unless another listener has that port.
+Result<Listening> listen_for_peers(const Settings& settings, const ListenSettings& listener) {
+  const unsigned workers = settings.node.workers;
+  const Endpoint& address = listener.address;
+  // The admin and DNS listeners open later, so bind() cannot show a conflict with them yet.
+  const auto has_same_port = [&address](const auto& other) {
+    return other && address.port != 0 && other->address.port == address.port;
+  };
+  if (!has_same_port(settings.admin) && !has_same_port(settings.dns)) {
+    if (Result<Listening> both = listen_for_workers(listener, workers, true); both.ok())
+      return both;
+  }
+  Result<Listening> opened = listen_for_workers(listener, workers);
+  if (opened.ok() && opened->text.starts_with("[::]:")) {
+    log_warning("peer_ipv4_not_bound",
+                {{"addr", opened->text}, {"reason", "another listener has this port on IPv4"}});
+  }
+  return opened;
+}
+
 }  // namespace
 
 Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned workers,
@@ -138,8 +158,8 @@ Result<std::vector<Listening>> open_listeners(const Settings& settings) {
   std::vector<Listening> listening;
   for (const ListenSettings& each : wanted) {
     const bool is_peer_port = listening.size() == settings.listen.size();
-    Result<Listening> opened = is_peer_port ? listen_for_workers(each, settings.node.workers, true)
-                                            : listen_for_clients(settings, each);
+    Result<Listening> opened =
+        is_peer_port ? listen_for_peers(settings, each) : listen_for_clients(settings, each);
     if (!opened.ok()) {
       close_all(listening);
       return opened.error();
