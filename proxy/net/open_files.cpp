@@ -6,8 +6,6 @@
 #include <atomic>
 #include <climits>
 
-#include "proxy/net/file_reserve.h"
-
 namespace azimuth {
 namespace {
 
@@ -15,9 +13,6 @@ namespace {
 // node plus a part for each worker, because each worker has its own connections to other nodes and
 // to Redis.
 constexpr int kFileReserveOfNode = 20, kFileReserveOfWorker = 12;
-// A standalone node's worker needs a connection each for reads, writes, scripts and logins, and one
-// more while it replaces one of them.
-constexpr int kFileReserveOfStandaloneWorker = 5;
 // The number of descriptors that are reserved for dedicated connections to Redis. When new clients
 // are already refused, this many connected clients can still begin to block or subscribe.
 constexpr int kFileReserveOfDedicated = 32;
@@ -26,11 +21,8 @@ constexpr int kFilesOfIdleThread = 10;
 
 std::atomic<int> open_files_limit{INT_MAX};
 std::atomic<unsigned> open_files_workers{1};
-std::atomic<int> file_reserve_of_worker{kFileReserveOfWorker};
 
 }  // namespace
-
-void use_standalone_file_reserve() { file_reserve_of_worker = kFileReserveOfStandaloneWorker; }
 
 int descriptor_ceiling(FileUse use, int limit, unsigned workers) {
   // Three reserves are kept from new clients: two of size `reserve`, and one for dedicated
@@ -39,7 +31,7 @@ int descriptor_ceiling(FileUse use, int limit, unsigned workers) {
   const int unused = limit - kFilesOfIdleThread * (static_cast<int>(workers) + 1);
   const int most = std::clamp(unused / 6, 0, limit / 8);
   const int reserve =
-      std::min(most, kFileReserveOfNode + file_reserve_of_worker * static_cast<int>(workers));
+      std::min(most, kFileReserveOfNode + kFileReserveOfWorker * static_cast<int>(workers));
   switch (use) {
     case FileUse::kClient:
       return limit - 2 * reserve - std::min(most, kFileReserveOfDedicated);

@@ -7,7 +7,6 @@
 #include <algorithm>
 
 #include "proxy/base/log.h"
-#include "proxy/net/file_reserve.h"
 #include "proxy/net/open_files.h"
 
 namespace azimuth {
@@ -29,7 +28,6 @@ void reserve_descriptors(rlim_t count) {
 }  // namespace
 
 void raise_open_files(const Settings& settings) {
-  if (!settings.cluster && !settings.follow && !settings.shards) use_standalone_file_reserve();
   rlimit limit{};
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
   limit.rlim_cur = limit.rlim_max;
