@@ -39,6 +39,11 @@ std::string percent_encoded(std::string_view text) {
 }
 
 void print_primary(const Json& status) {
+  // The new primary may have lost its lease again before the node wrote `status`.
+  if (!member(status, "primary").is_string()) {
+    std::puts("done, but there is no primary at this moment; azimuth status shows why");
+    return;
+  }
   std::printf("%s is the primary, epoch %s\n", text_of(status, "primary").c_str(),
               text_of(status, "epoch").c_str());
 }
