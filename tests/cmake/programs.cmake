@@ -20,6 +20,22 @@ function(azimuth_entry_name program options tier result)
   set(${result} ${name} PARENT_SCOPE)
 endfunction()
 
+# Converts a program's processor load, as measured on the release binary, to the share that it reserves in this build.
+# Both are in per cent of a core. Sanitized nodes need several times the processor time. If they get as many neighbours
+# as release nodes, they wait for a core until the primary loses its lease.
+function(azimuth_share_in_this_build share result)
+  if(build STREQUAL "dev")
+    math(EXPR share "2 * ${share}")
+  elseif(build STREQUAL "tsan")
+    math(EXPR share "3 * ${share}")
+  endif()
+  # A larger share would keep the program waiting until the compilers and simulations have ended.
+  if(NOT build STREQUAL "release" AND share GREATER 90)
+    set(share 90)
+  endif()
+  set(${result} ${share} PARENT_SCOPE)
+endfunction()
+
 # Adds this build's ctest entries for the test program at `path`, which ends in FOLDER/NAME_test.py.
 function(azimuth_program path)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
@@ -30,12 +46,16 @@ function(azimuth_program path)
     # Packaging tests run one at a time, because they install from the build directory and share a root file system.
     list(APPEND scheduling LOCK packages)
   endif()
+  set(share 25)
   file(STRINGS ${path} load REGEX "^# load:")
   if(load MATCHES "^# load: ([0-9]+) s, ([0-9]+) % of a core$")
-    list(APPEND scheduling SECONDS ${CMAKE_MATCH_1} SHARE ${CMAKE_MATCH_2})
+    list(APPEND scheduling SECONDS ${CMAKE_MATCH_1})
+    set(share ${CMAKE_MATCH_2})
   elseif(load)
     message(FATAL_ERROR "${path}: not a mark: ${load}")
   endif()
+  azimuth_share_in_this_build(${share} share)
+  list(APPEND scheduling SHARE ${share})
   # Lab tests get a fixed processor share, because the load that they measure does not include the lab's daemons.
   if(program MATCHES "^lab")
     list(APPEND scheduling LOCK lab SHARE 75)
