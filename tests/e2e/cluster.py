@@ -76,6 +76,10 @@ class ClusterNode:
                   f'seeds = [{", ".join(chr(34) + seed + chr(34) for seed in seeds)}]']
         if self.voter is not None:
             lines.append(f'voter = {"true" if self.voter else "false"}')
+        # A sanitized node is so slow that a test's traffic or polling alone makes it answer probes late. The cluster
+        # would then rightly move the primary in the middle of the test. The release binary keeps the default.
+        if sanitizer.is_sanitized(self.binary) and not self.cluster.tests_impairment:
+            lines.append("avoid_impaired = false")
         lines += [self.cluster.text, self.more_text]
         with open(self.file, "w") as file:
             file.write("\n".join(lines) + "\n")
@@ -160,6 +164,8 @@ class ClusterNode:
 
 
 class Cluster:
+    tests_impairment = False  # whether even sanitized nodes must avoid an impaired member
+
     def __init__(self, stage, members=3, witnesses=0, sidecars=0, workers=1, text="", redis=(), start=True,
                  name="orders", listen="", unix=False, errors=False, regions=False, network=networks.IPV4):
         """`errors`: `on_loss = "error"`, for tests of the errors that replace a disconnect. `regions`: each node

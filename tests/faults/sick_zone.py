@@ -54,6 +54,8 @@ class Zones(Regions):
     """A cluster with the members eu1, eu2 and eu3, each in its own zone. eu1 is the primary. Each member has one
     SlowDisk, which its azimuth and its Redis share."""
 
+    tests_impairment = True
+
     def __init__(self, stage: Stage, start: bool = True, **options: Any) -> None:
         super().__init__(stage, MEMBERS, congestion=CONGESTION, between_zones=True, start=False, **options)
         self.disks = {name: SlowDisk() for name in MEMBERS}
