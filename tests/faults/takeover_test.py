@@ -146,6 +146,8 @@ def under_writers_nothing_fails_and_nothing_is_lost(stage: Stage) -> None:
                 said = cluster.take_over(at=turn % 3)
                 writers.progress(30)
                 writers.stop()
+                if writers.errors():
+                    cluster.check_lease()
                 assert_no_error(writers)
                 primary = cluster.wait_whole()
                 assert writers.audit(primary.redis) == 0
