@@ -94,6 +94,15 @@ class Alone:
         reply = self.ask("CONFIG", "GET", name, login=login)
         return str(reply[1].decode() if isinstance(reply, list) else reply)
 
+    def wait_aof_written(self) -> None:
+        """Waits until the AOF has every acknowledged write, so that killing Redis loses none.
+
+        With `appendfsync everysec`, Redis acknowledges a write but keeps it in memory while an earlier fsync is still
+        running. Redis 6 starts such an fsync at the end of each AOF rewrite.
+        """
+        with Client(f"{self.data}/redis/redis.sock") as redis:
+            wait_until(lambda: b"aof_buffer_length:0\r" in redis.cmd("INFO", "persistence"), what="an empty AOF buffer")
+
     def stop(self) -> None:
         redis = redis_pid(self.data)
         assert terminate(self.process, self.stage.slow) == 0, self.log()
@@ -107,6 +116,7 @@ def it_runs_a_private_redis_that_keeps_its_data(stage: Stage) -> None:
     assert node.ask("SET", "a", "1") == "OK"
     assert node.setting("port") == "0"
     assert os.stat(f"{node.data}/redis").st_mode & 0o077 == 0
+    node.wait_aof_written()
     kill_redis(node.data)
     eventually(lambda: node.ask("GET", "a"), b"1")
     assert 'event=redis_ended' in node.log() and "was ended by signal 9" in node.log()
@@ -222,6 +232,7 @@ def a_snapshot_is_loaded_where_the_aof_is_missing_or_outdated(stage: Stage) -> N
     assert node.start().ask("GET", "a") == b"1"
     wait_until(lambda: re.search(r"AOF rewrite finished successfully", node.log()), what="the AOF")
     assert node.ask("SET", "b", "2") == "OK"
+    node.wait_aof_written()
     kill_redis(node.data)
     eventually(lambda: node.ask("MGET", "a", "b"), [b"1", b"2"])
     assert node.ask("CONFIG", "SET", "appendonly", "no") == "OK"
@@ -286,7 +297,9 @@ def a_snapshot_that_lacks_writes_does_not_replace_the_aof(stage: Stage) -> None:
     node.write("redis-server", "--appendonly", "no")
     assert "the latest writes are only in" in node.refusal()
     node.write()
-    assert node.start().ask("CONFIG", "SET", "appendonly", "no") == node.ask("SAVE") == "OK"
+    # Azimuth holds this GET until Redis has loaded the AOF. Before that, Redis 6 would refuse the CONFIG SET.
+    assert node.start().ask("GET", "a") == b"1"
+    assert node.ask("CONFIG", "SET", "appendonly", "no") == node.ask("SAVE") == "OK"
     node.stop()
     node.write("redis-server", "--appendonly", "no")
     assert node.start().ask("GET", "a") == b"1"
@@ -439,6 +452,7 @@ def the_data_moves_into_a_cluster_and_out_again(stage: Stage) -> None:
     node.start()
     login = ("app", "app-pass")
     eventually(lambda: node.ask("SET", "b", "2", login=login), "OK")
+    node.wait_aof_written()
     kill_redis(node.data)
     eventually(lambda: node.ask("CONFIG", "REWRITE"), "OK")
     node.stop()
