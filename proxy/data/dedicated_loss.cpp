@@ -64,10 +64,22 @@ bool awaits_only_watch(const Client& client, RequestQueue& queue) {
 // needless reconnect could make the worker drop a job.
 bool can_carry_over(const Client& client, bool handed_over) {
   const Session& session = client.session;
-  if (!client.pinned() || client.stream || client.keep_dedicated) return false;
+  if (!client.pinned() || client.keep_dedicated) return false;
   if (!session.subscribed || !client.extra_) return true;
   const Subscriptions& subscriptions = client.extra_->subscriptions;
   return subscriptions.complete() && (handed_over || !is_celery_worker(subscriptions));
+}
+
+// Removes and returns the bytes of the last request, which must be wholly unsent. Its entry stays
+// in the queue without bytes, like that of a large request that is about to stream.
+std::string take_last_request(RequestQueue& queue) {
+  std::string taken;
+  queue.rebuild([&](const Entry& entry, bool, std::string& bytes) {
+    if (&entry != &queue.back()) return false;
+    taken = std::exchange(bytes, {});
+    return true;
+  });
+  return taken;
 }
 
 // Whether Redis's next bytes are kUnblockedReply. The bytes are consumed either way.
@@ -192,10 +204,28 @@ void DedicatedUpstream::recover(bool was_ready) {
   const bool restores = worker_.process().link || queue_.followed() || backend_.moving() ||
                         awaits_only_watch(*client, queue_) ||
                         (listener_login() != nullptr && client->session.subscribed);
-  if (restores && can_carry_over(*client, hand_over_.stopped_sending())) return carry_over(*client);
-  if (client->holds_state() || client->stream) return end_with_owner();
-  requeue_outstanding();
-  if (!closed()) queue_.empty() ? close() : schedule_connect();
+  const bool handed_over = hand_over_.stopped_sending();
+  const bool carries = restores && can_carry_over(*client, handed_over);
+  // No copy is kept of a large request that streams. It can go to the next primary only if a
+  // switchover has held back all of its bytes.
+  const bool held_back = handed_over && !queue_.empty() && queue_.taken() == queue_.begin();
+  if ((client->holds_state() && !carries) || (client->stream && !held_back))
+    return end_with_owner();
+  // Set the received part aside. Requeued as a whole request, it would be followed by azimuth's
+  // ROLE, in the middle of the value.
+  const std::string received = client->stream ? take_last_request(queue_) : std::string();
+  const ClientRef sender = owner_;
+  if (carries) {
+    carry_over(*client);
+  } else {
+    requeue_outstanding();
+    if (!closed()) queue_.empty() ? close() : schedule_connect();
+  }
+  if (worker_.client(sender) == nullptr || !client->stream) return;
+  // If the request was refused on the way, its remaining bytes cannot be skipped.
+  if (closed() || queue_.empty() || queue_.back().injected || queue_.back().answered())
+    return backend_.losses().end(*client);
+  send_more({}, received);
 }
 
 bool DedicatedUpstream::abandon_whole() {

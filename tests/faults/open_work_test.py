@@ -4,6 +4,7 @@ mix of commands (I16 in session/invariants.md).
 The tests simulate a slow request by running CLIENT PAUSE WRITE at the primary's Redis.
 """
 # load: 15 s, 40 % of a core
+# checks: dev --only an_upload_that_begins
 import contextlib
 import os
 import random
@@ -17,7 +18,7 @@ import harness  # noqa: E402
 from cluster import Cluster, ClusterNode  # noqa: E402
 from harness import held, in_time, only_azimuth, promptly, wait_until  # noqa: E402
 from load import DISCONNECTED, Loop, Loops, reply_or_disconnect  # noqa: E402
-from resp import Client, Closed, encode  # noqa: E402
+from resp import Client, Closed, Push, encode  # noqa: E402
 
 COUNT = "return redis.call('INCR', KEYS[1])"
 Commands = list[list[Any]]
@@ -78,6 +79,39 @@ def a_switchover_gives_way_to_a_steady_upload(stage: Any) -> None:
             in_time("(uploads, " in (reply := operator.reply()), reply)
             client.send_raw(request[sent:])
             assert client.reply() == "OK"
+
+
+@only_azimuth
+def an_upload_that_begins_during_a_switchover_ends_at_the_next_primary(stage: Any) -> None:
+    value, sent = stage.random.randbytes(2_000_000), 30_000
+    tracking: Commands = [["HELLO", 3], ["CLIENT", "TRACKING", "ON"]]
+    quorum: Commands = [["AZIMUTH", "DURABILITY", "quorum"]]
+    with Cluster(stage, sidecars=1) as cluster, contextlib.ExitStack() as opened:
+        primary, sidecar = cluster.wait_whole(), cluster.nodes[-1]
+        uploads = {}
+        for key, node, greeting in (("plain", primary, [["PING"]]), ("quorum", primary, quorum),
+                                    ("near", primary, tracking), ("far", sidecar, tracking)):
+            client = opened.enter_context(node.client())
+            client.pipeline(*greeting)
+            uploads[key] = client, encode(["APPEND", key, value])
+        cluster.write(sidecar, "k", "v")
+        with primary.redis.connect() as redis, primary.client() as operator:
+            assert redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE") == "OK"
+            opened.enter_context(begin_script(primary, primary, "slow"))
+            operator.send("AZIMUTH", "SWITCHOVER")
+            wait_until(lambda: "begins a switchover" in sidecar.log(), what="the hold")
+            for client, request in uploads.values():
+                client.send_raw(request[:sent])
+            assert redis.cmd("CLIENT", "UNPAUSE") == "OK"
+            in_time((reply := operator.reply()) == "OK", reply)
+        with cluster.wait_primary(but=primary).redis.connect() as redis:
+            for key, (client, request) in uploads.items():
+                with contextlib.suppress(ConnectionError):
+                    client.send_raw(request[sent:])
+                while isinstance(reply := reply_or_disconnect(client), Push):
+                    pass
+                promptly(reply != DISCONNECTED, f"the client {key} was disconnected")
+                held(reply == len(value) and redis.cmd("GET", key) == value, f"{key} has another value: {reply}")
 
 
 @only_azimuth
