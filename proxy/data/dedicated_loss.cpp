@@ -151,13 +151,6 @@ void DedicatedUpstream::on_unblocked() {
     connector_.retry_at(worker_.now_ms() + kReconnectDelayMostMs);
 }
 
-// A blocked or subscribed client keeps its stream to the former primary's node, because a reply or
-// message may still arrive.
-void DedicatedUpstream::leave_far_node() {
-  if (owner() == nullptr) return Upstream::leave_far_node();
-  if (!std::exchange(reported_quiet_, true)) io_.stream()->hold();
-}
-
 void DedicatedUpstream::end_replies() {
   // Disconnect a client that has received only part of a pub/sub message, because no other
   // connection can supply the rest.
@@ -207,8 +200,10 @@ void DedicatedUpstream::recover(bool was_ready) {
   const bool handed_over = hand_over_.stopped_sending();
   const bool carries = restores && can_carry_over(*client, handed_over);
   // No copy is kept of a large request that streams. It can go to the next primary only if a
-  // switchover has held back all of its bytes.
-  const bool held_back = handed_over && !queue_.empty() && queue_.taken() == queue_.begin();
+  // switchover has held back all of its bytes. An EVALSHA cannot, as its script may be missing
+  // there.
+  const bool held_back = handed_over && !queue_.empty() && queue_.taken() == queue_.begin() &&
+                         !queue_.back().is_evalsha();
   if ((client->holds_state() && !carries) || (client->stream && !held_back))
     return end_with_owner();
   // Set the received part aside. Requeued as a whole request, it would be followed by azimuth's

@@ -22,6 +22,12 @@ bool only_hears_invalidations(Client& client) {
          has.names(PubsubFamily::kChannel).contains("__redis__:invalidate");
 }
 
+// Whether Redis has received only a part of the oldest request. A QUIT would then land inside that
+// request's value. `streams` says that the client is still sending the last request.
+bool stops_inside_request(const RequestQueue& queue, HandOverHold& hand_over, bool streams) {
+  return queue.begin() < queue.sent() && !hand_over.is_owed_reply(streams);
+}
+
 }  // namespace
 
 // --- a subscriber's connection before the pause ------------------------------------------------
@@ -100,9 +106,19 @@ void DedicatedUpstream::tend_standby() {
 
 // --- a subscriber's connection after the pause -------------------------------------------------
 
+// A blocked or subscribed client keeps its stream to the former primary's node, because a reply or
+// message may still arrive.
+void DedicatedUpstream::leave_far_node() {
+  if (owner() == nullptr) return Upstream::leave_far_node();
+  if (moves() && stops_inside_request(queue_, hand_over_, unfinished().request))
+    return lost("its node begins a switchover", true);
+  if (!std::exchange(reported_quiet_, true)) io_.stream()->hold();
+}
+
 void DedicatedUpstream::quit(const std::function<bool()>& in_time) {
   if (!ready() || io_.wire() == nullptr || !moves()) return;
   const bool sent = move_.standby && quiet() && !io_.full() &&
+                    !stops_inside_request(queue_, hand_over_, unfinished().request) &&
                     std::cmp_equal(io_.wire()->write(kQuitRequest), kQuitRequest.size());
   sent&& in_time() ? park() : lost("the primary has moved", true);
 }

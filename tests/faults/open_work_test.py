@@ -4,10 +4,11 @@ mix of commands (I16 in session/invariants.md).
 The tests simulate a slow request by running CLIENT PAUSE WRITE at the primary's Redis.
 """
 # load: 15 s, 40 % of a core
-# checks: dev --only an_upload_that_begins
+# checks: dev --only an_upload_that_begins stalled_request
 import contextlib
 import os
 import random
+import re
 import signal
 import sys
 from typing import Any
@@ -112,6 +113,21 @@ def an_upload_that_begins_during_a_switchover_ends_at_the_next_primary(stage: An
                     pass
                 promptly(reply != DISCONNECTED, f"the client {key} was disconnected")
                 held(reply == len(value) and redis.cmd("GET", key) == value, f"{key} has another value: {reply}")
+
+
+@only_azimuth
+def a_switchover_does_not_complete_a_subscribers_stalled_request(stage: Any) -> None:
+    """The request lacks as many bytes as the QUIT has with which azimuth leaves the former primary."""
+    unfinished = encode(["ECHO", b"v" * 200_000])[:-len(encode(["QUIT"]))]
+    with Cluster(stage, sidecars=1) as cluster:
+        primary = cluster.wait_whole()
+        with primary.redis.connect() as redis, primary.client() as near, cluster.nodes[-1].client() as far:
+            for client in (near, far):
+                client.pipeline(["HELLO", 3], ["SUBSCRIBE", "news"])
+                client.send_raw(unfinished)
+            wait_until(lambda: len(re.findall(rb" qbuf=\d{6} ", redis.cmd("CLIENT", "LIST"))) == 2, what="both uploads")
+            cluster.switch_over(primary)
+            held([reply_or_disconnect(near), reply_or_disconnect(far)] == [DISCONNECTED] * 2, "the request has run")
 
 
 @only_azimuth
