@@ -19,7 +19,7 @@ import harness  # noqa: E402
 from cluster import Cluster, ClusterNode  # noqa: E402
 from harness import held, in_time, only_azimuth, promptly, wait_until  # noqa: E402
 from load import DISCONNECTED, Loop, Loops, reply_or_disconnect  # noqa: E402
-from resp import Client, Closed, Push, encode  # noqa: E402
+from resp import Client, Closed, encode  # noqa: E402
 
 COUNT = "return redis.call('INCR', KEYS[1])"
 Commands = list[list[Any]]
@@ -109,8 +109,7 @@ def an_upload_that_begins_during_a_switchover_ends_at_the_next_primary(stage: An
             for key, (client, request) in uploads.items():
                 with contextlib.suppress(ConnectionError):
                     client.send_raw(request[sent:])
-                while isinstance(reply := reply_or_disconnect(client), Push):
-                    pass
+                reply = reply_or_disconnect(client)
                 promptly(reply != DISCONNECTED, f"the client {key} was disconnected")
                 held(reply == len(value) and redis.cmd("GET", key) == value, f"{key} has another value: {reply}")
 
@@ -123,9 +122,11 @@ def a_switchover_does_not_complete_a_subscribers_stalled_request(stage: Any) -> 
         primary = cluster.wait_whole()
         with primary.redis.connect() as redis, primary.client() as near, cluster.nodes[-1].client() as far:
             for client in (near, far):
-                client.pipeline(["HELLO", 3], ["SUBSCRIBE", "news"])
+                client.cmd("HELLO", 3)
+                client.send("SUBSCRIBE", "news")
+                assert client.read() == [b"subscribe", b"news", 1]
                 client.send_raw(unfinished)
-            wait_until(lambda: len(re.findall(rb" qbuf=\d{6} ", redis.cmd("CLIENT", "LIST"))) == 2, what="both uploads")
+            wait_until(lambda: len(re.findall(rb" qbuf=\d{6} ", redis.cmd("CLIENT", "LIST"))) == 2, what="uploads")
             cluster.switch_over(primary)
             held([reply_or_disconnect(near), reply_or_disconnect(far)] == [DISCONNECTED] * 2, "the request has run")
 
