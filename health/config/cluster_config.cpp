@@ -462,11 +462,18 @@ std::string ClusterConfig::describe_align(const LocalConfig::Values& values) con
     text += each.unlike + '\n';
     if (last == kAligned) last = "members still differ in what only redis.conf can set";
   }
+  const auto name_as_not_compared = [&](const std::string& id) {
+    text += id + ": not compared yet, so it may keep users that the primary lacks\n";
+    if (last == kAligned) last = "members may still differ: run azimuth align again later";
+  };
   for (const Sight::Peer& peer : sight_.peers) {
     const Follower* const each = find_in(followers_, peer.id);
-    if (!peer.member || (each != nullptr && each->compared.first != 0)) continue;
-    text += peer.id + ": not compared yet, so it may keep users that the primary lacks\n";
-    if (last == kAligned) last = "members may still differ: run azimuth align again later";
+    if (peer.member && (each == nullptr || each->compared.first == 0))
+      name_as_not_compared(peer.id);
+  }
+  // A voter that was stopped in an orderly way is not among the peers.
+  for (const std::string& voter : sight_.view.electorate.voters) {
+    if (voter != settings_.node && find_peer(voter) == nullptr) name_as_not_compared(voter);
   }
   const std::size_t end = text.find('\n', kChangeBytesMax / 2);
   return end == std::string::npos ? text + last : text.substr(0, end) + "\nand so on\n" + last;
