@@ -98,9 +98,12 @@ def full_members_serve_each_other_and_fail_over(stage: Stage) -> None:
             limit_files(node)
             crowds[node] = fill(node.client)
         block(crowds[others[0]][1:], "CLUSTERDOWN", "open files")
-        for node in cluster.nodes:
-            expect(crowds[node][0].cmd("SET", "k", "v"), "OK")
+        for node in (*others, first):
+            expect(crowds[node][0].cmd("SET", "k", node.id), "OK")
             expect(node.get("/readyz")[0], 200)
+        # Azimuth disconnects a client whose write is lost in a failover. The values differ, so equal data shows that
+        # the replicas have all three writes.
+        cluster.wait_same_data()
         first.kill(redis=True)
         cluster.wait_primary(but=first)
         for node in others:
