@@ -302,7 +302,9 @@ def the_primary_of_another_node_dies(stage):
         clients = [node.client() for node in others]
         for client in clients:
             assert client.cmd("RPUSH", "list", "before") > 0
-        freeze_owing(primary.redis, *[(client, [["RPUSH", "list", "lost"]]) for client in clients])
+        # The requests are long so that freeze_owing(), which counts unread bytes at Redis, cannot mistake
+        # azimuth's own requests or the replicas' acknowledgements for one of them.
+        freeze_owing(primary.redis, *[(client, [["RPUSH", "list", "lost" * 250]]) for client in clients])
         end(primary.redis)
         for client in clients:
             told = client.read_to_end(timeout=10)
