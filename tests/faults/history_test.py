@@ -173,6 +173,7 @@ def a_quorum_of_two_members_is_both_of_them(stage):
     """While a member is away a quorum write is told UNCERTAIN, after the hold time; what was acknowledged is kept."""
     with Cluster(stage, members=2, witnesses=1, text="hold_timeout_ms = 1500\n") as cluster:
         primary = cluster.wait_whole()
+        wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
         other = next(node for node in cluster.members() if node is not primary)
         with primary.client() as client:
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"

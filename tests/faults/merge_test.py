@@ -207,7 +207,8 @@ def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
     """The merge has to wait because the new primary is out of memory. The test also plants a truncated copy of the
     .tail file, which holds the unreplicated writes. Azimuth must set that copy aside instead of merging it."""
     with Cluster(stage, members=2, witnesses=1) as cluster:
-        wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
+        cluster.wait_whole()
+        wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
         split = Split(cluster).write(loser=["INCRBY n 5", "SET k loser"])
         loser, winner = split.loser, split.winner
         with winner.client(timeout=60) as client:
@@ -299,7 +300,8 @@ def a_tail_that_is_not_saved_in_time_is_kept_as_a_snapshot(stage):
     must rejoin. The test makes that save fail. It also damages merge.reign, the node's record of its time as
     primary."""
     with Cluster(stage, members=2, witnesses=1) as cluster:
-        wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
+        cluster.wait_whole()
+        wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
         split = Split(cluster).write(loser=["SET k loser"])
         pathlib.Path(split.loser.data_dir, "merge.draft", "in-the-way").mkdir(parents=True)
         pathlib.Path(split.loser.data_dir, "merge.reign").write_text("damage")
