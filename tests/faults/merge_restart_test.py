@@ -11,7 +11,8 @@ import pathlib
 import signal
 import subprocess
 
-from splits import Split, ask, at_redis, filed, wait_settled
+from disks import save
+from splits import Split, ask, filed, wait_settled
 
 import harness
 from cluster import Cluster
@@ -47,7 +48,7 @@ def an_older_snapshot_undoes_nothing_and_a_damaged_one_is_left_alone(stage):
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         ask(primary, "MSET k old deleted old")
-        at_redis(primary, "SAVE")
+        save(primary)
         ask(primary, "SET k new", "DEL deleted")
         loser = Split(cluster, primary).write(loser=["SET unsaved 1"]).loser
         loser.redis.kill()
