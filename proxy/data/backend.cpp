@@ -16,6 +16,10 @@ bool is_distant(const Target& target, const Topology& topology, const NodeSettin
   return target.kind == TargetKind::kFar && topology.primary_member()->region != self.region;
 }
 
+bool reaches_primary(Upstream& upstream) {
+  return upstream.ready() && !upstream.traits().at_replica && !upstream.waits_for_lease();
+}
+
 }  // namespace
 
 Backend::Backend(Worker& worker, std::shared_ptr<const Topology> topology,
@@ -277,22 +281,23 @@ uint64_t Backend::away_since_ms() const {
 // One connection may be lost long before the others, so the outage counts from the loss of the last
 // connection.
 void Backend::measure_outage(uint64_t now_ms) {
-  const auto reaches = [](Upstream& each) {
-    return each.ready() && !each.traits().at_replica && !each.waits_for_lease();
-  };
-  if (away_since_ms_ == 0 || pool_.any_of(reaches)) reached_ms_ = now_ms;
+  if (away_since_ms_ == 0 || pool_.any_of(reaches_primary)) reached_ms_ = now_ms;
   const uint64_t away_ms = now_ms - std::max(away_since_ms_, reached_ms_);
   worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms));
 }
 
 // Returns the time since which the primary has served no writes, because writes are held, the
-// primary is unreachable, or a reply is outstanding.
+// primary is unreachable, or a client's reply is outstanding. Azimuth's own requests do not count,
+// nor does the loss of some connections, since either may come long after the primary fell silent.
 uint64_t Backend::stalled_since_ms() {
   const uint64_t now_ms = worker_.now_ms();
   uint64_t since_ms = holding_ ? hold_.since_ms : now_ms;
-  if (away_since_ms_ != 0) since_ms = std::min(since_ms, std::max(away_since_ms_, reached_ms_));
+  if (away_since_ms_ != 0 && !pool_.any_of(reaches_primary)) {
+    since_ms = std::min(since_ms, std::max(away_since_ms_, reached_ms_));
+  }
   pool_.for_each([&](Upstream& each) {
     if (!each.traits().shared || each.traits().at_replica || each.paused()) return;
+    if (each.serves_nobody()) return;
     since_ms = std::min(since_ms, now_ms - std::min<uint64_t>(now_ms, each.front_age_us() / 1000));
   });
   return since_ms;

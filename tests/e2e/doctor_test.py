@@ -283,6 +283,28 @@ def a_removed_seed_is_no_problem(stage: Stage) -> None:
         assert not texts(found, "problem"), found
 
 
+def expect_no_short_pause(primary: ClusterNode) -> None:
+    """A silent primary is replaced only when its lease ends, so the page must not report a much shorter failover."""
+    lease_ms, elected = 1000, primary.status()["uptime_s"]
+    wait_until(lambda: primary.status()["uptime_s"] > elected + 1, what="the page has read the counters")
+    pause_ms = document(primary, "now").get("pause_ms", lease_ms)
+    assert pause_ms >= lease_ms / 2, f"the page reports a pause of {pause_ms} ms"
+
+
+@only_azimuth
+def a_connection_that_times_out_does_not_shorten_the_reported_pause(stage: Stage) -> None:
+    """The connection that checks the login times out before the frozen primary is replaced."""
+    with Cluster(stage, start=False) as cluster:
+        for node in cluster.nodes:
+            node.redis_text = "connect_timeout_ms = 300"
+            node.start()
+        first = cluster.wait_whole()
+        harness.freeze(first.process)
+        others = [node for node in cluster.nodes if node is not first]
+        expect_no_short_pause(cluster.wait_primary(but=first, among=others))
+        first.kill()
+
+
 @only_azimuth
 def an_outage_comes_first_everywhere_and_its_advice_works(stage: Stage) -> None:
     with Cluster(stage) as cluster:
@@ -293,9 +315,7 @@ def an_outage_comes_first_everywhere_and_its_advice_works(stage: Stage) -> None:
         harness.freeze(first.process)
         others = [node for node in cluster.nodes if node is not first]
         last = cluster.wait_primary(but=first, among=others)
-        lease_ms, elected = 1000, last.status()["uptime_s"]
-        wait_until(lambda: last.status()["uptime_s"] > elected + 1, what="the page has read the counters")
-        assert document(last, "now").get("pause_ms", lease_ms) >= lease_ms / 2
+        expect_no_short_pause(last)
 
         lost = [node for node in cluster.nodes if node is not last]
         for node in lost:
