@@ -16,6 +16,12 @@ bool is_writer(const Client& client) {
   return client.last_command >= kCommandCount || is_slowed(&all_commands()[client.last_command]);
 }
 
+// Whether `error` says only that the request is too large for a client that has not logged in.
+bool needs_login_for_size(ProtocolError error) {
+  return error.fault == ProtocolFault::kUnauthenticatedBulkLength ||
+         error.fault == ProtocolFault::kUnauthenticatedMultibulkLength;
+}
+
 }  // namespace
 
 const RequestLimits& RespFront::limits(const Client& client) const {
@@ -143,10 +149,20 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
         break;
       case FrameStatus::kNeedMore:
         return p;
-      case FrameStatus::kError:
+      case FrameStatus::kError: {
         if (!drained_or_wait(client)) return p;  // the earlier replies come first
-        protocol_error(client, protocol_error_reply(error));
+        LoginRule& login = worker_.backend().login();
+        if (!needs_login_for_size(error) || login.open().has_value()) {
+          protocol_error(client, protocol_error_reply(error));
+          return end;
+        }
+        // The request is valid if Redis requires no login, which is not known. So the request waits
+        // for Redis's answer, and without one it fails like any other request in an outage.
+        if (login.awaits(client)) return p;
+        if (!worker_.backend().losses().ends_unknown(client, kExtraCommandId, false))
+          protocol_error(client, login.why_not_known());
         return end;
+      }
     }
   }
   return client.close_after_flush ? end : p;  // Input after QUIT is discarded.

@@ -102,6 +102,16 @@ def redis_is_not_there_at_start(stage):
 
 
 @only_azimuth
+def a_large_request_before_redis_has_ever_answered_is_told_of_the_outage(stage: harness.Stage) -> None:
+    """Azimuth cannot know yet whether Redis requires a login, so it must not call the request unauthenticated."""
+    front = stage.azimuth(stage.redis(start=False), errors=True, settings=["cluster.hold_timeout_ms=400"])
+    for request in (b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$20000\r\n", encode(["MGET", *range(20)])):
+        with front.connect() as client:
+            client.send_raw(request)
+            assert (reply := client.read()).startswith("CLUSTERDOWN"), reply
+
+
+@only_azimuth
 def redis_stays_away(stage):
     """Past the hold time: CLUSTERDOWN, not executed; then back to work on the same connection."""
     redis = stage.redis()
