@@ -217,7 +217,8 @@ void DedicatedUpstream::recover(bool was_ready) {
     if (!closed()) queue_.empty() ? close() : schedule_connect();
   }
   if (worker_.client(sender) == nullptr || !client->stream) return;
-  // If the request was refused on the way, its remaining bytes cannot be skipped.
+  // If the unfinished request was not queued again, disconnect the client. The bytes that it has
+  // yet to send would otherwise be read as new requests.
   if (closed() || queue_.empty() || queue_.back().injected || queue_.back().answered())
     return backend_.losses().end(*client);
   send_more({}, received);

@@ -116,7 +116,7 @@ def an_upload_that_begins_during_a_switchover_ends_at_the_next_primary(stage: An
 
 @only_azimuth
 def a_switchover_does_not_complete_a_subscribers_stalled_request(stage: Any) -> None:
-    """The request lacks as many bytes as the QUIT has with which azimuth leaves the former primary."""
+    """Azimuth leaves the former primary with a QUIT. The request is cut short so that those bytes would complete it."""
     unfinished = encode(["ECHO", b"v" * 200_000])[:-len(encode(["QUIT"]))]
     with Cluster(stage, sidecars=1) as cluster:
         primary = cluster.wait_whole()
