@@ -157,7 +157,7 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
           return end;
         }
         // The request is valid if Redis requires no login, which is not known. So the request waits
-        // for Redis's answer, and without one it fails like any other request in an outage.
+        // for Redis's answer. If none comes, the connection ends with the outage as the reason.
         if (login.awaits(client)) return p;
         if (!worker_.backend().losses().ends_unknown(client, kExtraCommandId, false))
           protocol_error(client, login.why_not_known());
