@@ -26,7 +26,7 @@ def the_primary_returns_to_its_zone_and_a_switchover_by_hand_holds(stage: Stage)
 
             cluster.switch_over(sidecar, "z-a1")
             wait_until(lambda: "by hand" in placing(a1), what="a1 stays")
-            before = cluster.agreed()
+            before = wait_until(cluster.agreed, what="all nodes know of the switchover")
             for node, place in ((a1, "a1"), (b1, "z-a1"), (sidecar, "r1")):
                 address = f"127.0.0.1:{node.admin_port}"
                 done = subprocess.run([stage.binary, "switchover", "--to", place, "--addr", address],
