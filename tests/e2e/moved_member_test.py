@@ -81,6 +81,8 @@ def a_member_that_lacks_the_address_of_the_primary_is_not_ready(stage: Stage) ->
         # The primary records the source address of a message only while it suspects that the sender is dead. So freeze
         # the member until it counts as dead.
         deaths = len(primary.events("node_dead"))
+        # A member that already counts as dead would not be logged as dead again.
+        wait_until(lambda: all(each["alive"] for each in primary.status()["members"]), 30, "it counts as alive")
         moved.process.send_signal(signal.SIGSTOP)
         wait_until(lambda: len(primary.events("node_dead")) > deaths, 30, "it counts as dead")
         moved.process.send_signal(signal.SIGCONT)
