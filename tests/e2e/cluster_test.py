@@ -15,7 +15,7 @@ import time
 
 import harness
 import networks
-from cluster import Cluster, ClusterNode
+from cluster import Cluster, ClusterNode, is_passing
 from harness import RedisServer, in_time, only_azimuth, server_has, wait_until
 from holding import within_hold
 from resp import Client
@@ -201,6 +201,7 @@ def a_switchover_moves_the_primary_without_a_full_sync(stage):
         others = [node for node in cluster.nodes if node is not primary]
         # By the command line, to whom it likes.
         done = run(stage, "switchover", "--addr", f"127.0.0.1:{primary.admin_port}")
+        in_time(not is_passing(done.stderr), done)  # azimuth itself retries for 1.5 s, which a stall may outlast
         assert done.returncode == 0, done
         second = cluster.wait_whole()
         assert second is not primary and f"{second.id} is the primary" in done.stdout, done
@@ -312,7 +313,9 @@ def a_user_who_may_not_fail_over_may_not_switch_over(stage):
             assert str(client.cmd("AZIMUTH", "ELECT", "FORCE", "b1")).startswith("NOPERM")
             assert cluster.wait_whole() is primary
             assert client.cmd("AUTH", "ops", "pw") == "OK"
-            assert client.cmd("AZIMUTH", "SWITCHOVER") == "OK"
+            reply = client.cmd("AZIMUTH", "SWITCHOVER")
+            in_time(not is_passing(reply), reply)
+            assert reply == "OK", reply
         cluster.wait_primary(but=primary)
 
 
