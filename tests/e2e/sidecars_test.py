@@ -511,7 +511,8 @@ def a_zone_comes_from_the_surroundings(stage):
     assert code == 2 and said.startswith('f:6:8: zone = "file:/no/such/file": cannot read /no/such/file: No such file'), said
     code, said = check(stage, base + 'zone = "file:/dev/zero"\n')
     assert (code, said) == (2, 'f:6:8: zone = "file:/dev/zero": it is not a regular file\n'), said
-    for content in (b"", b" \n", b"x" * 200, b"\x00\x01\xff", b"a b", os.urandom(1 << 16)):
+    # The "!" keeps the random bytes from ending in a slash and a valid name.
+    for content in (b"", b" \n", b"x" * 200, b"\x00\x01\xff", b"a b", os.urandom(1 << 16) + b"!"):
         with open(place, "wb") as file:
             file.write(content)
         code, said = check(stage, base + f'zone = "file:{place}"\n')
