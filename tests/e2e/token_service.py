@@ -102,6 +102,7 @@ class TokenService(MockServer):
                         server.send_raw(requests)
                 self.ended += 1
         finally:
+            sock.close()  # Tests rely on a connection being closed once it is no longer listed.
             self.connections.remove(connection)
 
 
