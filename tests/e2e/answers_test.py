@@ -256,6 +256,9 @@ def what_is_read_next_door_is_in_use_to_the_primary(stage):
             for node in (near, primary):
                 with node.redis.connect() as each:
                     assert each.cmd("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu") == "OK"
+                    assert each.cmd("CONFIG", "SET", "lfu-log-factor", "0") == "OK"  # every use counts
+            # Make the key anew, because Redis would read the old key's LRU clock as its frequency.
+            client.cmd("DEL", "k0")
             client.cmd("SET", "k0", "v")
             before = direct.cmd("OBJECT", "FREQ", "k0")
             reads_next_door(client, "k0")
