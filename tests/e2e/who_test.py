@@ -136,12 +136,12 @@ def monitor_shows_reads_at_replicas_of_all_nodes(stage: Any) -> None:
                 at_primary = info(primary.redis, "commandstats").get("cmdstat_get")
                 app.pipeline(*[["GET", b'hot"\xff']] * 20, ["GET", "last"])
                 local = reads(place).get(reason, 0) - before
-                for monitor in (near, far):
-                    lines = lines_until(monitor, '"last"')
-                    assert sum(line.endswith(r'] "GET" "hot\"\xff"') for line in lines) == 20, lines
+                shown = [lines_until(monitor, '"last"') for monitor in (near, far)]
                 harness.staged(local == 21, f"only {local} reads were made at a replica")
                 harness.staged(info(primary.redis, "commandstats").get("cmdstat_get") == at_primary,
                                "the replica was slow, so the primary has repeated a read")
+                for lines in shown:
+                    assert sum(line.endswith(r'] "GET" "hot\"\xff"') for line in lines) == 20, lines
                 assert re.fullmatch(rf'\d+\.\d{{6}} \[0 {address_of(app)}\] "GET" "last"', lines[-1]), lines[-1]
                 assert denied.cmd("PING") == "PONG"
                 if harness.server_has((6, 2)):
