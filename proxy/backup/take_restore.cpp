@@ -5,8 +5,8 @@
 // To load the file, the job acts as the local Redis's primary for one full resync. That needs no
 // access to Redis's folder, and no rights beyond those that azimuth already has.
 //
-// Invariants: the local Redis must be fenced (not replicating) during the load, so that the pilot
-// (the code that normally sets Redis's role) leaves it alone. Redis loses its replication id before
+// Invariants: the local Redis is fenced, that is, detached from the cluster's primary, so that the
+// pilot (which normally sets Redis's role) leaves it alone. Redis loses its replication id before
 // it sees the file, so a half-loaded Redis is never mistaken for a copy of the primary. The file is
 // sent only to a replica that has azimuth's password and announces this node's address.
 #include <poll.h>

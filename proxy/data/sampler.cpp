@@ -13,8 +13,8 @@ namespace azimuth {
 namespace {
 
 constexpr size_t kKeysSampledMax = 8;
-// A long key or name is shortened to this many bytes of its beginning and its end, where keys
-// usually differ.
+// A long key or name is shortened to its first kTextHeadBytes and its last kTextTailBytes. The end
+// is kept because keys with a common prefix differ there.
 constexpr size_t kTextHeadBytes = 56, kTextTailBytes = 32;
 
 std::string sampled_text(std::string_view bytes) {

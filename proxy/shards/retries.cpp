@@ -320,10 +320,11 @@ void Retries::give_up_overtaken() {
   log_warning("command_overtaken", {{"id", client_.id}, {"slot", overtaken->slot}});
 }
 
-// If read B has overtaken the bounced read A of the same slot, B could return older data than A. So
-// B is repeated, unless B would then see a write that the client sent after B. No repeat is needed
-// if A has one key and got ASK, because later reads of that key get ASK too. If A has several keys,
-// as in a transaction, the ASK may concern just one of them.
+// Repeats reads that ran out of order. Suppose that a client sends read A and then read B for one
+// slot, and Redis bounces only A. Then A runs last, and B could return older data than A. So B is
+// repeated, with two exceptions:
+//   - The client has sent a write after B, which B must not see.
+//   - A has a single key and got ASK. Later reads of that key get ASK too, so B read another key.
 void Retries::repeat_overtaking_reads() {
   // For each slot, the reads that have overtaken a bounced read.
   std::unordered_map<uint16_t, std::vector<Call*>> behind_bounced;

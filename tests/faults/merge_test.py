@@ -273,8 +273,8 @@ def beyond_its_own_backlog_the_losers_data_is_compared_and_counts_as_one_unit(st
 
 @only_azimuth
 def the_advice_fits_a_backlog_that_began_behind_the_fork(stage):
-    """Before the merge, the primary moves to a member that did a full resync after the split. That member's backlog
-    cannot reach back to the split, whatever its size."""
+    """After the split, a third member does a full resync and then becomes the primary. Its backlog begins at that
+    resync, so even a larger backlog would not hold what the merge needs."""
     with Cluster(stage) as cluster:
         split = Split(cluster).write(loser=["SET k loser"], winner=["SET other 1"])
         copied = next(node for node in cluster.members() if node not in (split.loser, split.winner))

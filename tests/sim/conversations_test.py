@@ -180,7 +180,7 @@ class RealServers:
             harness.wait_until(lambda: str(primary.ask("PING")).startswith("BUSY"), 60, "the script runs")
 
     def play(self, verb: str, *words: str) -> list[Any]:
-        """Runs one line of a conversation. Returns a list with the RESP frame that it reads, or an empty list."""
+        """Runs one line of a conversation. Returns [reply] if the line reads a server's reply, and [] otherwise."""
         for shard in self.shards if self.replicates else ():
             shard.wait_in_sync()
         # After CLUSTER MEET, Redis lists an already known node twice until the handshake has ended.

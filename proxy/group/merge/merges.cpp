@@ -314,7 +314,7 @@ bool Merges::awaits_origin(const Sight& sight) {
   return notes_.tells;
 }
 
-// Returns true if Redis has no unreplicated writes to keep. If it has some, starts saving them.
+// Starts saving Redis's unreplicated writes, if it finds any. Returns true if nothing needs saving.
 bool Merges::has_nothing_to_save(const Sight& sight) {
   const LocalRedis& redis = sight.redis.pilot().facts();
   if (!redis.alive) return false;
