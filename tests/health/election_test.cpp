@@ -73,6 +73,105 @@ TEST_CASE("I5: voters that have lost data wait a minute for a reader, also after
   CHECK(world.run_until([&] { return !world.leader().empty(); }, 6000));
 }
 
+TEST_CASE("I5: a reader that holds more may restart while the voters wait for an operator") {
+  World world;
+  three_and_a_reader(world);
+  restart_redises(world, kVoters, {});
+  world.run(70'000);
+  world.kill("d4");
+  world.run(50'000);
+  REQUIRE(world.leader().empty());
+  SECTION("it returns") {
+    world.start("d4");
+    world.run(20'000);
+    CHECK(world.leader().empty());
+    CHECK(world.node("d4").redis.words == Words{"x"});
+  }
+  SECTION("it stays away for a minute") {
+    world.forgive();
+    CHECK(world.run_until([&] { return !world.leader().empty(); }, 15'000));
+  }
+}
+
+TEST_CASE("I5: a reader's last answer counts at whichever voter coordinates the next ballot") {
+  World world;
+  three_and_a_reader(world);
+  // Only a1 learns that the other voters are free to vote, so it coordinates every ballot.
+  std::string coordinator = "a1";
+  world.filter = [&](const std::string& from, const std::string& to, const GroupMessage& message) {
+    return from == "d4" || to == coordinator || !std::holds_alternative<ProbeReply>(message);
+  };
+  for (const std::string& id : kVoters) world.kill_redis(id);
+  world.run(70'000);
+  world.kill("d4");
+  coordinator = "b2";
+  world.run(3000);
+  for (const std::string& id : kVoters) world.start_redis(id);
+  world.run(10'000);
+  CHECK(world.leader().empty());
+  CHECK_THAT(world.machine("b2").view().why.text(), Catch::Contains("AZIMUTH ELECT FORCE d4"));
+}
+
+TEST_CASE("I5: after an orderly stop, a reader that holds more may restart its Redis") {
+  World world;
+  three_and_a_reader(world);
+  const azimuth::test::FakeRedis snapshot = world.node("a1").redis;
+  REQUIRE(world.write("y"));
+  world.run(500);
+  for (const char* id : {"c3", "b2", "a1"}) world.leave(id);
+  for (const std::string& id : kVoters) {
+    world.start_redis_from_snapshot(id, snapshot);
+    world.start(id);
+  }
+  world.run(10'000);
+  REQUIRE(world.leader().empty());
+  world.kill_redis("d4");
+  world.run(10'000);
+  CHECK(world.leader().empty());
+}
+
+TEST_CASE("a reader whose file reaches furthest wins, although another reader never returns") {
+  World world;
+  world.has_aofs = world.writes_checkpoints = true;
+  three_and_a_reader(world);
+  world.add("e5").settings.wants_vote = false;
+  world.start("e5");
+  REQUIRE(world.run_until_settled());
+  REQUIRE(world.write("y"));
+  world.run(500);
+  world.kill("e5");
+  for (const std::string& id : kVoters) world.start_redis_from_aof(id, {"x"});
+  world.start_redis_from_aof("d4", {"x", "y"});
+  REQUIRE(world.run_until([&] { return world.machine("d4").view().leading; }, 70'000));
+  SECTION("at the first attempt") {}
+  SECTION("again, in a ballot of its own") {
+    world.slow_orders["d4"] = 3000;
+    REQUIRE(world.run_until([&] { return !world.machine("d4").view().leading; }));
+    world.slow_orders.clear();
+  }
+  REQUIRE(world.run_until_settled(70'000));
+  CHECK(world.node("a1").redis.words == Words{"x", "y"});
+}
+
+TEST_CASE("I5: a reader that was elected by force counts its own data when it calls an election") {
+  World world;
+  three_and_a_reader(world);
+  restart_redises(world, kVoters, {});
+  world.run(5000);
+  REQUIRE(world.force("a1", "d4").ok());
+  REQUIRE(world.run_until([&] { return world.machine("d4").view().leading; }));
+  SECTION("its promotion takes too long") { world.slow_orders["d4"] = 3000; }
+  SECTION("its Redis restarts") { restart_redises(world, {"d4"}, {"x"}); }
+  world.run(10'000);
+  CHECK(world.leader().empty());
+  CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("AZIMUTH ELECT FORCE d4"));
+
+  world.slow_orders.clear();
+  REQUIRE(world.force("a1", "d4").ok());
+  REQUIRE(world.run_until_settled());
+  CHECK(world.node("a1").redis.words == Words{"x"});
+}
+
 TEST_CASE("I5: what a reader may hold, and nobody can place, is not overwritten by less") {
   World world;
   three_and_a_reader(world);

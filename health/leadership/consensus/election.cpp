@@ -33,6 +33,10 @@ Duration told_wait(std::uint64_t ms, Duration most) {
   return {static_cast<std::int64_t>(std::min(ms, static_cast<std::uint64_t>(most.ms)))};
 }
 
+Holding holding_in(const ProbeReply& reply) {
+  return {reply.position, reply.unplaced, reply.restarted, reply.at_least};
+}
+
 }  // namespace
 
 bool Consensus::may_search(Instant now) const {
@@ -66,10 +70,10 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   const bool is_stranger = is_foreign(from, reply.founding);
   if (!is_stranger) see(std::max(reply.promised, reply.accepted));
   if (Peer* const known = peer(from)) known->forgetful = reply.forgetful;
+  // A node of another cluster counts as holding no data, since its position means nothing here.
+  const Holding holding = note_holding(now, from, is_stranger ? Holding{} : holding_in(reply));
   if (ballot_ && reply.epoch == ballot_->epoch && !ballot_->has_vote(from)) {
-    // A node of another cluster counts as holding no data, since its position means nothing here.
-    const Holding holding{reply.position, reply.unplaced, reply.restarted, reply.at_least};
-    ballot_->others.insert_or_assign(std::string(from), is_stranger ? Holding{} : holding);
+    ballot_->others.insert_or_assign(std::string(from), holding);
     return;
   }
   if (is_stranger) return;
@@ -183,10 +187,39 @@ std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   return {members.begin(), members.end()};
 }
 
-Choice Consensus::choose_winner(std::vector<std::string> awaited) const {
+// Records what `node` has reported about its data, and returns the record. A Redis that is down or
+// loading reports no position. Its files may still hold the data, so its earlier position is kept.
+Holding Consensus::note_holding(Instant now, std::string_view node, Holding holding) {
+  Reported& last = reported_[std::string(node)];
+  if (holding.unplaced && !holding.restarted) {
+    holding.position = std::max(holding.position, last.holding.position);
+    holding.at_least = std::max(holding.at_least, last.holding.at_least);
+  }
+  last = {holding, now};
+  return holding;
+}
+
+// Returns what the members without a vote in this ballot hold.
+Holdings Consensus::non_voter_holdings(Instant now) const {
+  Holdings holdings = ballot_->others;
+  const auto add = [&](const std::string& node, const Holding& holding) {
+    if (!ballot_->has_vote(node) && !ballot_->electorate.removes(node))
+      holdings.try_emplace(node, holding);
+  };
+  // The coordinator itself may have no vote, for example as a leader that was elected by force.
+  add(settings.node, holding_in(reply_to(now, settings.node, {})));
+  // Ballots may fail for hours because one member holds more than the voters. If that member misses
+  // a ballot, its last report counts instead. Otherwise a voter would win, and erase its data.
+  for (const auto& [node, last] : reported_)
+    if (now < last.at + kAwaitNonVoters) add(node, last.holding);
+  return holdings;
+}
+
+Choice Consensus::choose_winner(Instant now, std::vector<std::string> awaited) const {
+  const Holdings others = non_voter_holdings(now);
   Question question{
-      ballot_->electorate, ballot_->promises,  state.forks,     ballot_->preferred,
-      ballot_->forced,     ballot_->bootstrap, ballot_->others, witnesses_of(ballot_->electorate)};
+      ballot_->electorate, ballot_->promises,  state.forks, ballot_->preferred,
+      ballot_->forced,     ballot_->bootstrap, others,      witnesses_of(ballot_->electorate)};
   for (const std::string& voter : ballot_->electorate.voters) {
     question.places[voter] = rank_of(voter);
     question.unreached[voter] = unreached_by(voter).size();
@@ -233,12 +266,14 @@ void Consensus::ballot_progress(Instant now) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
-  const Choice choice = choose_winner(std::move(unheard));
+  const Choice choice = choose_winner(now, std::move(unheard));
   // A non-voter that holds the most data is asked for a promise, so that it can win. That member
   // may be far away, so restart the ballot's timeout with a new round. No new round is started if
   // any node runs an older release, since that node's promise counts only in the first round.
   if (!choice.invited.empty() && choice.invited != ballot_->named) {
     ballot_->promises.erase(std::exchange(ballot_->named, choice.invited));
+    if (is_self(choice.invited) && pending_ && pending_->answer)
+      on_promise(now, settings.node, *pending_->answer);
     const bool all_new = std::ranges::all_of(others_asked(), [&](const std::string& node) {
       return known_of(node).facts.knows_checkpoints;
     });
@@ -478,6 +513,11 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
     return;
   const Reasons told = received_reasons(over.why_codes, over.why);
   why = told.empty() ? Why{} : *told.begin();
+  // This node may coordinate the next ballot, so it too needs recent reports from the non-voters.
+  for (const auto& [node, known] : peers) {
+    if (known.facts.alive && known.facts.member && !state.electorate.has(node))
+      send(node, Probe{state.accepted, 0});
+  }
   // The sender's ballot failed. Let this node start its own ballot sooner, but leave the sender
   // time to retry first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);

@@ -502,10 +502,8 @@ void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));
   why = coded(WhyCode::kSteppedDown, std::string(reason), {settings.node});
-  // Some leaders only step down, and start no ballot. A leader without a lease may have been
-  // replaced already. And a leader that won as a non-voter (`invited`) would not have its data
-  // counted in its own ballot.
-  if (!leading(now) || in_split() || (lead->invited && !votes())) return end_lead(now, reason);
+  // A leader without a majority's lease may have been replaced already, so it only steps down.
+  if (!leading(now) || in_split()) return end_lead(now, reason);
   const bool willing = now >= reluctant_until_ && !redis.priority_zero && !impaired;
   start_ballot(now, {.preferred = willing ? settings.node : std::string()});
 }
