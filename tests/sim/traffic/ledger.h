@@ -43,9 +43,14 @@ class Ledger {
   bool on_acked(std::size_t machine, WriteId id);
   void on_refused(std::size_t machine, WriteId id);
   bool has_run(WriteId id) { return entry(id).run != 0; }
-  // The next two functions are valid only for writes that have run.
+  // The next three functions are valid only for writes that have run.
   bool ran_before(WriteId first, WriteId second) { return entry(first).run < entry(second).run; }
   std::size_t machine_of(WriteId id) { return entry(id).execution.machine; }
+  // Whether the write `id` ran at the replica that has refused the write of `script`.
+  bool ran_where_refused(WriteId id, WriteId script) {
+    const std::size_t machine = machine_of(id);
+    return entry(script).refusing_replica == machine;
+  }
 
   // --- called by Redis servers
   // Call when Redis refuses a MULTI, after which the transaction's commands run one by one. The
@@ -58,6 +63,8 @@ class Ledger {
   void on_queued(std::size_t machine, const std::vector<WriteId>& queue);
   void on_exec(std::size_t machine, const std::vector<WriteId>& queue);
   void on_run(WriteId id, const Execution& execution);
+  // Call when a replica answers a script's write with -READONLY.
+  void on_script_refused(std::size_t machine, WriteId id) { entry(id).refusing_replica = machine; }
 
   std::uint64_t acked() const { return acked_; }
 
@@ -66,7 +73,8 @@ class Ledger {
     std::uint64_t run = 0;  // the write's position in execution order, or 0 if it has not run
     Execution execution;
     std::optional<Context> expected;
-    std::size_t transaction = 0;  // an index into `transactions_`, or 0 for none
+    std::size_t transaction = 0;                  // an index into `transactions_`, or 0 for none
+    std::optional<std::size_t> refusing_replica;  // see on_script_refused()
     bool refused = false;
     bool said_queued = false;
   };

@@ -42,6 +42,9 @@ void LossJudge::check(const Step& step) {
   for (const Loss& loss : losses_) {
     const bool publishes = std::max(loss.step.key, step.key) >= kFirstChannel;
     if (by_key_ && loss.step.key != step.key && !publishes) continue;
+    // A primary that has become a replica refuses a script, but runs the PUBLISH behind it. Azimuth
+    // has sent both before it could know of the refusal.
+    if (publishes && simulation_.ledger.ran_where_refused(step.write, loss.step.write)) continue;
     return simulation_.fail(machine_, "I6",
                             "write " + std::to_string(step.write) + " runs behind " +
                                 std::to_string(loss.step.write) + ", which is uncertain");

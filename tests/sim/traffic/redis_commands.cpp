@@ -241,6 +241,7 @@ std::string RedisSession::script(const Words& words) {
   if (loads) return resp::bulk(lua->sha);
   if (!known.contains(lua->sha)) return no_script;
   if (lua == &kGetScript) return get(words.at(3));
+  if (!redis().master()) simulation_.ledger.on_script_refused(machine_, write_in(words.at(4)));
   if (const std::string why = write_refusal(); !why.empty())
     return resp::error(why + " script: " + std::string(lua->sha) + ", on @user_script:1.");
   set(words.at(3), words.at(4));
