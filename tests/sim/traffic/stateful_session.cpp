@@ -1,5 +1,6 @@
 #include "tests/sim/traffic/stateful_session.h"
 
+#include "conf/split_epoch.h"
 #include "tests/sim/modes/sharding.h"
 #include "tests/sim/simulation.h"
 
@@ -16,6 +17,13 @@ Request load_script() { return plain_words({"SCRIPT", "LOAD", std::string(kSetSc
 
 Request about(std::string verb, std::size_t item, Request::Kind kind = Request::Kind::kSetting) {
   return {kind, {{item, 0}}, {std::move(verb), std::string(kItemNames[item])}};
+}
+
+// Whether the primaries of two different epochs issue the same SCAN cursors. A short cursor has
+// room for only six bits of the epoch (session/scan_cursor.h). Once a cluster has been split,
+// azimuth also mixes in the epoch's higher digits, so the cursors are then expected to differ.
+bool share_cursors(std::uint64_t earlier, std::uint64_t later) {
+  return earlier < later && later < kFirstSplitEpoch && (later - earlier) % 64 == 0;
 }
 
 }  // namespace
@@ -309,6 +317,10 @@ void StatefulSession::take_scanned(const resp::Value& reply) {
   if (reply.elements.size() != 2) return;
   for (const resp::Value& key : reply.elements[1].elements)
     scanned_.set(std::stoul(std::string(key.text)));
+  // The scan need not find all keys if its cursor cannot show that the primary has changed.
+  const std::uint64_t epoch = simulation_.epoch_at(machine_);
+  if (cursor_ != "0" && share_cursors(cursor_epoch_, epoch)) scanned_.set();
+  cursor_epoch_ = epoch;
   cursor_ = reply.elements[0].text;
   if (cursor_ != "0") return;
   if (!scanned_.all()) {

@@ -78,6 +78,7 @@ class StatefulSession final : public Application {
   // The SCAN cursor. It is kept when the session reconnects, even to another node.
   std::string cursor_ = "0";
   std::bitset<kScannedKeys> scanned_;
+  std::uint64_t cursor_epoch_ = 0;  // the epoch in which `cursor_` was issued
   std::size_t last_slot_ = 0;
   bool has_heard_ = false;  // whether a message has arrived since the last listen()
 };
