@@ -255,6 +255,7 @@ def a_client_that_has_made_a_setting_learns_of_a_failover(stage: Any) -> None:
     node.wait_primary(primary)
     hook, other = node.session(), node.session()
     expect([hook.cmd("SET", "k", 1), hook.cmd("CONFIG", "SET", "notify-keyspace-events", "Ex")], ["OK", "OK"])
+    replica.kill()
     replica.restart()
     replicate(primary, replica)
     sentinel.fail_over()
