@@ -329,8 +329,8 @@ def two_members_and_a_witness_survive_each_single_loss(stage):
         status = witness.status()
         assert status["role"] == "witness" and status["redis"] is None, status
         assert [each["id"] for each in status["cluster"]["witnesses"]] == ["w1"], status
-        wait_until(lambda: sorted(witness.status()["cluster"]["voters"]) == ["a1", "b1", "w1"],
-                   what="the witness votes")
+        wait_until(lambda: all(sorted(node.status()["cluster"]["voters"]) == ["a1", "b1", "w1"]
+                               for node in cluster.nodes), what="the witness votes")
         witness.kill()
         cluster.write(primary, "without", "witness")
         witness.start()

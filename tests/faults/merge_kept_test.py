@@ -122,7 +122,8 @@ def a_tail_of_only_checkpoints_is_no_tail(stage: Stage) -> None:
 @only_azimuth
 def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
     with Cluster(stage, members=2, witnesses=1) as cluster:
-        wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
+        cluster.wait_whole()
+        wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
         reader = cluster.add("r1", voter=False).start()
         primary = cluster.wait_whole()
         behind = next(node for node in others(cluster, primary) if node is not reader)

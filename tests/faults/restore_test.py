@@ -240,7 +240,8 @@ def two_members_are_warned_and_a_failed_restore_is_neither_read_nor_elected(stag
     # Shorten `hold_timeout_ms`, because a read below waits that long for a primary. With `errors=True` the client stays
     # connected after that timeout, and its further reads are refused at once.
     with Cluster(stage, members=2, witnesses=1, errors=True, text="hold_timeout_ms = 2000\n") as cluster:
-        wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
+        cluster.wait_whole()
+        wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
         primary, loader = wait_seen_whole(cluster), replica_of(cluster)
         ask(primary, "SET old 1")
         old = wait_alike(cluster)
