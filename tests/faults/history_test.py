@@ -151,9 +151,8 @@ def two_members_and_a_witness_write_on_through_each_single_loss(stage):
     """Async writers: with one member left a quorum of copies cannot be had."""
     with Cluster(stage, members=2, witnesses=1) as cluster:
         cluster.wait_whole()
-        witness = cluster.by_id("w1")
-        wait_until(lambda: sorted(witness.status()["cluster"]["voters"]) == ["a1", "b1", "w1"],
-                   what="the witness votes")
+        wait_until(lambda: all(sorted(node.status()["cluster"]["voters"]) == ["a1", "b1", "w1"]
+                               for node in cluster.nodes), what="the witness votes")
         spans = []
         with Writers(stage, cluster.nodes, 3, durabilities=("async",)) as writers:
             for kind in ("redis", "node"):
