@@ -135,8 +135,9 @@ class LocalConfig {
   // How often Redis's count of ACL and CONFIG changes is polled.
   static constexpr Duration kCheckInterval = milliseconds(500);
   using Handler = std::function<void(const Reply&)>;
-  // The form in which a user is read. kDescribed is Redis's own description. kTried is that
-  // description, verified on kTrialUser. kGiven prefers the rules as the client gave them.
+  // Where a user's ACL rules are taken from. kDescribed takes Redis's description of the user.
+  // kTried does the same, but first checks that those rules give kTrialUser the same rights. kGiven
+  // prefers the rules that the client has sent.
   enum class Form : std::uint8_t { kDescribed, kTried, kGiven };
   struct Reading {
     std::set<Name> names;  // the items that are not read yet

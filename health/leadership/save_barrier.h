@@ -2,9 +2,9 @@
 //
 //   Leadership --add()--> next save --> running save --end_save()--> take() --> network, Redis
 //
-// Invariant: messages, results, the RedisOrder and the view are released in sequence, and only
-// after the state that they were computed from is saved (I1, I3). The lease messages (Renew and
-// Grant) are the exception. They are sent even during a save, with all unsaved facts removed. So a
+// Invariant: outputs leave in order, each only after the state that it was computed from is saved
+// (I1, I3). The outputs are messages, answers to operators, orders to Redis, and the GroupView.
+// Only the lease messages (Renew and Grant) are sent during a save, without the unsaved facts. So a
 // slow disk does not make the leader lose its lease. Pure; owned by the control thread.
 #pragma once
 

@@ -287,8 +287,9 @@ void Backend::measure_outage(uint64_t now_ms) {
 }
 
 // Returns the time since which the primary has served no writes, because writes are held, the
-// primary is unreachable, or a client's reply is outstanding. Azimuth's own requests do not count,
-// nor does the loss of some connections, since either may come long after the primary fell silent.
+// primary is unreachable, or a client's reply is outstanding. Azimuth's own requests are ignored,
+// because they may be sent long after the primary fell silent. So is a lost connection, as long as
+// another connection to the primary is still open.
 uint64_t Backend::stalled_since_ms() {
   const uint64_t now_ms = worker_.now_ms();
   uint64_t since_ms = holding_ ? hold_.since_ms : now_ms;

@@ -156,8 +156,8 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
           protocol_error(client, protocol_error_reply(error));
           return end;
         }
-        // The request is valid if Redis requires no login, which is not known. So the request waits
-        // for Redis's answer. If none comes, the connection ends with the outage as the reason.
+        // A request of this size is valid only if Redis requires no login. Azimuth has yet to learn
+        // that from Redis, so the request waits. If Redis does not answer, the client is told why.
         if (login.awaits(client)) return p;
         if (!worker_.backend().losses().ends_unknown(client, kExtraCommandId, false))
           protocol_error(client, login.why_not_known());

@@ -138,7 +138,7 @@ class SourceUsers {
   UserRules owed_;  // the users yet to be recorded, as saved in data_dir/source.users
   // `owed_` was loaded from disk at start-up, and the source has not confirmed that list since.
   bool from_disk_ = true;
-  // When the running copy() has finished, `owed_` must be added to the cluster's configuration.
+  // Whether to add the users in `owed_` to the cluster's configuration when copy() has finished.
   bool recording_ = false;
   std::uint64_t epoch_ = 0;  // the epoch in which on_round() last saw a primary; 0 if never
   Instant try_at_{};
