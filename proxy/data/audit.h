@@ -36,7 +36,7 @@ class Audit {
 
   std::array<bool, kCommandIdCount> concerns_{};
   Worker& worker_;
-  std::unordered_set<size_t> logged_;  // hashes of a connection and its mistake
+  std::unordered_set<size_t> logged_;  // one hash for each logged pair of connection and failure
   uint64_t logged_since_ms_ = 0;
 };
 

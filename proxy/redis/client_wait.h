@@ -33,8 +33,8 @@ class ClientWait {
  public:
   explicit ClientWait(RequestQueue& queue) : queue_(queue) {}
 
-  // Queues the commands that must precede the WAIT or WAITAOF in `args`. `tapped` says that this
-  // Redis has replicas that always acknowledge offset 0, so as not to be counted. `wrote` says that
+  // Queues the commands that must precede the WAIT or WAITAOF in `args`. `tapped` says that Redis's
+  // replicas include the tap or non-voters, which always acknowledge offset 0. `wrote` says that
   // the client has sent a write.
   void prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms, bool tapped,
                bool wrote);

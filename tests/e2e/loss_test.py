@@ -106,8 +106,9 @@ def i7_what_was_answered_before_comes_first(stage):
 
 @only_azimuth
 def an_unanswered_watch_is_sent_again(stage):
-    """Azimuth resends the WATCH, because RQ would record a finished job as failed if it were disconnected here.
+    """Azimuth resends the WATCH instead of disconnecting the client.
 
+    A disconnect at this point would make the job queue RQ record a finished job as failed.
     Keys that were watched on the lost connection count as changed, so the first EXEC must fail.
     """
     redis = stage.redis()

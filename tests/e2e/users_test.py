@@ -227,7 +227,7 @@ def acl_users(site):
         ["DISCARD"],
         ["PUBLISH", "news:1", "x"],
         ["PUBLISH", "else", "x"],
-        *([] if site.differs("Without the ACL") else [["SUBSCRIBE", "other"], ["UNSUBSCRIBE", "other"]]),
+        *([] if site.differs("The ACL is not checked") else [["SUBSCRIBE", "other"], ["UNSUBSCRIBE", "other"]]),
         *([] if site.differs("DEBUG") else [["DEBUG", "HELP"]]),
         ["ACL", "USERS"],
         ["NOSUCH"],

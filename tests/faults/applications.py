@@ -31,8 +31,9 @@ Play = Generator[Command | list[Command], Any, None]
 
 
 class Effect(NamedTuple):
-    # The kind of change: "put", "add", "push", "take", "edit", "trim", "expire" or "ttl". A "put" sets the cell to
-    # `value`. The kinds "add", "push", "take" and "edit" change the cell by `value`, which may be negative.
+    # The kind of change: "put", "add", "push", "take", "edit", "trim", "expire" or "ttl". Data holds one number for
+    # each pair of `key` and `part`. A "put" sets that number to `value`. The kinds "add", "push", "take" and "edit"
+    # add `value` to it, which may be negative.
     how: str
     key: Key
     part: str | None = None

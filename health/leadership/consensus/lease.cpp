@@ -384,7 +384,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     committed = renew.committed;
-  // `counted_to` is the position beyond which `quorum` writes do not count this Redis's copy.
+  // Beyond the position `counted_to`, no `quorum` write relies on this Redis's acknowledgement.
   // Ignore the value in a delayed Renew, because the leader may have lifted that limit since.
   const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
   if (is_newest && now > in_sync_at_ + times.grace) news.counted_to = renew.counted_to;
