@@ -124,7 +124,14 @@ void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
 void Feeds::remove(std::span<const Interest> interests) {
   change_ = std::make_unique<Change>();
   change_->interests.insert(interests.begin(), interests.end());
-  for (const Interest& each : interests) withdraw(each);
+  for (const Interest& each : interests) {
+    for (auto& [server, feed] : feeds_) {
+      const auto found = feed.interests.find(each);
+      if (found == feed.interests.end() || found->second != Stage::kHeard) continue;
+      if (relies_on(*server, each) || (server == source_ && needs_home(each))) feed.draining = true;
+    }
+    withdraw(each);
+  }
   check_change();
 }
 
@@ -214,6 +221,14 @@ void Feeds::ask(Feed& feed, const Interest& interest, bool subscribes) {
   feed.asks.push_back({interest, subscribes, awaited});
 }
 
+// Whether to keep the feed open until its server has answered the client's unsubscribe command. A
+// server that has been replaced is not waited for.
+bool Feeds::may_drain(const Feed& feed) const {
+  return feed.draining && std::ranges::any_of(feed.asks, [&](const Ask& each) {
+           return each.awaited && belongs(each.interest, feed.connection->server());
+         });
+}
+
 void Feeds::arrange() {
   for (auto next = feeds_.begin(); next != feeds_.end();) {
     auto& [server, feed] = *next++;
@@ -221,7 +236,7 @@ void Feeds::arrange() {
     for (const auto& [interest, stage] : feed.interests) {
       if (!belongs(interest, *server)) strays.push_back(interest);
     }
-    if (strays.size() == feed.interests.size()) {
+    if (strays.size() == feed.interests.size() && !may_drain(feed)) {
       if (feed.worked && !server->online) on_server_lost();
       drop(server);
       continue;
@@ -261,7 +276,7 @@ void Feeds::on_alarm() {
 void Feeds::on_moved(Server* former_home, bool other_primaries) {
   // A new primary emits keyspace events before the slot map lists that primary, so some events may
   // have been missed.
-  if (other_primaries && std::ranges::any_of(wanted_, hears_events)) on_gap();
+  if (other_primaries && listens_to(hears_events)) on_gap();
   if (former_home != context_.shards.push_clients().home()) on_new_home(former_home);
   tries_ = 0;
   arrange();
@@ -281,6 +296,7 @@ void Feeds::on_frame(ShardConnection& connection, std::string_view frame) {
     return;
   }
   if (feed.asks.empty()) return connection.close();
+  if (feed.asks.front().awaited) feed.draining = false;
   if (frame.starts_with('-')) return on_error(feed, frame);
   if (feed.asks.front().logs_in) return connection.close();  // a failed login may get no reply
   if (&connection.server() == source_)
@@ -395,8 +411,15 @@ bool Feeds::relies_on(Server& server, const Interest& interest) const {
          (hears_events(interest) && push_clients.primaries().contains(&server));
 }
 
+// Whether the client has an interest that `matches`. An interest from which the client is
+// unsubscribing counts until azimuth has confirmed that command.
+bool Feeds::listens_to(bool (*matches)(const Interest&)) const {
+  return std::ranges::any_of(wanted_, matches) ||
+         (change_ && std::ranges::any_of(change_->interests, matches));
+}
+
 void Feeds::on_gap() {
-  if (wanted_.empty() || context_.worker.backend().losses().hears_errors(context_.client)) return;
+  if (context_.worker.backend().losses().hears_errors(context_.client)) return;
   context_.inbox->disconnect();
 }
 
@@ -405,7 +428,7 @@ void Feeds::drop(Server* server) {
   const auto is_missed = [&](const auto& each) {
     return each.second == Stage::kHeard && relies_on(*server, each.first);
   };
-  if (std::ranges::any_of(feed.interests, is_missed)) on_gap();
+  if (feed.draining || std::ranges::any_of(feed.interests, is_missed)) on_gap();
   for (const Ask& each : feed.asks) {
     if (each.awaited) count_down(change_->awaited);
   }
@@ -429,6 +452,11 @@ void Feeds::close() {
   wanted_.clear();
   source_ = nullptr;
   overlap_.reset();
+  // The client wants no more messages, so drop() must not report any as missed.
+  for (auto& [server, feed] : feeds_) {
+    feed.interests.clear();
+    feed.draining = false;
+  }
   while (!feeds_.empty()) drop(feeds_.begin()->first);
 }
 
@@ -484,7 +512,7 @@ bool Feeds::home_hears_all() const {
 
 void Feeds::leave_source() {
   const bool seamless = proved_ms_ == overlap_ms_ && home_hears_all();
-  if (!seamless && std::ranges::any_of(wanted_, needs_home)) on_gap();
+  if (!seamless && listens_to(needs_home)) on_gap();
   source_ = nullptr;
   overlap_ms_ = context_.worker.now_ms() + kSourceSilentMs;
   for (const Overlap::Copy& each : overlap_->take_copies()) {

@@ -197,6 +197,9 @@ class Feeds final : private ConnectionListener {
     std::list<Ask> asks;  // The unanswered requests, oldest first.
     size_t bytes = 0;     // The memory that `interests` takes.
     bool worked = false;  // The server has answered at least once on this feed.
+    // The client has unsubscribed, and the server has not answered that yet. Messages that were
+    // published earlier may still be on their way, so losing this feed would lose them.
+    bool draining = false;
 
     bool erase(const Interest& interest);
   };
@@ -217,6 +220,7 @@ class Feeds final : private ConnectionListener {
   void ask(Feed& feed, const Interest& interest, bool subscribes);
   bool log_in(Feed& feed);
   void drop(Server* server);
+  bool may_drain(const Feed& feed) const;
   void arrange();
   void arrange_later();
   void on_alarm();
@@ -232,6 +236,7 @@ class Feeds final : private ConnectionListener {
 
   // --- missed messages
   bool relies_on(Server& server, const Interest& interest) const;
+  bool listens_to(bool (*matches)(const Interest&)) const;
   void on_gap();
 
   // --- a change of the home server
