@@ -2,10 +2,25 @@
 
 #include <cstddef>
 
+#include "conf/letters.h"
 #include "health/base/announced_address.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
+namespace {
+
+// Whether the ACL `rules` add a password, in plain text or as a hash, and do not reset it again.
+bool adds_password(const std::vector<std::string>& rules) {
+  bool adds = false;
+  for (const std::string& rule : rules) {
+    if (rule.starts_with('>') || rule.starts_with('#')) adds = true;
+    if (const std::string word = lower_case(rule); word == "resetpass" || word == "reset")
+      adds = false;
+  }
+  return adds;
+}
+
+}  // namespace
 
 // INFO lists each replica in a line such as
 // `slave0:ip=10.0.0.2,port=6379,state=online,offset=1234,lag=0`.
@@ -34,7 +49,8 @@ std::vector<Endpoint> unknown_replicas(std::string_view info, const Topology& to
 
 std::string why_follower_locked_out(const config::Value& user,
                                     const std::vector<std::string>& rules,
-                                    const std::string& password, const config::PasswordHash& hash) {
+                                    const std::string& password, bool has_password_file,
+                                    const config::PasswordHash& hash) {
   const std::string assumed = password.empty() ? "on\nnopass" : "on\n#" + hash(password);
   // Azimuth needs only the right to INFO at servers that it does not manage.
   const std::string before = user.value_or(assumed) + "\n-@all\n+info";
@@ -48,8 +64,9 @@ std::string why_follower_locked_out(const config::Value& user,
   std::vector<std::string> with_any_password = rules;
   with_any_password.emplace_back("nopass");
   if (std::string why = why_after(with_any_password); !why.empty()) return why;
-  // The change only removes azimuth's password. Refuse it even if it gives a new password in plain
-  // text: azimuth learns passwords from commands only for servers that it manages.
+  // The change only removes azimuth's password. Azimuth learns passwords from commands only for
+  // servers that it manages, so a new password can reach it only through the file.
+  if (has_password_file && adds_password(rules)) return {};
   if (password.empty())
     return "azimuth has no password. First give it a user of its own (redis.username)";
   return "azimuth would know none of its passwords. Add the new one with ACL SETUSER, give it to "

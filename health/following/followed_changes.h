@@ -20,9 +20,11 @@ std::vector<Endpoint> unknown_replicas(std::string_view info, const Topology& to
 
 // Returns why the ACL `rules` would lock azimuth out, or an empty string. Azimuth logs in with
 // `password`. `user` is azimuth's ACL user from config::user_of(), or nullopt if the server does
-// not show that user.
+// not show that user. `has_password_file` says that azimuth reads `password` from a file, which it
+// watches. The rules may then replace that password with a new one.
 std::string why_follower_locked_out(const config::Value& user,
                                     const std::vector<std::string>& rules,
-                                    const std::string& password, const config::PasswordHash& hash);
+                                    const std::string& password, bool has_password_file,
+                                    const config::PasswordHash& hash);
 
 }  // namespace azimuth

@@ -383,7 +383,8 @@ std::optional<Step> keep_own_login(Worker& worker, Client& client, const Request
       login->username.empty() || login->password.empty() ? "default" : login->username;
   if (!is_in(config::Name{config::Kind::kUser, own}, change->names)) return std::nullopt;
   const auto why_for = [&](const config::Value& user) {
-    return why_follower_locked_out(user, change->rules, login->password, password_hash);
+    return why_follower_locked_out(user, change->rules, login->password,
+                                   !login->password_file.empty(), password_hash);
   };
   // Skip ACL GETUSER if the new rules cannot lock azimuth out, whether or not its user has a
   // password now. The client may be repairing azimuth's broken login, in which case azimuth could

@@ -3,6 +3,8 @@
 In that mode, Sentinel or a managed service does the failover instead of azimuth.
 """
 # load: 5 s, 25 % of a core
+import os
+
 import harness
 from followed import Follower, MockSentinel, Sentinel, ServiceEndpoint, ask, group, info, replicate
 from harness import Stage, only_azimuth, staged, wait_until
@@ -81,6 +83,25 @@ def a_change_that_would_lock_azimuth_out_is_refused(stage: Stage) -> None:
     assert admin.cmd("ACL", "SETUSER", "default", ">new", "-replicaof") == "OK"
     renewed = Follower(stage, [server], redis='password = "new"').session("new")
     assert renewed.cmd("CONFIG", "SET", "requirepass", "new") == "OK"
+
+
+@only_azimuth
+def a_password_may_change_before_the_password_file_does(stage: Stage) -> None:
+    server, file = stage.redis("--requirepass", "old"), os.path.join(harness.directory(), "password")
+
+    def store(password: str) -> None:
+        with open(os.open(file + ".new", os.O_WRONLY | os.O_CREAT, 0o600), "w") as out:
+            out.write(password)
+        os.rename(file + ".new", file)
+    store("old")
+    node = Follower(stage, [server], redis=f'password_file = "{file}"')
+    admin = node.session("old")
+    assert admin.cmd("ACL", "SETUSER", "default", "resetpass").startswith("ERR azimuth: this would lock out default")
+    assert admin.cmd("CONFIG", "SET", "requirepass", "new") == "OK"
+    store("new")
+    wait_until(lambda: node.events("password_read"), what="azimuth takes the new password")
+    assert node.session("new").cmd("SET", "k", "v") == "OK"
+    assert node.client().cmd("AUTH", "old").startswith("WRONGPASS")
 
 
 @only_azimuth

@@ -3,6 +3,15 @@
 #include "tests/catch.h"
 
 namespace azimuth::followed_changes_test {
+namespace {
+
+bool allows(const config::Value& user, const std::string& password, const char* rules,
+            bool has_file = false) {
+  const auto hash = [](std::string_view text) { return "h" + std::string(text); };
+  return why_follower_locked_out(user, config::split(rules, ' '), password, has_file, hash).empty();
+}
+
+}  // namespace
 
 TEST_CASE("followed changes: a replica is known by its address, or behind NAT by the count") {
   const std::string info =
@@ -20,11 +29,6 @@ TEST_CASE("followed changes: a replica is known by its address, or behind NAT by
 }
 
 TEST_CASE("followed changes: azimuth keeps its password and the right to INFO") {
-  const auto allows = [](const config::Value& user, const std::string& password,
-                         const char* rules) {
-    const auto hash = [](std::string_view text) { return "h" + std::string(text); };
-    return why_follower_locked_out(user, config::split(rules, ' '), password, hash).empty();
-  };
   for (const config::Value& user : {config::Value("on\n#hold\n+@all"), config::Value()}) {
     for (const char* rules : {"off", "reset", "<old", "resetpass >new", "-info", "-@dangerous"}) {
       CHECK(!allows(user, "old", rules));
@@ -36,6 +40,14 @@ TEST_CASE("followed changes: azimuth keeps its password and the right to INFO") 
   CHECK(!allows("on\nnopass\n+@all", "", ">new"));
   CHECK(!allows("on\nnopass\n+@all", "any", ">new"));
   CHECK(allows("on\n+@all", "token", "-keys"));
+}
+
+TEST_CASE("followed changes: a password from a file may be replaced, but not just removed") {
+  const config::Value user = "on\n#hold\n+@all";
+  for (const char* rules : {"resetpass >new", ">new <old", "resetpass #hnew"})
+    CHECK(allows(user, "old", rules, true));
+  for (const char* rules : {"<old", ">new RESETPASS", "reset >new", "resetpass >new -info"})
+    CHECK(!allows(user, "old", rules, true));
 }
 
 }  // namespace azimuth::followed_changes_test
