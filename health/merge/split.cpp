@@ -25,8 +25,10 @@ std::uint64_t before_checkpoint(const LocalRedis& redis, const std::string& repl
       const std::uint64_t select = encode({"SELECT", std::to_string(database)}).size();
       return rest == 0 || rest == kPingBytes || rest == select || rest == select + kPingBytes;
     };
-    if (each.replid == replid && (fills(load_checkpoint_library(text), 0) ||
-                                  fills(set_checkpoint_key(text), kCheckpointDatabaseMax))) {
+    // The length of SELECT depends on whether the key's database has one digit or two.
+    const Command key = set_checkpoint_key(text);
+    if (each.replid == replid && (fills(load_checkpoint_library(text), 0) || fills(key, 1) ||
+                                  fills(key, kCheckpointDatabaseMax))) {
       return each.offset;
     }
   }

@@ -24,7 +24,8 @@ CheckpointReader::Commands CheckpointReader::ask(const InfoFields& info, int fir
   read_ = state_of_data(info);
   Commands commands;
   for (const auto& [database, keys] : info.keyspace()) {
-    if (database < first_database || database > kCheckpointDatabaseMax) continue;
+    const bool may_be_alone = database != 0 && keys == 1;
+    if ((database < first_database && !may_be_alone) || database > kCheckpointDatabaseMax) continue;
     if (database != 0) commands.push_back({"SELECT", std::to_string(database)});
     commands.push_back({"GET", kCheckpointKey});
   }

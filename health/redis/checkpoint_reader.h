@@ -24,7 +24,8 @@ class CheckpointReader {
   // read.
   bool has_read(const InfoFields& info) const;
   // Returns the commands that read the checkpoints of the data that `info` describes. They look for
-  // the checkpoint key in the databases from `first_database` upwards.
+  // the checkpoint key in the databases from `first_database` upwards, and in each database above 0
+  // that has a single key.
   Commands ask(const InfoFields& info, int first_database);
   void on_reply(const RedisReply& reply);
   bool waits() const { return unanswered_ != 0; }

@@ -89,7 +89,6 @@ void Checkpoints::set_needs(const CheckpointNeeds& needs) {
   const CheckpointNeeds next{needs.wanted, needs.library && needs_.library,
                              std::min(needs.database, needs_.database)};
   if (std::exchange(needs_, next) == next) return;
-  if (written_.empty()) key_in_ = next.database;
   restart_at_ = pause_until_ = {};
   quiet_.reset();
   trouble_.clear();
@@ -101,6 +100,12 @@ void Checkpoints::on_stream(std::uint64_t offset, std::string_view bytes) {
   const bool is_quiet = quiet_->feed(offset, bytes);
   (sent_ ? *sent_ : written_.back()).covers = quiet_->end();
   if (!is_quiet) quiet_.reset();
+}
+
+void Checkpoints::on_awaited(Instant now) {
+  if (!awaits_reply() || now < paused_at_) return;
+  trouble_ = "CLIENT PAUSE has stopped writes";
+  quiet_.reset();
 }
 
 Instant Checkpoints::due_at(Instant now) const {
@@ -123,16 +128,19 @@ Checkpoints::Commands Checkpoints::take(Instant now) {
   // Redis 7.0, a forked child process keeps its copy of the socket open.
   reply_by_ = now + seconds(1 + std::int64_t{losses_});
   unanswered_ = commands.size();
+  paused_at_ = kNever;
   error_.clear();
   return commands;
 }
 
 Checkpoints::Commands Checkpoints::commands_of_step(Instant now) {
-  if (step_ == Step::kIdentify) return {{"INFO", "server"}};
+  const std::vector<std::string> keyspace = {"INFO", "keyspace"};
+  if (step_ == Step::kIdentify) return {keyspace, {"INFO", "server"}};
   if (step_ == Step::kReadLibrary) return {{"FUNCTION", "LIST", "LIBRARYNAME", kCheckpointLibrary}};
   if (step_ == Step::kReadKey) {
-    selected_ = needs_.database;
-    return {{"SELECT", std::to_string(selected_)}, {"GET", kCheckpointKey}};
+    selected_ = best_database();
+    if (key_in_ != selected_) key_in_ = kAnyDatabase;
+    return {{"SELECT", std::to_string(selected_)}, keyspace, {"GET", kCheckpointKey}};
   }
   const Position position = lead_.base.value_or(Position{lead_.epoch, seen_});
   const std::string text = to_text(Checkpoint{lead_.founding, position, lead_.replid, seen_});
@@ -142,12 +150,36 @@ Checkpoints::Commands Checkpoints::commands_of_step(Instant now) {
   quiet_.emplace(seen_, write, selected_);
   next_at_ = now + kEvery;
   if (step_ == Step::kScript) write = {"EVAL", kSetDespiteFullMemory, "1", kCheckpointKey, text};
-  return {std::move(write), {"ROLE"}};
+  // The first ROLE is answered even if the write is not, which reveals a pause (kPausedAfter).
+  if (step_ == Step::kLibrary) return {{"ROLE"}, std::move(write), {"ROLE"}};
+  return {{"ROLE"}, std::move(write), keyspace, {"ROLE"}};
+}
+
+void Checkpoints::on_keyspace(const std::string& info) {
+  filled_.reset();
+  for (const auto& [database, keys] : InfoFields(info).keyspace()) {
+    if (database < 0 || database > kCheckpointDatabaseMax) continue;
+    filled_.set(static_cast<std::size_t>(database));
+    if (keys > 1) used_.set(static_cast<std::size_t>(database));
+  }
+}
+
+// Returns the database for the key: the highest one that clients do not use. A database whose only
+// key may be the checkpoint comes first, so that the key stays where an earlier primary has put it.
+// Database 0 is left to clients even while it is empty, because every connection begins there.
+int Checkpoints::best_database() const {
+  for (const Databases& fit : {filled_ & ~used_, ~used_}) {
+    for (int database = needs_.database; database > 0; --database)
+      if (fit[static_cast<std::size_t>(database)]) return database;
+  }
+  return needs_.database;
 }
 
 bool Checkpoints::on_reply(Instant now, const RedisReply& reply) {
   if (unanswered_ == 0) return false;
   if (reply.kind == RedisReply::Kind::kError && error_.empty()) error_ = reply.text;
+  if (reply.text.starts_with("# Keyspace")) on_keyspace(reply.text);
+  paused_at_ = now + kPausedAfter;
   if (--unanswered_ != 0) return true;
   // The commands that delete unused checkpoints are repeated only after a temporary error. Any
   // other error is harmless, and means that there was nothing to delete.
@@ -163,20 +195,27 @@ bool Checkpoints::on_reply(Instant now, const RedisReply& reply) {
   RedisState role;
   if (!error_.empty()) {
     on_refused(now, error_);
-  } else if (sent_ && (!apply_role(role, reply) || role.role != RedisRole::kMaster)) {
+  } else if (!sent_) {
+    on_read(reply.text);
+  } else if (!apply_role(role, reply) || role.role != RedisRole::kMaster) {
     return false;
   } else {
-    on_done(role.offset_or_zero());
+    on_stored(role.offset_or_zero());
   }
   return true;
 }
 
-void Checkpoints::on_done(std::uint64_t offset) {
-  if (!sent_) {
-    const Step write = step_ == Step::kReadKey ? Step::kKey : Step::kLibrary;
-    step_ = step_ == Step::kIdentify ? first_step() : write;
+void Checkpoints::on_read(const std::string& text) {
+  if (step_ != Step::kReadKey) {
+    step_ = step_ == Step::kIdentify ? first_step() : Step::kLibrary;
     return;
   }
+  const auto database = static_cast<std::size_t>(selected_);
+  if (filled_[database] && !checkpoint_from(text)) used_.set(database);
+  if (best_database() == selected_) step_ = Step::kKey;
+}
+
+void Checkpoints::on_stored(std::uint64_t offset) {
   sent_->end = offset;
   seen_ = std::max(seen_, offset);
   if (written_.size() == kCheckpointsKeptMax) written_.pop_back();
@@ -184,6 +223,11 @@ void Checkpoints::on_done(std::uint64_t offset) {
   trouble_.clear();
   losses_ = 0;
   delete_other_forms();
+  if (step_ == Step::kLibrary || best_database() == selected_) return;
+  // A client has begun to use the key's database, so move the key at once.
+  step_ = Step::kReadKey;
+  quiet_.reset();
+  next_at_ = {};
 }
 
 void Checkpoints::delete_other_forms() {
@@ -191,9 +235,13 @@ void Checkpoints::delete_other_forms() {
   const std::optional<int> before = key_in_;
   key_in_ = library ? std::nullopt : std::optional(selected_);
   if (before && before != key_in_) {
-    deletions_ = {{"SELECT", std::to_string(*before)},
-                  {"DEL", kCheckpointKey},
-                  {"SELECT", std::to_string(key_in_.value_or(0))}};
+    // An earlier primary, a restore or SWAPDB may have left the key in any database.
+    for (int database = 0; database <= kCheckpointDatabaseMax; ++database) {
+      if (!filled_[static_cast<std::size_t>(database)] || database == key_in_) continue;
+      deletions_.push_back({"SELECT", std::to_string(database)});
+      deletions_.push_back({"DEL", kCheckpointKey});
+    }
+    deletions_.push_back({"SELECT", std::to_string(key_in_.value_or(0))});
   }
   if (std::exchange(has_library_, library) && !library && needs_.library)
     deletions_.push_back({"FUNCTION", "DELETE", kCheckpointLibrary});

@@ -7,6 +7,7 @@
 // written while the stream has only pings and checkpoints. Pure.
 #pragma once
 
+#include <bitset>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -27,7 +28,7 @@ struct CheckpointNeeds {
   bool wanted = false;
   // False if a member runs Redis 6, or may have failed to load the function library.
   bool library = true;
-  int database = kCheckpointDatabaseMax;
+  int database = kCheckpointDatabaseMax;  // the highest database that may hold the key
 
   friend bool operator==(const CheckpointNeeds&, const CheckpointNeeds&) = default;
 };
@@ -77,6 +78,9 @@ class Checkpoints {
   static constexpr Duration kEvery = milliseconds(100);
   // A form of checkpoint that Redis has refused is tried again after this time.
   static constexpr Duration kRetryAfter = seconds(10);
+  // Redis sends the replies to a batch together, unless CLIENT PAUSE WRITE blocks a write in it. So
+  // writes count as paused once a batch has been partly answered for this long.
+  static constexpr Duration kPausedAfter = milliseconds(100);
 
   // `offset` is the current replication offset.
   Checkpoints(Lead lead, std::uint64_t offset) : lead_(std::move(lead)), seen_(offset) {}
@@ -91,6 +95,9 @@ class Checkpoints {
   // Up to the time `until`, each write is followed by a checkpoint at once.
   void hurry(Instant until) { hurry_until_ = later_of(hurry_until_, until); }
   bool hurries(Instant now) const { return writes() && now < hurry_until_; }
+  // Call repeatedly while a reply to a client waits for a checkpoint. If Redis has paused writes,
+  // that becomes the trouble() until the next checkpoint is stored, so that the reply can go out.
+  void on_awaited(Instant now);
 
   // Returns the time at which to call take(), or kNever if there is nothing to send. While
   // awaits_reply() is true, returns the deadline for Redis's reply instead. The caller closes the
@@ -115,8 +122,9 @@ class Checkpoints {
 
  private:
   // The next request to Redis. kIdentify checks the run id. kReadLibrary and kReadKey test that a
-  // checkpoint in that form could be read back, before kLibrary or kKey writes one. kScript sets
-  // the key from a script, which works even when Redis's memory is full.
+  // checkpoint in that form could be read back, before kLibrary or kKey writes one. kReadKey is
+  // repeated until it has selected best_database(). kScript sets the key from a script, which works
+  // even when Redis's memory is full.
   enum class Step : std::uint8_t { kIdentify, kReadLibrary, kLibrary, kReadKey, kKey, kScript };
   struct Written {
     std::uint64_t offset = 0;  // the offset that the checkpoint names
@@ -124,9 +132,15 @@ class Checkpoints {
     std::uint64_t end = 0;     // a replica that has reached this offset holds the checkpoint
   };
 
+  using Databases = std::bitset<kCheckpointDatabaseMax + 1>;
+  static constexpr int kAnyDatabase = -1;
+
   Step first_step() const { return needs_.library ? Step::kReadLibrary : Step::kReadKey; }
   Commands commands_of_step(Instant now);
-  void on_done(std::uint64_t offset);
+  void on_keyspace(const std::string& info);
+  int best_database() const;
+  void on_read(const std::string& text);
+  void on_stored(std::uint64_t offset);
   void delete_other_forms();
   void on_refused(Instant now, const std::string& error);
   void give_up(Instant now, std::string_view reason);
@@ -140,14 +154,17 @@ class Checkpoints {
   std::string trouble_;
   unsigned losses_ = 0;  // connections lost in a row
   int selected_ = 0;     // the database that the last kReadKey step selected
+  Databases filled_;     // the databases that had keys at the last INFO
+  Databases used_;       // the databases that have had a client's key in this epoch
   // The next two fields record which forms of checkpoint (function library or key) Redis may hold.
   // The unused form is deleted. Otherwise azimuth would trust that form's stale position if the
   // current form were lost.
   bool has_library_ = true;
-  std::optional<int> key_in_ = kCheckpointDatabaseMax;
+  std::optional<int> key_in_ = kAnyDatabase;
   Commands deletions_;  // commands that delete unused forms; kept until Redis answers
   Instant pause_until_{}, next_at_{}, hurry_until_{}, reply_by_{};
   Instant restart_at_ = kNever;  // when to go back to first_step()
+  Instant paused_at_ = kNever;   // when the partly answered batch shows that writes are paused
 
   std::optional<Written> sent_;
   // The newest checkpoint that enough members hold, followed by all later ones.

@@ -106,7 +106,7 @@ void Group::on_tunnel_source(std::uint64_t epoch, const std::string& node) {
 
 void Group::await_copies() {
   if (turns_.closing() || has_left() || !leadership_.view().leading) return;
-  checkpoints_.hurry();
+  checkpoints_.on_awaited();
   decide_batches(clock_now());
   const std::vector<std::string> silent = copies_.await();
   for (const std::string& voter : silent) leadership_.ask_again(clock_now(), voter);

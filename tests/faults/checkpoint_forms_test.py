@@ -56,6 +56,53 @@ def i5_deletions_stay_when_memory_is_full(stage: Stage) -> None:
 
 
 @only_azimuth
+def i18_the_key_leaves_an_applications_database_and_still_decides(stage: Stage) -> None:
+    with Cluster(stage, redis=(*AOF, "--appendfsync", "always")) as cluster:
+        a = cluster.lead_by("a1")
+        if isinstance(ask(a, "FUNCTION", "LIST"), list):
+            assert ask(a, "ACL", "SETUSER", "default", "-function|list", "-function|load") == "OK"
+        with_quorum(a, ["SET", "key", "old"])
+        wait_until(lambda: b"db15:keys=1," in ask(a, "INFO", "keyspace"), what="the key")
+        with a.client() as application:
+            assert application.pipeline(["SELECT", 15], ["HSET", "user", "name", "x"]) == ["OK", 1]
+            wait_until(lambda: application.cmd("KEYS", "*") == [b"user"], what="the key has left")
+            assert application.cmd("FLUSHDB") == "OK"
+        primary = lose_the_end_of_the_primary(cluster, ["SET", "key", "new"])
+        held(ask(primary, "GET", "key") == b"new", f"{primary.id} lacks the write")
+        with_quorum(primary, ["SET", "key", "newer"])
+        assert b"db15" not in ask(primary, "INFO", "keyspace")
+
+
+@only_azimuth
+@needs(redis=(6, 2))
+def a_pause_of_writes_delays_no_strong_read_and_misleads_no_election(stage: Stage) -> None:
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+        a, b, c = cluster.nodes
+        cluster.lead_by(a.id)
+
+        def read_during_pause(node: ClusterNode) -> None:
+            wait_checkpointed([a, node], a)
+            with a.redis.connect() as direct, node.client() as reader:
+                # The transaction leaves no room for a checkpoint between the write and the pause.
+                count, _ = direct.pipeline(["MULTI"], ["INCR", "n"], ["CLIENT", "PAUSE", 600_000, "WRITE"], ["EXEC"])[3]
+                assert reader.pipeline(["AZIMUTH", "CONSISTENCY", "strong"], ["GET", "n"]) == ["OK", b"%d" % count]
+            assert "checkpoints_from" not in members_file(a)
+
+        read_during_pause(b)
+        assert ask(a, "CLIENT", "UNPAUSE") == "OK"
+        wait_until(lambda: "checkpoints_from" in members_file(a), what="checkpoints are trusted again")
+        b.kill()
+        read_during_pause(c)
+        cut_power([a, c])  # The Redis of b is left running. It knows its offset, but lacks what the read has shown.
+        boot([a, c])
+        b.start()
+        wait_until(lambda: cluster.agreed() or "unknown age" in str(a.status()) and advised(a), 30, "a decision")
+        if not cluster.agreed():
+            force(a, a)
+        held(ask(cluster.wait_whole(), "GET", "n") == b"2", "the primary lacks what a `strong` read has shown")
+
+
+@only_azimuth
 def an_idle_cluster_writes_nothing(stage: Stage) -> None:
     with Cluster(stage, redis=(*AOF, "--repl-ping-replica-period", "1")) as cluster:
         primary = cluster.wait_whole()

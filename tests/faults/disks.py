@@ -159,7 +159,8 @@ def put_back(copy: str, folder: str) -> None:
 def checkpoint_of(node: ClusterNode) -> tuple[int, int]:
     """Returns the epoch and offset of the latest checkpoint in the node's Redis, or (0, 0) if there is none."""
     with node.redis.connect() as client:
-        said = client.pipeline(["FUNCTION", "LIST"], ["SELECT", 15], ["GET", "azimuth:checkpoint"])
+        said = client.pipeline(["FUNCTION", "LIST"], ["SELECT", 15], ["GET", "azimuth:checkpoint"],
+                               ["SELECT", 14], ["GET", "azimuth:checkpoint"])
     return max([(int(epoch), int(offset)) for epoch, offset in re.findall(r"azimuth_\d+_(\d+)_(\d+)_", str(said))],
                default=(0, 0))
 

@@ -30,7 +30,10 @@ struct Primary {
   std::string run_id = "run";
   // Maps a command's name to the error with which Redis refuses that command.
   std::map<std::string, std::string> refusals;
-  std::string library, key;
+  std::string library;
+  std::map<int, std::string> keys;  // the checkpoint key's value in each database that has it
+  std::map<int, int> client_keys;   // the number of other keys in each database
+  int database = 0;
   int stored = 0;
 
   Primary() { machine.set_needs({.wanted = true}); }
@@ -38,16 +41,36 @@ struct Primary {
   void stream(std::string_view bytes) {
     for (const char& byte : bytes) machine.on_stream(++offset, {&byte, 1});
   }
+  std::string keyspace() const {
+    std::map<int, int> counts = client_keys;
+    for (const auto& entry : keys) ++counts[entry.first];
+    std::string text = "# Keyspace\r\n";
+    for (const auto& [number, count] : counts)
+      text += "db" + std::to_string(number) + ":keys=" + std::to_string(count) + "\r\n";
+    return text;
+  }
+  // Lets a client write, and returns the one database that holds the checkpoint key afterwards.
+  int database_after_write() {
+    stream(kWrite);
+    pass(seconds(1));
+    REQUIRE(keys.size() == 1);
+    CHECK(machine.covered(offset) == offset);
+    return keys.begin()->first;
+  }
   RedisReply run(Command words) {
     if (refusals.contains(words[0])) return error_reply(refusals[words[0]]);
+    if (words == Command{"INFO", "keyspace"}) return text_reply(keyspace());
     if (words[0] == "INFO") return text_reply("run_id:" + run_id + "\r\n");
+    if (words[0] == "SELECT") database = std::stoi(words[1]);
+    if (words[0] == "GET")
+      return keys.contains(database) ? text_reply(keys[database]) : RedisReply{};
     if (words[0] == "ROLE")
       return {RedisReply::Kind::kList, {}, 0, {"master", std::to_string(offset)}};
     if (words[0] == "EVAL") words = set_checkpoint_key(words.back());
     if (words[0] == "SET" || words[1] == "LOAD") {
-      (words[0] == "SET" ? key : library) = words.back();
+      (words[0] == "SET" ? keys[database] : library) = words.back();
       ++stored;
-    } else if (words[0] != "DEL" || std::exchange(key, {}).empty()) {
+    } else if (words[0] != "DEL" || keys.erase(database) == 0) {
       return text_reply("OK");
     }
     stream(own_request(std::vector<std::string_view>(words.begin(), words.end())));
@@ -132,14 +155,60 @@ TEST_CASE("the key serves while the library is refused, and is deleted afterward
   SECTION("no right") { primary.refusals = {{"FUNCTION", "NOPERM"}}; }
   SECTION("full memory") { primary.refusals = {{"FUNCTION", "OOM"}, {"SET", "OOM"}}; }
   primary.pass({});
-  CHECK(checkpoint_from(primary.key) == Checkpoint{7, {3, 100}, "abc", 100});
+  CHECK(checkpoint_from(primary.keys[15]) == Checkpoint{7, {3, 100}, "abc", 100});
   primary.refusals.clear();
   primary.pass(seconds(600));
   primary.stream(kWrite);
   primary.pass(seconds(60));
-  CHECK(primary.key.empty());
+  CHECK(primary.keys.empty());
   CHECK_FALSE(primary.library.empty());
   CHECK(primary.stored == 3);
+}
+
+TEST_CASE("the key moves out of each database that a client uses, and does not return") {
+  Primary primary;
+  primary.refusals = {{"FUNCTION", "NOPERM"}};
+  CHECK(primary.database_after_write() == 15);
+  primary.client_keys = {{15, 1}, {14, 1}, {13, 9}};
+  CHECK(primary.database_after_write() == 12);
+  primary.client_keys.clear();
+  CHECK(primary.database_after_write() == 12);
+  for (int database = 1; database <= 15; ++database) primary.client_keys[database] = 1;
+  CHECK(primary.database_after_write() == 15);
+}
+
+TEST_CASE("a new primary takes over the key that it finds, and deletes any other") {
+  Primary primary;
+  const std::string old = "azimuth_7_2_50_abc_50";
+  primary.keys = {{15, old}, {9, old}, {0, old}};
+  primary.client_keys = {{15, 1}};
+  SECTION("as a key") {
+    primary.refusals = {{"FUNCTION", "NOPERM"}};
+    CHECK(primary.database_after_write() == 9);
+  }
+  SECTION("as a library") {
+    primary.pass(seconds(1));
+    CHECK(primary.keys.empty());
+  }
+}
+
+TEST_CASE("a pause of writes is trouble only if a reply waits, and a slow Redis is none") {
+  Primary primary;
+  primary.pass({});
+  primary.stream(kWrite);
+  const auto batch = primary.machine.take(primary.now);
+  const auto writes_after = [&](Duration time) {
+    primary.now = primary.now + time;
+    primary.machine.on_awaited(primary.now);
+    return primary.machine.writes();
+  };
+  CHECK(writes_after(milliseconds(500)));
+  REQUIRE(primary.machine.on_reply(primary.now, primary.run(batch[0])));
+  CHECK(writes_after({}));
+  CHECK_FALSE(writes_after(Checkpoints::kPausedAfter));
+  for (std::size_t i = 1; i < batch.size(); ++i)
+    REQUIRE(primary.machine.on_reply(primary.now, primary.run(batch[i])));
+  CHECK(writes_after(seconds(1)));
 }
 
 TEST_CASE("a lasting refusal of checkpoints is trouble, and the fence is none") {
@@ -178,6 +247,12 @@ TEST_CASE("checkpoints are written where they are of use, in a form that all mem
   b.release = 6U << 8U;
   b.needs.databases = 4;
   CHECK(checkpoint_needs({&a, &b}, {"a"}, false) == CheckpointNeeds{true, false, 3});
+}
+
+TEST_CASE("the key is looked for wherever it may be alone") {
+  const InfoFields info("db0:keys=1\r\ndb3:keys=2\r\ndb9:keys=1\r\n");
+  CHECK(CheckpointReader().ask(info, kCheckpointDatabaseMax) ==
+        CheckpointReader::Commands{{"SELECT", "9"}, {"GET", kCheckpointKey}, {"SELECT", "0"}});
 }
 
 TEST_CASE("a replica that serves no stale data is read all the same") {

@@ -67,6 +67,13 @@ void CheckpointWriter::hurry() {
   write_if_due();
 }
 
+void CheckpointWriter::on_awaited() {
+  if (!machine_) return;
+  machine_->on_awaited(clock_now());
+  hurry();
+  if (machine_->trouble() != told_trouble_) tell();
+}
+
 void CheckpointWriter::close() {
   closed_ = true;
   machine_.reset();

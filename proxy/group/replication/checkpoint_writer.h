@@ -41,9 +41,11 @@ class CheckpointWriter {
                 const Gossip& gossip);
   // Call with each chunk of the primary's replication stream. `bytes` end at `offset`.
   void on_stream(std::uint64_t offset, std::string_view bytes);
-  // Speeds up checkpoints for kTellCopiesMs. Call when replies to `quorum` writes wait for a
-  // checkpoint, or before a shutdown.
+  // Speeds up checkpoints for kTellCopiesMs. Call before a shutdown.
   void hurry();
+  // Call while replies wait for a checkpoint. Like hurry(), but if Redis has paused writes, this
+  // gives up checkpoints until the pause ends. May call the hooks.
+  void on_awaited();
   bool hurries(Instant now) const { return machine_ && machine_->hurries(now); }
   void close();
 
