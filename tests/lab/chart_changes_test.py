@@ -7,12 +7,13 @@ from typing import Any
 
 from lab import add_options, wait_patiently
 import harness
+from box import side_by_side
 from common import EXAMPLES, REPOSITORY
 from harness import test
 from helm_release import CHART, Release, new_release, put_secret
 from pki import Authority, Identity
 
-CHART_0_1, CHART_0_2 = "3bb39f7", "f9634793"
+CHART_0_1, CHART_0_2, CHART_0_3 = "3bb39f7", "f9634793", "1b61eae7"
 
 
 def admits(release: Release, password: str, user: str = "default") -> set[bool]:
@@ -159,7 +160,7 @@ def a_certificate_follows_its_secret(stage: Any) -> None:
 @test
 def images_and_persistence_change_and_volumes_grow(stage: Any) -> None:
     with new_release(stage) as release:
-        release.install()
+        release.install(redis={"appendonly": False})
         with release.writers("a new image"):
             release.helm("upgrade", image={"tag": "next"})
         with release.writers("appendonly"):
@@ -177,7 +178,8 @@ def images_and_persistence_change_and_volumes_grow(stage: Any) -> None:
 def one_replica_keeps_its_data_and_its_secrets_through_careless_upgrades(stage: Any) -> None:
     with new_release(stage) as release:
         put_secret(release.ns, "mine", {"word": "from echo\n"})
-        release.install(replicas=1, auth={"existingSecret": "mine", "existingSecretPasswordKey": "word"})
+        release.install(replicas=1, auth={"existingSecret": "mine", "existingSecretPasswordKey": "word"},
+                        redis={"appendonly": False})
         with release.writers("appendonly is turned on, and the Secret is forgotten", "from echo"):
             release.helm("upgrade", auth=None, redis={"args": ["--appendonly", "yes"]})
         assert release.secret() is None
@@ -233,6 +235,36 @@ def an_upgrade_from_chart_0_2_keeps_data_password_images_and_endpoints(stage: An
         assert all(map(all, seen)), f"a Service had no endpoint: {seen}"
         assert (release.starts(), release.secret(), claims(release)) == (before, password, volumes)
         assert admits(release, str(password)) == {True} and admits(release, "ignored") == {False}
+
+
+@test
+def a_release_of_chart_0_3_gets_an_aof_and_loses_no_write_when_all_nodes_are_killed(stage: Any) -> None:
+    """Chart 0.3 kept only snapshots. The first pod to be replaced is the primary, whose snapshot has no checkpoint."""
+    with new_release(stage) as release:
+        release.chart = former_samples(CHART_0_3) / "chart"
+        release.install(image="azimuth:previous" if stage.options.previous else "azimuth:latest")
+        release.azimuth("switchover", "orders-2")
+        release.chart = CHART
+        with release.writers("the new chart") as writers:
+            release.helm("upgrade", image="azimuth:next")
+        assert "before it was overwritten" not in release.azimuth("status", ordinal=2)
+
+        keys = [f"key:{n}" for n in range(300)]
+        with release.client() as client:
+            assert all(client.cmd("SET", key, 1) == "OK" for key in keys)
+        for node in release.kube.nodes.values():
+            node.power_off()
+        side_by_side(*(node.power_on for node in release.kube.nodes.values()))
+        wait_patiently(lambda: all(release.status(n).get("ready") for n in range(3)), "all pods run again", 600)
+        with release.writers("after the crash"), release.client() as client:
+            assert client.pipeline(("SET", "later", 1), ("EXISTS", *keys)) == ["OK", len(keys)]
+            assert client.cmd("SCARD", writers.key) >= len(writers.acknowledged)
+
+        with release.writers("a rollback leaves an old AOF behind, and all pods then return to the new chart at once"):
+            release.ns.helm("rollback", "orders")
+            release.wait_whole()
+            release.helm("upgrade")
+            release.ns.kubectl("delete", "pods", "--all")
 
 
 @test

@@ -47,6 +47,11 @@ def smoke(stage: Any) -> None:
 def one_node_without_labels_and_valkey(stage: Any) -> None:
     with new_release(stage, zones=[None], topology_labels=False) as release:
         release.install(redis={"image": "valkey/valkey:9"})
+        password = release.secret()
+        with contextlib.ExitStack() as pool:
+            clients = [pool.enter_context(release.client(password)) for _ in range(12)]
+            connected = [release.status(n)["counters"]["clients"]["connected"] for n in range(3)]
+            assert max(connected) >= len(clients), f"the Service spreads one client's connections: {connected}"
         with release.writers("the primary's pod is deleted"):
             release.ns.kubectl("delete", "pod", release.primary())
         assert "\n0 problems" in release.azimuth("doctor")
@@ -56,8 +61,9 @@ def one_node_without_labels_and_valkey(stage: Any) -> None:
 def a_full_redis_that_is_rewritten_during_a_fork_is_not_killed(stage: Any) -> None:
     with new_release(stage) as release:
         release.install(redis={"resources": {"limits": {"memory": "256Mi"}},
-                               # A delay of 30 ms per key keeps BGSAVE running until all keys are rewritten.
-                               "args": ["--rdb-key-save-delay", "30000"]})
+                               # A delay of 30 ms per key keeps BGSAVE running until all keys are rewritten. Redis
+                               # would refuse BGSAVE during a rewrite of the AOF.
+                               "args": ["--rdb-key-save-delay", "30000", "--auto-aof-rewrite-percentage", "0"]})
         before, keys = release.starts(), fill(release)
         for pod in before:
             release.ns.kubectl("exec", pod, "--container=redis", "--", "sh", "-c",

@@ -1,12 +1,15 @@
 #!/usr/bin/python3
 """Renders the Helm chart without a cluster. Checks the effect of its values, that it rejects bad values, and that the
-checked-in manifests match the chart."""
-# load: 15 s, 60 % of a core
+checked-in manifests match the chart. Runs the chart's init container on the files of real servers."""
+# load: 40 s, 70 % of a core
 # checks: release
 import json
 import os
 import re
+import shutil
+import signal
 import subprocess
+import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -14,7 +17,7 @@ from typing import Any
 
 import yaml  # type: ignore[import]
 
-from common import EXAMPLES, provided_by, run
+from common import EXAMPLES, REPOSITORY, provided_by, run
 import harness
 from harness import test
 from kubernetes_schema import Schema
@@ -106,11 +109,76 @@ def argument(container: Any, option: str) -> str:
     return str(container["args"][container["args"].index(option) + 1])
 
 
+def keeps_aof(objects: dict[str, Any]) -> bool:
+    """Whether Redis starts with an AOF. Checks that the init container prepares one in exactly that case."""
+    init, redis = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]["initContainers"]
+    keeps = re.findall(r"--appendonly (\w+)", " ".join(redis["args"]).lower())[-1:] == ["yes"]
+    assert keeps == ("dump.rdb" in init["args"])
+    return keeps
+
+
+class Pod:
+    """Runs the init container and the Redis of rendered manifests on one pair of volumes, which outlast each start."""
+
+    def __init__(self, stage: Any, server: str = "", busybox: bool = True) -> None:
+        self.redis = harness.RedisServer(start=False)
+        if server:
+            self.redis.program = harness.server_folder(server) + "/redis-server"
+        self.data, self.state = Path(self.redis.dir), Path(tempfile.mkdtemp(dir=harness.directory()))
+        self.path = tempfile.mkdtemp(dir=harness.directory())
+        os.symlink(os.path.abspath(stage.binary), f"{self.path}/azimuth")
+        if not busybox:
+            self.path += ":" + os.environ["PATH"]
+        elif program := shutil.which("busybox"):
+            run(program, "--install", "-s", self.path)
+        else:
+            raise harness.Skipped("no busybox")
+
+    def __enter__(self) -> "Pod":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.redis.kill()
+
+    def start(self, objects: dict[str, Any], init: bool = True) -> None:
+        """Without `init`, the pod stands for one of an earlier chart."""
+        def local(words: list[str]) -> list[str]:
+            volumes = {"/data": str(self.data), "/var/lib/azimuth": str(self.state)}
+            return [volumes.get(word, word.replace("$$", "$")) for word in words]
+
+        first, redis = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]["initContainers"]
+        if init:
+            run(*local(first["command"] + first["args"]), cwd=self.data, env={"PATH": self.path})
+        self.redis.options = local(redis["args"][redis["args"].index("--save"):])
+        self.redis.start()
+
+    def ask(self, *words: object) -> Any:
+        with self.redis.connect() as client:
+            return client.cmd(*words)
+
+    def stop(self) -> None:
+        self.redis.kill(signal.SIGTERM)
+
+    def shift(self, pattern: str, seconds: int) -> None:
+        """Moves the modification times of files, in place of waiting."""
+        for each in self.data.glob(pattern):
+            os.utime(each, (each.stat().st_mtime + seconds,) * 2)
+
+
 @test
 def the_manifests_are_those_of_the_chart(_: Any) -> None:
     run("helm", "lint", "--strict", CHART, "--kube-version=1.29.0", env=ENVIRONMENT)
     generated = run(KUBERNETES / "generate.sh", env=ENVIRONMENT)
     assert (KUBERNETES / "statefulset.yaml").read_text() == generated, "run examples/kubernetes/generate.sh"
+
+
+@test
+def the_chart_and_its_install_commands_have_the_version_of_the_release(_: Any) -> None:
+    [version] = re.findall(r"project\(azimuth VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    assert (chart["version"], chart["appVersion"]) == (version, version)
+    pages = "".join(each.read_text() for each in (REPOSITORY / "README.md", *EXAMPLES.rglob("*.md")))
+    assert set(re.findall(r"YOUR-REGISTRY/azimuth:([0-9.]+)", pages)) == {version}
 
 
 @test
@@ -161,6 +229,7 @@ def an_image_is_a_string_or_a_map(_: Any) -> None:
     for given, meant in (("image.tag=1,redis.image.tag=8.10", ["redis:8.10", "azimuth:1"]),
                          ("image.repository=r,image.registry=example.com,redis.image.repository=valkey/valkey",
                           ["valkey/valkey:latest", "example.com/r:latest"]),
+                         ("image=redis/azimuth-redis:1", ["redis:8.8", "redis/azimuth-redis:1"]),
                          ("image.digest=sha256:0,redis.image=r:1", ["r:1", "azimuth@sha256:0"])):
         assert [each["image"] for each in containers(render({}, "--set", given))] == meant
 
@@ -319,6 +388,98 @@ def redis_6_takes_the_arguments(_: Any) -> None:
 
 
 @test
+def redis_keeps_an_aof_unless_the_values_decline_it_or_it_might_fill_the_volume(_: Any) -> None:
+    large = {"resources": {"limits": {"memory": "4Gi"}}}
+    cases: list[tuple[dict[str, Any], bool]] = [
+        ({}, True), ({"appendonly": False}, False), ({"args": ["--APPENDONLY", "no"]}, False),
+        ({"args": ["--save", ""]}, False), ({"args": ['--save ""', "--hz", 20]}, False),
+        ({"args": ["--save", "", "--save", 9, 1]}, True), ({"args": ["--save", ""], "appendonly": True}, True),
+        ({"args": ["--include", "/extra/redis.conf"]}, False), ({"resources": None}, False),
+        ({"storage": "1Gi"}, False), ({"storage": "1Gi", "args": ["--maxmemory", "200mb"]}, True),
+        ({"storage": "2Gi", "args": ["--maxmemory", "0"]}, False), (large, False), (large | {"storage": "8Gi"}, True),
+        (large | {"appendonly": True}, True), (large | {"args": ["--appendonly yes"]}, True)]
+    for values, wanted in cases:
+        assert keeps_aof(render({"redis": values})) == wanted, values
+
+    small = {"redis": {"storage": "1Gi"}}
+    installed = render_upgrade({}, small)
+    assert keeps_aof(installed) and keeps_aof(render_upgrade(installed, small))
+    assert not keeps_aof(render_upgrade(render(small), {}))
+    assert keeps_aof(render_upgrade(render({"redis": {"appendonly": False}}), {}))
+
+
+@test
+def redis_starts_from_its_newer_file_whenever_the_aof_is_turned_on(stage: Any) -> None:
+    on, off = render({}), render({"redis": {"appendonly": False}})
+    for server, busybox in (("", False), ("", True), ("redis-6.0", True), ("redis-8.8", True), ("valkey-9", True)):
+        with Pod(stage, server, busybox) as pod:
+            pod.start(off, init=False)
+            assert pod.ask("INCR", "n") == 1
+            pod.stop()
+            pod.start(on)
+            assert pod.ask("SAVE") == "OK" and pod.ask("INCR", "n") == 2, server
+
+            # The snapshot ends long after the last write, which it lacks. Then Redis crashes.
+            pod.shift("dump.rdb", 600)
+            pod.redis.kill()
+            pod.start(on)
+            assert pod.ask("INCR", "n") == 3, server
+
+            # First a rollback, and then the value, turn the AOF off for ten seconds.
+            for count, by_value in ((4, False), (6, True)):
+                pod.stop()
+                pod.shift("**/appendonly.aof*", -10)
+                pod.start(off, init=by_value)
+                assert pod.ask("INCR", "n") == count, server
+                pod.stop()
+                pod.start(on)
+                assert pod.ask("INCR", "n") == count + 1, server
+                assert (pod.data / "outdated-aof").exists() == by_value
+
+
+@test
+def an_aof_that_config_set_began_is_loaded_under_its_own_name(stage: Any) -> None:
+    names = ["--dbfilename", "my.rdb", "--appendfilename", "my.aof", "--appenddirname", "parts"]
+    on, off = (render({"redis": {"args": names, "appendonly": each}}) for each in (True, False))
+    for has_aof in (False, True):
+        with Pod(stage) as pod:
+            pod.start(off, init=False)
+            assert pod.ask("INCR", "n") == 1 and pod.ask("SAVE") == "OK"
+            if has_aof:
+                assert pod.ask("CONFIG", "SET", "appendonly", "yes") == "OK"
+                harness.wait_until(lambda: b"aof_rewrite_in_progress:0" in pod.ask("INFO", "persistence"))
+                assert pod.ask("INCR", "n") == 2
+            pod.redis.kill()
+            pod.start(on)
+            assert pod.ask("INCR", "n") == 2 + has_aof
+
+
+@test
+def azimuth_forgets_its_former_history_only_if_the_snapshot_has_no_write_beyond_the_fork(stage: Any) -> None:
+    on = render({})
+    for end in (99, 9_999, 99_999, 9_999_999_999):
+        size = next((size for size in (1, 2, 4) if end < 1 << 8 * size - 1), 0)
+        offset = bytes([0xc0 + size // 2]) + end.to_bytes(size, "little") if size else b"\x0a%d" % end
+        for fork in (end, end - 1):
+            with Pod(stage) as pod:
+                (pod.data / "dump.rdb").write_bytes(b"REDIS0009\xfa\x07repl-id\x28" + b"a" * 40 + b"\xfa\x0brepl-offset"
+                                                    + offset + b"\xfa\x08aof-base\xc0\x00\xff" + bytes(8))
+                (pod.state / "group.state").write_text(f"fork 1 {'a' * 40} 0\nfork 2 {'b' * 40} {fork}\nadopted\n")
+                (pod.state / "merge.past").touch()
+                pod.start(on)
+                assert (pod.state / "merge.past").exists() == (fork < end), (end, fork)
+
+
+@test
+def services_keep_a_client_at_one_pod_unless_that_is_turned_off(_: Any) -> None:
+    for service, wanted in (({}, ("ClientIP", {"clientIP": {"timeoutSeconds": 86400}})),
+                            ({"sessionAffinity": "None"}, ("None", None))):
+        objects = render({"service": service, "sentinel": {"enabled": True}})
+        for spec in (objects[f"Service/jobs-{each}"]["spec"] for each in ("redis", "sentinel")):
+            assert (spec["sessionAffinity"], spec.get("sessionAffinityConfig")) == wanted
+
+
+@test
 def manifests_remove_no_password_and_expose_no_open_redis_by_accident(stage: Any) -> None:
     for kind in ("LoadBalancer", "NodePort"):
         assert "auth.enabled=false" in helm_template({"service": {"type": kind}}).stderr
@@ -339,6 +500,9 @@ def mistakes_are_refused_with_their_cause(_: Any) -> None:
                          ("redis.resources.limits.memory=16Mi", "too little"),
                          ("bootstrap.backup.claim=a", "helm install"), ("backup.schedule=@daily", "existingClaim"),
                          ("service.loadBalancerSourceRanges={10.0.0.0/8}", "service.type"),
+                         ("image=redis:7", "redis.image"), ("image.repository=valkey/valkey", "redis.image"),
+                         ("image=a.example:5000/bitnami/redis@sha256:0", "redis.image"),
+                         ("redis.appendonly=true,redis.args={--appendonly,no}", "remove that option"),
                          ("commonLabels.app=a", "commonLabels"), ("readinessProbe.exec=1", "exec")):
         done = helm_template({}, "--set", given)
         assert done.returncode != 0 and words in done.stderr, (given, done.stderr)

@@ -197,8 +197,8 @@ def the_chart_uses_the_pushed_image_unless_the_values_name_another(_: Stage) -> 
             "image=own:1": "own:1"}.items():
         manifests = registry.client("helm", "template", "orders", f"oci://{registry.prefix}/charts/azimuth",
                                     "--version", VERSION, "--kube-version", "1.31.0", "--set", value)
-        redis, azimuth = re.findall(r'image: "(.*)"', manifests)
-        assert azimuth == image and registry.host not in redis, (value, redis, azimuth)
+        init, redis, azimuth = re.findall(r'image: "(.*)"', manifests)
+        assert init == azimuth == image and registry.host not in redis, (value, redis, azimuth)
 
 
 @test

@@ -22,18 +22,21 @@ imagePullSecrets: []                    # names, or [{name: NAME}]
 
 # Further settings of azimuth, such as listen.0.durability=quorum. For a password, write env:NAME and use extraEnv.
 settings: []
-resources:
+resources:                              # azimuth's own. Redis has redis.resources
   requests: {cpu: 100m, memory: 64Mi}
   limits: {memory: 1Gi}                 # clients' buffers get half of it, up to 512 MiB
 
 redis:
   image:                                # like the image above, such as valkey/valkey:9. Empty: redis:8.8
   args: []                              # further arguments, such as ["--maxmemory-policy", "allkeys-lru"]
+  # Whether Redis keeps an append-only file (AOF) beside its snapshots. With false, a crash of all pods loses the writes
+  # since the last snapshot, a minute or more. null: true, with the exceptions under "Persistence" in README.md.
+  appendonly: null
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
   maxmemory: ""                         # such as 600Mi. Empty: a little under half of the limit, so that a fork fits
-  storage: ""                           # empty: twice the memory limit, and at least 4Gi
+  storage: ""                           # empty: twice the memory limit, room for the AOF, and at least 4Gi
 
 storage: ""                             # azimuth's volume. Empty: enough for a merge or a restore
 storageClass: ""                        # the class of both volumes. Empty: the default class
@@ -64,6 +67,7 @@ ipv6: false                             # set it if the pods' primary addresses 
 service:
   type: ClusterIP                       # LoadBalancer and NodePort need a password, or auth.enabled=false
   port: 6379
+  sessionAffinity: ClientIP             # keeps a client at one pod. None: for a load balancer that rejects it
   nodePort: 0                           # 0: Kubernetes chooses
   loadBalancerSourceRanges: []          # such as [10.0.0.0/8]. Empty: any address
   annotations: {}

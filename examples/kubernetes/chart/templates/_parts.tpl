@@ -167,20 +167,37 @@ imagePullPolicy: {{ $policy }}
 {{- end }}
 
 {{/*
-Azimuth's image. examples/packaging/publish.sh writes the default registry and tag into the Chart.yaml of a published chart.
-They are not in values.yaml, because `helm upgrade --reuse-values` would then keep the image of the previous chart.
+Azimuth's image. examples/packaging/publish.sh writes the default registry into the Chart.yaml of a published chart, whose
+default tag is its appVersion. They are not in values.yaml, because `helm upgrade --reuse-values` would then keep the image of
+the previous chart. In a checkout the default tag is `latest`, which `docker build` gives.
 */}}
 {{- define "azimuth.ownImage" }}
 {{- $image := .Values.image | default dict }}
+{{- $published := index (.Chart.Annotations | default dict) "azimuth/registry" }}
 {{- if kindIs "map" $image }}
 {{- if not (or $image.registry $image.repository (include "azimuth.globals" . | fromYaml).registry) }}
-{{- $image = set (deepCopy $image) "registry" (index (.Chart.Annotations | default dict) "azimuth/registry") }}
+{{- $image = set (deepCopy $image) "registry" $published }}
 {{- end }}
 {{- end }}
-{{- include "azimuth.image" (list . $image "azimuth" (.Chart.AppVersion | default "latest")) }}
+{{- include "azimuth.image" (list . $image "azimuth" (empty $published | ternary "latest" .Chart.AppVersion)) }}
 {{- end }}
 
 {{- define "azimuth.redisImage" }}{{ include "azimuth.image" (list . .Values.redis.image "redis" "8.8") }}{{ end }}
+
+{{/*
+The options in redis.args as JSON: each name in lower case, with its last value. An option and its value may be one argument
+or several. Quotes around a value are dropped.
+*/}}
+{{- define "azimuth.redisOptions" }}
+{{- $line := "" }}
+{{- range .Values.redis.args }}{{ $line = print $line " " (include "azimuth.text" .) }}{{ end }}
+{{- $options := dict }}
+{{- range rest (splitList " --" $line) }}
+{{- $name := regexFind "^[^ ]*" . }}
+{{- $_ := set $options (lower $name) (trimPrefix $name . | trimAll " \"'") }}
+{{- end }}
+{{- toJson $options }}
+{{- end }}
 
 {{/* A scalar as text. Helm would write 1000000 from a values file as 1e+06. */}}
 {{- define "azimuth.text" }}{{ kindIs "string" . | ternary . (toJson .) }}{{ end }}
@@ -258,6 +275,15 @@ would refuse env:ZONE. The same holds for REGION.
 - {name: REGION, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}}}
 {{- if (include "azimuth.plan" . | fromYaml).protected }}
 - {name: AZIMUTH_PROTECT_OPERATIONS, value: "true"}
+{{- end }}
+{{- end }}
+
+{{/* Keeps a client's connections at one pod. Kubernetes counts the timeout from its last new connection, and allows a day. */}}
+{{- define "azimuth.affinity" -}}
+{{- $affinity := (.Values.service).sessionAffinity | default "ClientIP" -}}
+sessionAffinity: {{ $affinity }}
+{{- if eq $affinity "ClientIP" }}
+sessionAffinityConfig: {clientIP: {timeoutSeconds: 86400}}
 {{- end }}
 {{- end }}
 

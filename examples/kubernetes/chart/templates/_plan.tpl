@@ -95,14 +95,23 @@ maxmemoryPercent: "{{ $percent }}"
 maxmemory: "{{ $maxmemory }}"
 replicaBuffer: "{{ div $room 10 }}"
 
+{{- /* $data is the most that Redis may hold, or 0 if nothing limits it. A --maxmemory in redis.args overrides the chart's. */}}
+{{- $options := include "azimuth.redisOptions" . | fromJson }}
+{{- $data := $maxmemory }}
+{{- with $options.maxmemory }}
+{{- $quantity := regexFind "^[0-9]+([KMG]B?)?$" (upper .) | replace "B" "i" }}
+{{- $data = regexReplaceAll "K$" $quantity "k" | include "azimuth.bytes" | int64 | default $limit }}
+{{- end }}
+
 {{- /*
-Sizes the volumes. Redis needs twice the data's size, because it writes a new snapshot beside the old one. Azimuth needs
-twice the data's size for a restore, or for the snapshot with which it merges two sides after a partition. A merge needs
-another 1.25 GiB for its spool file and for the values that lost a conflict.
+Sizes the volumes. Redis needs twice the data's size, because it writes a new snapshot beside the old one. An AOF needs as much
+again: Redis rewrites it when it has doubled, but not below 64 MiB. Azimuth needs twice the data's size for a restore, or for
+the snapshot with which it merges two sides after a partition. A merge needs another 1.25 GiB for its spool file and for the
+values that lost a conflict.
 */}}
-{{- $redis := max 4294967296 (mul 2 (max $limit $maxmemory)) }}
+{{- $withAof := add 67108864 (mul 4 $data) }}
+{{- $redis := max 4294967296 (mul 2 (max $limit $maxmemory)) $withAof }}
 {{- $azimuth := add 1342177280 ($maxmemory | default (div $redis 4) | mul 2) }}
-{{- $needs := dict "azimuth-data" $azimuth "redis-data" (mul 2 $maxmemory) }}
 {{- $sized := or $new (hasKey $noted "azimuth/sized") }}
 {{- $sizes := dict "azimuth-data" "64Mi" "redis-data" "4Gi" }}
 {{- if $sized }}
@@ -111,19 +120,41 @@ another 1.25 GiB for its spool file and for the values that lost a conflict.
 {{- /* global.storageClass applies only if the release has no volume of another class. */}}
 {{- $globalClass := and (or (not ($oldClaim.spec).volumeName) (eq ($oldClaim.spec.storageClassName | default "") ($global.class | default ""))) $global.class }}
 sized: {{ $sized }}
-claims:
+{{- $claims := dict }}
 {{- range $claim, $size := dict "azimuth-data" .Values.storage "redis-data" .Values.redis.storage }}
   {{- $has := dict }}
   {{- range ($live.spec).volumeClaimTemplates }}{{ if eq .metadata.name $claim }}{{ $has = .spec }}{{ end }}{{ end }}
   {{- $hasSize := (($has.resources).requests).storage }}
-  {{ $claim }}:
-    size: {{ include "azimuth.text" ($size | default $hasSize | default (get $sizes $claim)) | quote }}
-    class: {{ $.Values.storageClass | default (or $broken (not $has) | empty | ternary $has.storageClassName $globalClass) | default "" | quote }}
-    needs: "{{ get $needs $claim }}"
-    {{- if $has }}
-    has: {size: {{ quote $hasSize }}, class: {{ $has.storageClassName | default "" | quote }}}
-    {{- end }}
+  {{- $wanted := dict "size" (include "azimuth.text" ($size | default $hasSize | default (get $sizes $claim))) }}
+  {{- $_ := set $wanted "class" ($.Values.storageClass | default (or $broken (not $has) | empty | ternary $has.storageClassName $globalClass) | default "") }}
+  {{- if $has }}{{ $_ := set $wanted "has" (dict "size" $hasSize "class" ($has.storageClassName | default "")) }}{{ end }}
+  {{- $_ := set $claims $claim $wanted }}
 {{- end }}
+
+{{- /*
+Whether Redis keeps an AOF. redis.args decides first, and then redis.appendonly. Otherwise Redis gets one, unless redis.args
+asks for no persistence, or the AOF could harm a release that has run without it. A claim that exists may differ in size from
+the StatefulSet's template.
+*/}}
+{{- $redisClaim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "redis-data-%s-0" $name) }}
+{{- $volume := ((($redisClaim.spec).resources).requests).storage | default (get $claims "redis-data").size }}
+{{- $aof := true }}
+{{- if hasKey $options "appendonly" }}{{ $aof = eq (lower $options.appendonly) "yes" }}
+{{- else if kindIs "bool" .Values.redis.appendonly }}{{ $aof = .Values.redis.appendonly }}
+{{- else if and (hasKey $options "save") (not $options.save) }}{{ $aof = false }}
+{{- else if or $options.dir $options.include }}{{ $aof = false }}
+whyNoAof: redis.args has --dir or --include, so the chart cannot tell where Redis's files are
+{{- else if or (and $new (not $redisClaim)) (hasKey $noted "azimuth/appendonly") }}
+{{- else if not $data }}{{ $aof = false }}
+whyNoAof: Redis has no memory limit, so an AOF might fill its volumes
+{{- else if lt (include "azimuth.bytes" $volume | int64) $withAof }}{{ $aof = false }}
+whyNoAof: the volumes redis-data have {{ $volume }}, and a full Redis with an AOF needs {{ include "azimuth.gibibytes" $withAof }}
+{{- end }}
+appendonly: {{ $aof }}
+{{- range $claim, $bytes := dict "azimuth-data" $azimuth "redis-data" ($aof | ternary $withAof (mul 2 $data)) }}
+{{- $_ := set (get $claims $claim) "needs" (toString $bytes) }}
+{{- end }}
+claims: {{ toJson $claims }}
 
 {{- /*
 Early images cannot read the cluster key from a Secret's volume, so an init container named `key` copied it for them. An

@@ -29,6 +29,16 @@ release may keep a longer name.
 {{- if and $limit (ge (int64 $plan.maxmemory) $limit) }}
 {{- fail "redis.maxmemory must be below redis.resources.limits.memory, or all copies are killed when they fill" }}
 {{- end }}
+{{- $options := include "azimuth.redisOptions" . | fromJson }}
+{{- if and (kindIs "bool" .Values.redis.appendonly) (ne .Values.redis.appendonly $plan.appendonly) }}
+{{- fail (printf "redis.appendonly is %t, but redis.args has --appendonly %s: remove that option" .Values.redis.appendonly $options.appendonly) }}
+{{- end }}
+
+{{- /* In Bitnami's and Valkey's charts, `image` is the server's image. */}}
+{{- $image := (include "azimuth.ownImage" . | fromYaml).image }}
+{{- if regexMatch "^(redis|valkey)(-stack|-stack-server|-bundle|-sentinel|-cluster)?([:@]|$)" (base $image) }}
+{{- fail (printf "image is azimuth's own image, and %s is a server's: give a stock server as redis.image. Likewise, resources is azimuth's, and Redis has redis.resources" $image) }}
+{{- end }}
 
 {{- /*
 Refuses an upgrade that would take down the majority. A rolling update replaces the last pod first, even while an earlier pod

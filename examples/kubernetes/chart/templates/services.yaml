@@ -7,7 +7,7 @@ given by name, so such a pod gets no traffic unless it has a port of the same na
 */ -}}
 {{- $pods := printf "{app: %q}" $name -}}
 {{- if include "azimuth.podsHaveLabel" . }}{{ $pods = printf "{app: %q, azimuth/member-of: %q}" $name $name }}{{ end -}}
-# Where clients connect. Any pod will do, and the nearest is best.
+# Where clients connect. The nearest pod is best. A client stays at one pod, because only there it is sure to read its own writes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -23,6 +23,7 @@ spec:
   {{- if $near }}
   trafficDistribution: PreferClose
   {{- end }}
+  {{- include "azimuth.affinity" . | nindent 2 }}
   selector: {{ $pods }}
   ports:
     - {name: redis, port: {{ $service.port | default 6379 }}, targetPort: clients{{ with $service.nodePort }}, nodePort: {{ . }}{{ end }}}
@@ -36,6 +37,7 @@ spec:
   {{- if $near }}
   trafficDistribution: PreferClose
   {{- end }}
+  {{- include "azimuth.affinity" . | nindent 2 }}
   selector: {{ $pods }}
   ports:
     - {name: sentinel, port: {{ .Values.sentinel.port | default 26379 }}, targetPort: sentinel}

@@ -24,6 +24,9 @@ metadata:
     {{- if (.Values.sentinel).enabled }}
     azimuth/names-itself: "{{ $plan.namesItself }}"
     {{- end }}
+    {{- if $plan.appendonly }}
+    azimuth/appendonly: "true"
+    {{- end }}
     {{- if $plan.sized }}
     azimuth/sized: "true"
     {{- end }}

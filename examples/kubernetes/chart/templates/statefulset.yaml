@@ -3,6 +3,7 @@
 {{- $tls := .Values.tls | default dict }}
 {{- $sentinel := .Values.sentinel | default dict }}
 {{- $maxmemory := int64 $plan.maxmemory }}
+{{- $options := include "azimuth.redisOptions" . | fromJson }}
 {{- $settings := include "azimuth.settings" . | fromYamlArray }}
 {{- /*
 The selector always lists nine pods. If it followed `replicas`, scaling would change the pod template and restart every pod.
@@ -57,30 +58,35 @@ spec:
         {{- with $plan.keyCopier }}
         - {{ toJson . }}
         {{- end }}
-        {{- if regexMatch "(?i)--appendonly yes" (join " " .Values.redis.args) }}
-        # With appendonly, Redis ignores dump.rdb, and would start empty or from an old AOF. If dump.rdb is over five minutes
-        # newer than the AOF, this container makes a copy of it the AOF. That works because an AOF may begin with an RDB
-        # file.
+        # With appendonly, Redis ignores its snapshot, and would start empty or from an old AOF. If the snapshot has the
+        # newer data, this container makes a copy of it the AOF. That works because an AOF may begin with an RDB file.
         - name: aof-from-snapshot
           {{- include "azimuth.ownImage" . | nindent 10 }}
           workingDir: /data
           command: [sh, -ec]
           args:
+            {{- if $plan.appendonly }}
             - |
-              {{- if not (regexMatch "(?i)--aof-load-truncated no" (join " " .Values.redis.args)) }}
-              azimuth trim-aof . || true    # after a power cut; fails on a new volume, and in an older image
-              {{- end }}
-              written() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | grep . || echo 0; }
-              [ $$(written dump.rdb) -gt $$(($$(written appendonly.aof appendonlydir/*) + 300)) ] || exit 0
-              cp dump.rdb copy
-              sync
-              rm -rf appendonlydir
-              mv copy appendonly.aof
+              {{- .Files.Get "aof-from-snapshot.sh" | replace "$" "$$" | replace "\n\n" "\n" | trim | nindent 14 }}
+            - aof-from-snapshot
+            - /var/lib/azimuth
+            {{- range list "dir=/data" "dbfilename=dump.rdb" "appendfilename=appendonly.aof" "appenddirname=appendonlydir" "aof-load-truncated=yes" }}
+            - {{ get $options (splitList "=" . | first) | default (splitList "=" . | last) | quote }}
+            {{- end }}
+            {{- else }}
+            - rm -f aof-in-use
+            {{- end }}
+          {{- with .Values.extraEnv }}
+          env: {{ toJson . }}
+          {{- end }}
           resources: {requests: {cpu: 50m, memory: 32Mi}, limits: {memory: 128Mi}}
           {{- include "azimuth.container" . | nindent 10 }}
           volumeMounts:
             - {name: redis-data, mountPath: /data}
-        {{- end }}
+            - {name: azimuth-data, mountPath: /var/lib/azimuth}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
         # As a native sidecar, Redis starts before azimuth and stops after it, so that a primary can hand over first.
         # Redis has no probe, since loading its data may take long and azimuth watches it. Each word is a separate argument,
         # because Redis 6 requires that.
@@ -91,6 +97,9 @@ spec:
             --bind, 127.0.0.1,
             --min-replicas-to-write, "999999",    # no writes until azimuth allows them
             --save, "60", "1",
+            {{- if $plan.appendonly }}
+            --appendonly, "yes",
+            {{- end }}
             --dir, /data,
             {{- if $maxmemory }}
             --maxmemory, "{{ $maxmemory }}",

@@ -96,7 +96,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: orders-member}
 subjects:
   - {kind: ServiceAccount, name: "orders-member"}
 ---
-# Where clients connect. Any pod will do, and the nearest is best.
+# Where clients connect. The nearest pod is best. A client stays at one pod, because only there it is sure to read its own writes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -107,6 +107,8 @@ metadata:
 spec:
   type: ClusterIP
   trafficDistribution: PreferClose
+  sessionAffinity: ClientIP
+  sessionAffinityConfig: {clientIP: {timeoutSeconds: 86400}}
   selector: {app: "orders"}
   ports:
     - {name: redis, port: 6379, targetPort: clients}
@@ -226,6 +228,95 @@ spec:
             - weight: 100
               podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {"matchExpressions":[{"key":"statefulset.kubernetes.io/pod-name","operator":"In","values":["orders-0","orders-1","orders-2","orders-3","orders-4","orders-5","orders-6","orders-7","orders-8"]}],"matchLabels":{"app":"orders"}}}
       initContainers:
+        # With appendonly, Redis ignores its snapshot, and would start empty or from an old AOF. If the snapshot has the
+        # newer data, this container makes a copy of it the AOF. That works because an AOF may begin with an RDB file.
+        - name: aof-from-snapshot
+          image: "azimuth:latest"
+          imagePullPolicy: IfNotPresent
+          workingDir: /data
+          command: [sh, -ec]
+          args:
+            - |
+              #!/bin/sh
+              # Runs before a Redis with `appendonly yes` starts, and makes its snapshot the AOF if the snapshot has the newer data.
+              # The arguments are azimuth's data_dir, and Redis's dir, dbfilename, appendfilename, appenddirname and aof-load-truncated.
+              # The release's image has only BusyBox's tools.
+              set -eu
+              marker=$$PWD/aof-in-use    # says that the last pod on this volume started with an AOF
+              state=$$1 snapshot=$$3 aof=$$4 parts=$$5 load_truncated=$$6
+              cd "$$2"
+              written() { stat -c %Y -- "$$@" | sort -n | tail -n 1; }
+              hex() { od -An -v -tx1 | tr -d ' \n'; }
+              # Prints the number under the key $$1 in the snapshot's header, if any. An RDB file stores it in 1, 2 or 4 bytes, or as text.
+              number() {
+                header=$$(head -c 512 "$$snapshot" | hex)
+                echo "$${header#*"$$(printf %s "$$1" | hex)"}" | sed -nE -e '/^[01].(3.)+fa/ {s/^..((3.)+).*/\1/; s/3(.)/\1/gp}' \
+                  -e 's/^c0(..).*/0x\1/p' -e 's/^c1(..)(..).*/0x\2\1/p' -e 's/^c2(..)(..)(..)(..).*/0x\4\3\2\1/p'
+              }
+              # Prints when the snapshot began, since it lacks the writes after that moment. The file's own time is an upper bound,
+              # because the volume may have another clock than Redis.
+              began() { { written "$$snapshot"; number ctime; } | xargs printf '%d\n' | sort -n | head -n 1; }
+              # Prints when the AOF last changed. Until its first rewrite ends, an AOF has no manifest, or is empty on Redis 6.
+              appended() {
+                if [ -e "$$parts/$$aof.manifest" ]; then written "$$parts/$$aof"*; elif [ -s "$$aof" ]; then written "$$aof"; else echo 0; fi
+              }
+              # Succeeds if all writes of the snapshot are part of the history in group.state, whose lines are "fork EPOCH ID OFFSET".
+              is_in_history() {
+                id=$$(head -c 512 "$$snapshot" | tr -cd 'a-z0-9(-' | sed -nE 's/.*repl-id\(([0-9a-f]{40}).*/\1/p')
+                end=$$(number repl-offset)
+                [ "$$id" ] && [ "$$end" ] && grep -qs "^fork .* $$id " "$$state/group.state" || return 1
+                fork=$$(sed -n "/^fork .* $$id /,\$$ s/^fork .* //p" "$$state/group.state" | sed -n 2p)
+                [ -z "$$fork" ] || [ $$((end)) -le "$$fork" ]
+              }
+              # An AOF that the last pod did not start with may hold writes that Redis never loaded, so it is kept in outdated-aof.
+              # The exception is a volume that would then lack room for another snapshot and for the new AOF to grow.
+              remove_aof() {
+                for old in "$$parts" "$$aof"; do
+                  [ -e "$$old" ] || continue
+                  if [ -e "$$marker" ] || [ $$(($$(stat -f -c '%a * %S' .))) -lt $$((2 * $$(stat -c %s -- "$$snapshot") + 67108864)) ]; then
+                    rm -rf -- "$$old"
+                  else
+                    mkdir -p outdated-aof
+                    rm -rf "outdated-aof/$$old"
+                    mv -- "$$old" outdated-aof
+                    echo "moved $$old to $$PWD/outdated-aof; delete that folder if you miss no writes"
+                  fi
+                done
+              }
+              # The margin covers the rounding to seconds, and the time from Redis's fork to the header.
+              if [ -e "$$snapshot" ] && [ "$$(began)" -gt $$(($$(appended) + 1)) ]; then
+                echo "starting the AOF from $$snapshot"
+                trap 'rm -f temp-copy' EXIT
+                cp -- "$$snapshot" temp-copy
+                sync temp-copy
+                # An AOF loses the snapshot's position, and a first AOF has no checkpoint. Azimuth then goes by merge.past, which lacks
+                # the hand-over of a primary that has just stopped. It would suspect a split, and save all data on its own volume.
+                # Without that file it goes by group.state.
+                if [ ! -e "$$marker" ] && is_in_history; then rm -f "$$state/merge.past"; fi
+                remove_aof
+                mv -- temp-copy "$$aof"
+                sync .
+              elif [ "$$(echo "$$load_truncated" | tr NO no)" != no ]; then
+                # A power cut may leave an incomplete write. The command fails on a new volume, and in an older image.
+                azimuth trim-aof . --appendfilename "$$aof" --appenddirname "$$parts" || true
+              fi
+              touch "$$marker"
+            - aof-from-snapshot
+            - /var/lib/azimuth
+            - "/data"
+            - "dump.rdb"
+            - "appendonly.aof"
+            - "appendonlydir"
+            - "yes"
+          resources: {requests: {cpu: 50m, memory: 32Mi}, limits: {memory: 128Mi}}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: ["ALL"]}
+          volumeMounts:
+            - {name: redis-data, mountPath: /data}
+            - {name: azimuth-data, mountPath: /var/lib/azimuth}
         # As a native sidecar, Redis starts before azimuth and stops after it, so that a primary can hand over first.
         # Redis has no probe, since loading its data may take long and azimuth watches it. Each word is a separate argument,
         # because Redis 6 requires that.
@@ -237,6 +328,7 @@ spec:
             --bind, 127.0.0.1,
             --min-replicas-to-write, "999999",    # no writes until azimuth allows them
             --save, "60", "1",
+            --appendonly, "yes",
             --dir, /data,
             --maxmemory, "468084326",
             --client-output-buffer-limit, replica, "104018739", "0", "0",
