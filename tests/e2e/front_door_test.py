@@ -272,31 +272,40 @@ def dns_and_sentinel_follow_nodes_that_die_and_return(stage: Stage) -> None:
 
 
 @harness.only_azimuth
-def haproxy_leaves_out_a_node_that_is_not_ready(stage: Stage) -> None:
+def haproxy_keeps_a_client_at_one_node_that_is_ready(stage: Stage) -> None:
     """HAProxy runs with the configuration from the manual.
 
     A node whose Redis is dead still accepts connections, so only the health check on /readyz can detect the fault.
     """
-    redises = [stage.redis() for _ in range(2)]
+    redises = [stage.redis() for _ in range(3)]
     nodes = [Node(stage, redis) for redis in redises]
     port = free_port()
     manual = (pathlib.Path(__file__).parents[2] / "examples/manual/applications.md").read_text()
-    sample = re.findall(r"```haproxy\n(.*?)```", manual, re.S)[0]
-    text = re.sub(r"(?m)^ +(bind|server) .*\n", "", sample) + f"    bind 127.0.0.1:{port}\n"
-    for index, node in enumerate(nodes):
-        text += f"    server n{index} {node.addresses[0]} port {node.admin_port()}{' backup' * index}\n"
+    text = re.findall(r"```haproxy\n(.*?)```", manual, re.S)[0].replace("bind :6379", f"bind 127.0.0.1:{port}")
+    for number, node in enumerate(nodes, 1):
+        text = text.replace(f"10.0.{number}.5:6380 port 9380", f"{node.addresses[0]} port {node.admin_port()}")
 
-    def leads_to(redis: harness.RedisServer) -> bool:
-        with contextlib.suppress(OSError, Closed), Client(("127.0.0.1", port), timeout=1) as client:
-            return client.cmd("CONFIG", "GET", "port")[1] == str(redis.port).encode()
-        return False
+    def reached(client: Client) -> int | None:
+        """Returns the index of the node behind `client`, or None if the connection has failed."""
+        with contextlib.suppress(OSError, Closed):
+            reply = client.cmd("CONFIG", "GET", "port")
+            return None if isinstance(reply, RespError) else [each.port for each in redises].index(int(reply[1]))
+        return None
 
-    with daemon("haproxy", "-f", text, "-db", "-n", "100"):
-        wait_until(lambda: leads_to(redises[0]), 60, "the near node")
+    def leads_to() -> int | None:
+        with contextlib.suppress(OSError), Client(("127.0.0.1", port), timeout=1) as client:
+            return reached(client)
+        return None
+
+    with daemon("haproxy", "-f", text, "-db", "-n", "100"), contextlib.ExitStack() as stack:
+        wait_until(lambda: leads_to() == 0, 60, "the near node")
         redises[0].kill()
-        wait_until(lambda: leads_to(redises[1]), 60, "the backup")
+        wait_until(lambda: leads_to() in (1, 2), 60, "a backup")
+        pool = [stack.enter_context(Client(("127.0.0.1", port))) for _ in range(6)]
+        assert set(map(reached, pool)) in ({1}, {2})
         redises[0].restart()
-        wait_until(lambda: leads_to(redises[0]), 60, "the near node again")
+        wait_until(lambda: leads_to() == 0, 60, "the near node again")
+        wait_until(lambda: set(map(reached, pool)) == {None}, 60, "the connections to the backup end")
     for node in nodes:
         node.stop()
 
