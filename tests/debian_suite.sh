@@ -4,7 +4,13 @@
 
 # suite_sources SUITE: prints a sources.list line for SUITE at each repository that this machine's apt uses. A
 # repository that is not a Debian mirror does no harm: apt rejects it, because it lacks the suite or Debian's signature.
+# A SUITE such as archived/bullseye is one that has left the mirrors for Debian's archive. Its key may have been retired.
 suite_sources() {
+  if [[ $1 = archived/* ]]; then
+    local keys=/usr/share/keyrings/debian-archive
+    echo "deb [signed-by=$keys-keyring.gpg,$keys-removed-keys.gpg] http://archive.debian.org/debian ${1#*/} main"
+    return
+  fi
   apt-get update --print-uris | sed -n "s|^'\(.*\)/dists/[a-z]*/InRelease'.*|\1|p" | sort -u |
     sed "s|.*|deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] & $1 main|"
 }
