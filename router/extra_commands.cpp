@@ -59,7 +59,11 @@ constexpr std::string_view kFamiliarNames =
     " ts.querylabels ts.range ts.revrange"
     // Redis 8.12
     " bitrangeintarray bzmove sexpire sexpireat sexpiretime spexpire spexpireat spexpiretime spttl"
-    " sttl zmove zmovemember ";
+    " sttl zmove zmovemember"
+    // Valkey 9.2. Its path hash commands are listed with the names from before and after a
+    // renaming.
+    " config|info phcard phdel phdelprefix phexists phget phgetall phlongest phmget phmset"
+    " phpathcount phpathdel phpathexists phpathscan phprefixes phscan phset ";
 
 constexpr CommandRow make_unlisted(std::uint32_t flags, Handling handling) {
   return {.name = "unknown",
@@ -115,9 +119,10 @@ std::int64_t search_begin(const KeySpecs::Spec& spec, std::span<const std::strin
 
 bool is_familiar(std::string_view name) noexcept {
   if (name.ends_with("|help")) return true;
-  name = name.substr(0, name.find('|'));
+  const std::string_view container = name.substr(0, name.find('|'));
   for (std::string_view rest = kFamiliarNames.substr(1); !rest.empty();) {
-    if (take_until(rest, ' ') == name) return true;
+    const std::string_view familiar = take_until(rest, ' ');
+    if (familiar == name || familiar == container) return true;
   }
   return false;
 }

@@ -98,7 +98,9 @@ std::optional<Step> Shards::take(Client& client, const Request& request, const C
   if (row == nullptr || row->has_subcommands || has_flag(*row, kExtra)) [[unlikely]] {
     if (const std::optional<Step> step = admit_extra(context, request, row)) return step;
   }
-  const bool valid = row != nullptr && has_arguments_for(*row, request.frame.argc) &&
+  // Transaction checks EXEC's arguments itself, because even a malformed EXEC ends the transaction.
+  const bool ends = row != nullptr && row->handling == Handling::kExec && context.in_multi();
+  const bool valid = row != nullptr && (ends || has_arguments_for(*row, request.frame.argc)) &&
                      !(row->has_subcommands && args.size() > 1) &&
                      (!client.translated || row->handling == Handling::kForward ||
                       client.front->offers(client, row, args));

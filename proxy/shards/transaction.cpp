@@ -6,6 +6,7 @@
 #include "proxy/command/permission.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"
+#include "session/words.h"
 
 namespace azimuth::shards {
 namespace {
@@ -30,6 +31,29 @@ bool may_queue(const Command& command) {
 std::string not_in_transaction(const CommandRow& row) {
   return "-ERR azimuth: '" + std::string(row.name) +
          "' cannot be part of a transaction, which runs on one shard: send it by itself\r\n";
+}
+
+// Returns the keys in EXEC's conditions, which came with Valkey 9.2: IFEQ key value, IFNE key
+// value, NX key and XX key. Returns nullopt for any other argument, since it may hide a key of
+// another slot.
+std::optional<std::vector<std::string_view>> condition_keys(
+    std::span<const std::string_view> args) {
+  std::vector<std::string_view> keys;
+  for (size_t at = 1; at < args.size();) {
+    const bool compares = same_word(args[at], "ifeq") || same_word(args[at], "ifne");
+    if (!compares && !same_word(args[at], "nx") && !same_word(args[at], "xx")) return std::nullopt;
+    const size_t next = at + (compares ? 3 : 2);
+    if (next > args.size()) return std::nullopt;
+    keys.push_back(args[at + 1]);
+    at = next;
+  }
+  return keys;
+}
+
+// Returns EXEC's reply for a transaction that the error reply `error` has ended.
+std::string aborted_by(std::string_view error) {
+  error.remove_prefix(error.starts_with("-ERR ") ? std::string_view("-ERR ").size() : 1);
+  return "-EXECABORT Transaction discarded because of: " + std::string(error);
 }
 
 }  // namespace
@@ -97,24 +121,28 @@ Step Transaction::begin(const Command& command) {
   return Step::kDone;
 }
 
-// Returns an error reply if the command has a key outside the transaction's slot, and otherwise an
-// empty string.
-std::string Transaction::check_slot(const Command& command) const {
-  for (const std::string_view key : command.keys) {
-    const std::string_view first = first_key_ ? *first_key_ : command.keys[0];
+// Returns an error reply if one of `keys` is outside the transaction's slot, and otherwise an empty
+// string.
+std::string Transaction::check_slot(std::span<const std::string_view> keys) const {
+  for (const std::string_view key : keys) {
+    const std::string_view first = first_key_ ? *first_key_ : keys[0];
     if (slot_of(key) != slot_of(first)) return cross_slot_reply(first, key);
   }
   return {};
 }
 
-Step Transaction::enqueue(const Command& command) {
-  if (!context_.pipeline.room_or_wait()) return Step::kWait;
-  if (!may_queue(command)) return spoil(not_in_transaction(command.row));
-  if (const std::string error = check_slot(command); !error.empty()) return spoil(error);
-  for (const std::string_view key : command.keys) {
+void Transaction::note_keys(std::span<const std::string_view> keys) {
+  for (const std::string_view key : keys) {
     if (!first_key_) first_key_ = key;
     queue_.several_keys = queue_.several_keys || key != *first_key_;
   }
+}
+
+Step Transaction::enqueue(const Command& command) {
+  if (!context_.pipeline.room_or_wait()) return Step::kWait;
+  if (!may_queue(command)) return spoil(not_in_transaction(command.row));
+  if (const std::string error = check_slot(command.keys); !error.empty()) return spoil(error);
+  note_keys(command.keys);
   if (has_flag(command.row, kPubsub)) queue_.has_pubsub = true;
   note_script(command, queue_.scripts);
   queue_.requests += command.request.bytes;
@@ -134,16 +162,13 @@ Step Transaction::reject(const CommandRow* row, const Request& request) {
   if (row == nullptr || (row->has_subcommands && request.frame.argc > 1)) {
     return spoil(unknown_command(request.args()));
   }
-  if (arity_ok(*row, request.frame.argc)) return spoil(not_in_transaction(*row));
-  if (row->handling != Handling::kExec) return spoil(wrong_arity(*row));
-  return end_with("-EXECABORT Transaction discarded because of: " +
-                  wrong_arity(*row).substr(std::string_view("-ERR ").size()));
+  return spoil(arity_ok(*row, request.frame.argc) ? not_in_transaction(*row) : wrong_arity(*row));
 }
 
 Step Transaction::watch(const Command& command) {
   Pipeline& pipeline = context_.pipeline;
   if (!alone_or_wait(context_)) return Step::kWait;
-  if (const std::string error = check_slot(command); !error.empty()) {
+  if (const std::string error = check_slot(command.keys); !error.empty()) {
     return refuse_command(context_, error);
   }
   park(context_.client, Wait::kAnswer);
@@ -190,9 +215,14 @@ void Transaction::send_to_watched(Call& call, Then then) {
 
 Step Transaction::execute(const Command& command) {
   Pipeline& pipeline = context_.pipeline;
+  const auto keys = condition_keys(command.args);
+  if (!keys) return end_with(aborted_by(wrong_arity(command.row)));
   if (queue_.spoiled) {
     return end_with("-EXECABORT Transaction discarded because of previous errors.\r\n");
   }
+  if (const std::string error = check_slot(*keys); !error.empty())
+    return end_with(aborted_by(error));
+  note_keys(*keys);
   const uint16_t slot = first_key_ ? slot_of(*first_key_) : Call::kNoSlot;
   const bool may_go = watching() ? alone_or_wait(context_) : pipeline.room_or_wait();
   if (!may_go || !pipeline.unfenced_or_wait(slot, queue_.writes)) return Step::kWait;

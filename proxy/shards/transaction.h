@@ -56,7 +56,8 @@ class Transaction {
   Step watch(const Command& command);
   Step execute(const Command& command);
   Step end_with(std::string_view reply);
-  std::string check_slot(const Command& command) const;
+  std::string check_slot(std::span<const std::string_view> keys) const;
+  void note_keys(std::span<const std::string_view> keys);
   bool watch_holds() const;
   void send_to_watched(Call& call, Then then);
   void clear();
@@ -64,7 +65,7 @@ class Transaction {
   ClientContext& context_;
   Queue queue_;
   Watch watch_;
-  // The first key that was watched or queued. It determines the slot.
+  // The first key that was watched, queued or named in a condition of EXEC. It determines the slot.
   std::optional<std::string> first_key_;
 };
 

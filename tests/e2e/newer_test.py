@@ -1,4 +1,4 @@
-"""Tests commands of Redis 8.10 and commands that azimuth does not know, in every mode.
+"""Tests commands of Redis 8.10 and Valkey 9.2, and commands that azimuth does not know, in every mode.
 
 A Redis module, newer_module.c, adds these commands to real servers.
 """
@@ -14,7 +14,7 @@ import harness
 from cluster import Cluster
 from followed import Follower, ask, group, info
 from harness import RedisServer, Stage, free_port, needs, only_azimuth, wait_until
-from redis_cluster import RedisCluster
+from redis_cluster import RedisCluster, slot_of
 from resp import Client
 from rest import PASSWORD, Rest
 from sharded import Sharded, expect, expect_error
@@ -169,6 +169,38 @@ def no_client_sees_moved_whatever_command_says(stage: Stage) -> None:
                 expect(client.pipeline(["MULTI"], read, ["EXEC"], ["SADD", key, 1], ["DEL", key])[2:], [[0], 1, 1])
         apart = [["NEW.CARD", "x", key] for key in site.keys]
         assert "CROSSSLOT" in site.connect().pipeline(["MULTI"], *apart, ["EXEC"])[-1]
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def the_conditions_of_exec_reach_the_shard_of_their_keys(stage: Stage) -> None:
+    """EXEC takes conditions since Valkey 9.2. An older server refuses them, and its count of refusals shows where the
+    transaction has arrived."""
+    if harness.server_version() >= ("valkey", (9, 2)):
+        raise harness.Skipped("this server does not refuse the conditions")
+    site = Sharded(stage, RedisCluster.of(stage))
+    client = site.connect()
+
+    def refusals() -> list[int]:
+        counts = (re.search(rb"cmdstat_exec:.*rejected_calls=(\d+)", text)
+                  for text in site.ask_primaries("INFO", "commandstats"))
+        return [int(count[1]) if count else 0 for count in counts]
+
+    def run(queued: list[str], *conditions: str) -> object:
+        return client.pipeline(["MULTI"], queued, ["EXEC", *conditions])[-1]
+
+    for key in site.keys:
+        expected = refusals()
+        expected[site.cluster.owners[slot_of(key)]] += 2
+        expect_error(run(["INCR", key], "IFEQ", key, "nx", "xx", f"{{{key}}}2"), "EXECABORT", "wrong number")
+        expect_error(run(["PING"], "IFNE", key, "v", "NX", key), "EXECABORT", "wrong number")
+        expect(refusals(), expected)
+    here, there = site.keys[:2]
+    expect_error(run(["INCR", here], "NX", there), "EXECABORT", "CROSSSLOT")
+    for malformed in (["IFEQ", here], ["UNLESS", here]):
+        expect_error(run(["INCR", here], *malformed), "EXECABORT", "wrong number")
+    expect(refusals(), expected)
+    expect(run(["INCR", here]), [1])
 
 
 @only_azimuth

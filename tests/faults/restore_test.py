@@ -154,6 +154,7 @@ def a_file_that_does_not_load_changes_nothing(stage: Stage) -> None:
             refused(aof, "append-only file", "SAVE")
         fails(azimuth(stage, replica, "restore", folder(), "--yes"), "append-only file", "SAVE")
         refused(gzip.compress(whole), "compressed")
+        refused(b"VCS\1\1\0\1\x04\x22\x4d\x18" + whole, "rdbcompression lz4", "SAVE")
         refused(whole[:len(whole) // 2], "cut short")
         refused(whole[:-1], "cut short")
         refused(whole[:5000] + bytes([whole[5000] ^ 1]) + whole[5001:], "damaged")

@@ -72,8 +72,8 @@ TEST_CASE("nothing is assumed of a command that we do not know") {
   }
   CHECK(extra.find("hglow")->handling == Handling::kPinned);
   CHECK(extra.find("json.get")->handling == Handling::kForward);
-  CHECK(is_familiar("ft.cursor|read"));
-  for (std::string_view name : {"", "json.", "ts.wait", "bf.add bf.card"})
+  for (std::string_view name : {"ft.cursor|read", "phset", "config|info"}) CHECK(is_familiar(name));
+  for (std::string_view name : {"", "config|other", "json.", "ts.wait", "bf.add bf.card"})
     CHECK(!is_familiar(name));
   CHECK(extra.find("waitmore")->handling == Handling::kBlocking);
 }
