@@ -69,11 +69,15 @@ const Promise& promise_of(const Question& q, std::string_view voter) {
 
 // Counts the voters whose Redis is new enough to load a full copy from `voter`.
 std::size_t copied_by(const Question& q, const std::string& voter) {
-  const unsigned own = promise_of(q, voter).copy_format;
-  const auto can_load = [&](const Promise* other) {
-    return other != nullptr && other->has_redis && can_copy(own, other->copy_format);
+  const auto release_of = [&](const std::string& node) {
+    const auto found = q.releases.find(node);
+    return with_format(found == q.releases.end() ? ServerRelease() : found->second,
+                       promise_of(q, node).copy_format);
   };
-  return voters_where(q, can_load).size();
+  const auto has_redis = [](const Promise* other) { return other != nullptr && other->has_redis; };
+  const ServerRelease own = release_of(voter);
+  const auto can_load = [&](const std::string& other) { return can_copy(own, release_of(other)); };
+  return static_cast<std::size_t>(std::ranges::count_if(voters_where(q, has_redis), can_load));
 }
 
 // Scores `voter` by cluster.prefer. Higher is better.

@@ -27,6 +27,7 @@
 #include "health/base/why.h"
 #include "health/leadership/group_state.h"
 #include "health/leadership/leadership_messages.h"
+#include "health/redis/server_release.h"
 
 namespace azimuth {
 
@@ -60,6 +61,8 @@ struct Question {
   std::map<std::string, std::size_t> unreached = {};
   // Members without a vote that have not answered, and are still worth waiting for.
   std::vector<std::string> awaited = {};
+  // The release of each member's Redis, if known. It stands in for a Promise::copy_format of 0.
+  std::map<std::string, ServerRelease> releases = {};
 };
 
 struct Choice {

@@ -80,6 +80,7 @@ struct PeerFacts {
   bool impaired = false;  // the node is impaired and should be avoided (health/base/impairment.h)
   Duration slow_save{};   // how long a save takes, if its disk is slow; otherwise 0
   bool knows_checkpoints = true;  // as in NodeRecord
+  ServerRelease release;          // the product and version of the node's Redis
 
   bool takes_part() const { return member || wants_vote; }  // false for a client node
   friend bool operator==(const PeerFacts&, const PeerFacts&) = default;

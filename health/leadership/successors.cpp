@@ -33,15 +33,16 @@ constexpr Duration kRelapsesForgotten = seconds(3600);
 }  // namespace
 
 Names too_old_for(const Core& core, const std::string& node) {
-  std::map<std::string, unsigned> formats{{core.settings.node, copy_format(core.redis.release)}};
+  std::map<std::string, ServerRelease> releases{{core.settings.node, core.redis.release}};
   for (const auto& [name, known] : core.peers) {
     const bool counts = known.facts.alive && known.grant && !core.state.electorate.removes(name);
-    if (counts && known.grant->has_redis) formats[name] = known.grant->copy_format;
+    if (counts && known.grant->has_redis)
+      releases[name] = with_format(known.facts.release, known.grant->copy_format);
   }
-  const unsigned own = formats[node];
+  const ServerRelease own = releases[node];
   Names older;
-  for (const auto& [name, format] : formats)
-    if (!can_copy(own, format)) older.push_back(name);
+  for (const auto& [name, release] : releases)
+    if (!can_copy(own, release)) older.push_back(name);
   return older;
 }
 

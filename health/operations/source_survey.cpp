@@ -66,7 +66,7 @@ std::string why_not_copied(const RedisState& source, const ServerRelease& own) {
   }
   if (source.loading) return "it is loading its data";
   if (source.replid.empty()) return "its INFO names no replication id, so it allows no PSYNC";
-  if (can_copy(least_copy_format(source.release()), copy_format(own))) return {};
+  if (can_copy(source.release(), own)) return {};
   return "it is " + source.release().text + ", and " + own.text +
          " cannot load a copy of it: upgrade the members' Redis";
 }

@@ -91,6 +91,7 @@ void RedisPilot::on_connected(Instant now) {
   max_lag_.reset();
   nudged_ = checkpoints_asked_ = false;
   checkpoints_.forget();
+  format_.on_connected();
   fence_sent_.reset();
   std::erase_if(refusals_, [](const auto& entry) {
     return entry.first != kTapName && entry.first != kReleaseName;
@@ -194,6 +195,8 @@ void RedisPilot::send_setting(Instant now, Question question, const std::string&
 
 void RedisPilot::ask_round(Instant now, bool with_settings) {
   nudge(now);
+  for (auto& words : format_.ask(now, known_, extras_))
+    send(now, std::move(words), {Question::kFormat});
   const auto ask = [&](const std::string& name) {
     send(now, {"CONFIG", "GET", name}, {Question::kSetting, name});
   };
@@ -279,6 +282,8 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
       return;
     case Question::kCheckpoint:
       return checkpoints_.on_reply(reply);
+    case Question::kFormat:
+      return format_.on_reply(reply);
     case Question::kRewrite:
       out_.rewritten = error ? reply.text : std::string();
       return;
@@ -441,7 +446,7 @@ void RedisPilot::update_facts(Instant now) {
     const bool written = changes != 0 || save_took_s != -1 || known_.connected_replicas > 0;
     next.use = written ? Provenance::Use::kWritten : Provenance::Use::kWritable;
   }
-  next.release = known_.release();
+  next.release = format_.release(known_);
   next.priority_zero = priority_ == 0;
   next.needs = {static_cast<std::uint32_t>(databases_.value_or(0)), least_copy_format(next.release),
                 module_bits(extras_)};

@@ -25,6 +25,7 @@
 #include "health/base/event.h"
 #include "health/redis/backlog_size.h"
 #include "health/redis/checkpoint_reader.h"
+#include "health/redis/format_reader.h"
 #include "health/redis/local_redis.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "health/redis/redis_state.h"
@@ -170,6 +171,7 @@ class RedisPilot {
     kTry,      // a command whose failure is ignored
     kRewrite,  // CONFIG REWRITE
     kCheckpoint,
+    kFormat,
   };
   struct Asked {
     Question question;
@@ -262,6 +264,7 @@ class RedisPilot {
   CheckpointReader checkpoints_;
   bool checkpoints_asked_ = false;  // the checkpoints were requested just before this round
   std::int64_t last_round_offset_ = -1;
+  FormatReader format_;
   bool expects_aof_ = false;
   // This field and the next two hold the arguments of the last on_primary().
   std::string primary_replid_;

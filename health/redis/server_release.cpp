@@ -15,7 +15,7 @@ struct Format {
   unsigned major, minor, number;
 };
 // Each row gives a release (major, minor), and the RDB version that is used from that release on.
-// The last row is the newest known release.
+// No row needs to be added, because a release after the last row is asked for its RDB version.
 constexpr std::array<Format, 6> kOfRedis = {
     {{6, 0, 9}, {7, 0, 10}, {7, 2, 11}, {7, 4, 12}, {8, 6, 13}, {8, 8, 14}}};
 constexpr std::array<Format, 3> kOfValkey = {{{7, 2, 11}, {9, 0, 80}, {9, 2, 81}}};
@@ -89,6 +89,7 @@ unsigned least_copy_format(const ServerRelease& release) {
 }
 
 unsigned copy_format(const ServerRelease& release) {
+  if (release.format != 0) return release.format;
   const auto last =
       release.kind == ServerRelease::Kind::kRedis ? kOfRedis.back() : kOfValkey.back();
   const bool newer = std::pair(release.major, release.minor) > std::pair(last.major, last.minor);
@@ -103,6 +104,20 @@ bool loads_copy(unsigned to, unsigned of) {
 
 bool can_copy(unsigned from, unsigned to) {
   return loads_copy(to, from >= kFirstOfValkey ? kLastCommon : from);
+}
+
+bool can_copy(const ServerRelease& from, const ServerRelease& to) {
+  const unsigned writes = copy_format(from), loads = copy_format(to);
+  if (writes != 0 && loads != 0) return can_copy(writes, loads);
+  // Any minor release of Redis may bring a new format, and Redis writes only its newest.
+  if (from.kind == ServerRelease::Kind::kRedis && to.kind == from.kind)
+    return std::pair(from.major, from.minor) <= std::pair(to.major, to.minor);
+  return can_copy(least_copy_format(from), least_copy_format(to));
+}
+
+ServerRelease with_format(ServerRelease release, unsigned format) {
+  release.format = format;
+  return release;
 }
 
 }  // namespace azimuth

@@ -298,9 +298,8 @@ std::uint64_t application_keys(const Job& job, const merge::Info& info) {
 
 void check_restorer(const Job& job) { job.check_operator(*job.around.local, "replace its data"); }
 
-void check_fit(const Job& job, const merge::Info& info, const RdbCheck& check) {
-  const ServerRelease release = server_release(info.text("redis_version"), info.text("server_name"),
-                                               info.text("valkey_version"));
+void check_fit(const Job& job, const merge::Info& info, const ServerRelease& release,
+               const RdbCheck& check) {
   if (!loads_copy(copy_format(release), check.format())) {
     throw Failure("the file is from a newer or a different server: " + job.around.node + " runs " +
                   release.text + ", which cannot load RDB version " +
@@ -316,10 +315,11 @@ void check_fit(const Job& job, const merge::Info& info, const RdbCheck& check) {
 // Receives and checks the client's file, and returns its size. Throws if the file is unusable.
 std::uint64_t receive_file(const Job& job, const merge::Info& info, DraftFile& file) {
   const std::filesystem::path& folder = job.around.data_dir;
+  const ServerRelease release = ask_group(job, [](Group& group) { return group.redis_release(); });
   RdbCheck check;
   for (Command message = job.client.hear(); message[0] != "end"; message = job.client.hear()) {
     if (const std::string flaw = check.feed(message[1]); !flaw.empty()) throw Failure(flaw);
-    check_fit(job, info, check);
+    check_fit(job, info, release, check);
     // Leave disk space for the node's own state.
     if (std::filesystem::space(folder).available < check.size()) {
       throw Failure(job.around.node + " has too little disk space for the file in " +

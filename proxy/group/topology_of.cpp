@@ -66,6 +66,17 @@ bool is_region_cut_off(const GroupSight& sight) {
   return any;
 }
 
+// The inverse of release_number(). The result has no `text`.
+ServerRelease release_of(std::uint32_t number) {
+  using Kind = ServerRelease::Kind;
+  ServerRelease release;
+  release.kind =
+      static_cast<Kind>(std::min(number >> 16, static_cast<std::uint32_t>(Kind::kOther)));
+  release.major = number >> 8 & 0xFFU;
+  release.minor = number & 0xFFU;
+  return release;
+}
+
 // (Where one of them does not say, it is as it was before anybody did.)
 bool answers_alike(const NodeRecord& one, const NodeRecord& other) {
   return one.release == 0 || other.release == 0 || one.release == other.release;
@@ -344,6 +355,7 @@ PeerFacts peer_facts(const NodeRecord& record) {
   facts.tries_tcp = record.tries_tcp;
   facts.knows_regions = record.knows_regions;
   facts.knows_checkpoints = record.knows_checkpoints;
+  facts.release = release_of(record.release);
   facts.redis_loading = record.redis_loading;
   facts.impaired = record.impairment.avoided;
   facts.slow_save = milliseconds(100 * std::int64_t{record.slow_save_tenths});
@@ -356,9 +368,9 @@ std::uint32_t release_number(const ServerRelease& release) {
 }
 
 std::string release_text(std::uint32_t number) {
-  const bool valkey = number >> 16 == static_cast<std::uint32_t>(ServerRelease::Kind::kValkey);
-  return (valkey ? "Valkey " : "Redis ") + std::to_string(number >> 8 & 0xFFU) + "." +
-         std::to_string(number & 0xFFU);
+  const ServerRelease release = release_of(number);
+  return (release.kind == ServerRelease::Kind::kValkey ? "Valkey " : "Redis ") +
+         std::to_string(release.major) + "." + std::to_string(release.minor);
 }
 
 bool is_readable(const LocalRedis& local, const GroupView& view) {

@@ -257,6 +257,7 @@ void World::gossip() {
       facts.member = peer.settings.has_redis;
       facts.wants_vote = peer.settings.wants_vote;
       facts.has_state = peer.machine && peer.machine->state().electorate.version > 0;
+      facts.release = with_format(peer.redis.release, 0);
       facts.redis_ready = peer.redis.alive;
       facts.redis_empty = peer.redis.words.empty();
       facts.redis_loading = peer.redis.alive && peer.redis.loading && peer.redis.copying;

@@ -47,6 +47,27 @@ TEST_CASE("of equals an older server succeeds a primary that is lost") {
   CHECK(world.leader() == "c3");
 }
 
+TEST_CASE("an upgrade between releases that are newer than azimuth has the same guards") {
+  // With a format of 0, the node does not know its server's RDB version, like a node of 0.5.0.
+  const unsigned older = GENERATE(0U, 17U), newer = GENERATE(0U, 18U);
+  World world;
+  for (const char* const id : {"a1", "b2", "c3"}) {
+    world.add(id);
+    world.start(id);
+    world.node(id).redis.release = with_format(server_release("12.0.0", "", ""), older);
+  }
+  world.node("b2").redis.release = with_format(server_release("12.2.0", "", ""), newer);
+  REQUIRE(world.run_until_settled());
+  REQUIRE(world.leader() == "a1");
+  REQUIRE(world.write("x"));
+  world.run(300);
+  CHECK_FALSE(world.switch_over("a1", "b2").ok());
+  world.kill("a1");
+  world.kill_redis("a1");
+  REQUIRE(world.run_until([&] { return !world.leader().empty(); }));
+  CHECK(world.leader() == "c3");
+}
+
 TEST_CASE("a switchover goes to an older server first, and says what a newer one would do") {
   World world;
   begin(world, {"b2"});

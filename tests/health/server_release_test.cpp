@@ -16,9 +16,7 @@ const ServerRelease kRedis80 = server_release("8.0.2", "", "");
 const ServerRelease kValkey8 = server_release("7.2.4", "valkey", "8.1.1");
 const ServerRelease kValkey9 = server_release("7.2.4", "valkey", "9.1.2");
 
-bool copies(const ServerRelease& from, const ServerRelease& to) {
-  return can_copy(copy_format(from), copy_format(to));
-}
+bool copies(const ServerRelease& from, const ServerRelease& to) { return can_copy(from, to); }
 
 }  // namespace
 
@@ -53,8 +51,29 @@ TEST_CASE("an older server cannot load what a newer one copies, but for Valkey 9
   CHECK_FALSE(copies(kValkey9, kRedis70));
   CHECK_FALSE(copies(server_release("8.6.2", "", ""), kRedis80));
   CHECK_FALSE(copies(server_release("8.8.0", "", ""), server_release("8.6.2", "", "")));
-  // A release that azimuth does not know is assumed to be compatible.
-  CHECK(copies(server_release("12.0.0", "", ""), kRedis60));
+}
+
+TEST_CASE("a newer server counts by the RDB version that it gives, and until then by its release") {
+  const ServerRelease twelve = server_release("12.0.0", "", ""),
+                      later = server_release("12.2.0", "", "");
+  const ServerRelease valkey10 = server_release("7.2.4", "valkey", "10.0.0");
+  CHECK(copies(with_format(later, 17), with_format(twelve, 17)));
+  CHECK_FALSE(copies(with_format(later, 18), with_format(twelve, 17)));
+  CHECK_FALSE(copies(with_format(twelve, 17), with_format(valkey10, 82)));
+
+  CHECK(copies(twelve, later));
+  CHECK(copies(with_format(twelve, 17), twelve));
+  CHECK(copies(twelve, with_format(twelve, 17)));
+  CHECK_FALSE(copies(later, twelve));
+  CHECK_FALSE(copies(twelve, server_release("8.8.0", "", "")));
+  CHECK_FALSE(copies(twelve, valkey10));
+  CHECK_FALSE(copies(kRedis80, valkey10));
+  CHECK_FALSE(copies(valkey10, kRedis70));
+  CHECK(copies(valkey10, kValkey8));
+  CHECK(copies(twelve, {}));
+  CHECK(copies({}, kRedis60));
+  // Nodes of 0.5.0 compare this number with their own, which ends at 14.
+  CHECK(least_copy_format(with_format(twelve, 17)) == 14);
 }
 
 TEST_CASE("Valkey 9.2 loads its own format, and writes for an older Valkey") {
@@ -67,7 +86,7 @@ TEST_CASE("Valkey 9.2 loads its own format, and writes for an older Valkey") {
   CHECK_FALSE(copies(kRedis80, valkey92));
 }
 
-TEST_CASE("a server after the last known minor version is refused nothing") {
+TEST_CASE("a newer server that has not given its RDB version may try any file") {
   for (const ServerRelease& each :
        {server_release("8.9.240", "", ""), server_release("8.10.0", "", ""),
         server_release("255.255.255", "", ""), server_release("7.2.4", "valkey", "9.3.0"),

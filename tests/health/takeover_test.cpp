@@ -184,8 +184,8 @@ TEST_CASE("source: a newer one and a replica are not copied", "[takeover]") {
   // This version is newer than any that azimuth knows.
   apply_info(source, "redis_version:12.0.0\r\n");
   CHECK(why_not_copied(source, server_release("12.0.0", "", "")).empty());
-  CHECK(why_not_copied(source, server_release("8.8.0", "", "")).empty());
-  CHECK_FALSE(why_not_copied(source, server_release("8.0.0", "", "")).empty());
+  CHECK(why_not_copied(source, with_format(server_release("12.2.0", "", ""), 17)).empty());
+  CHECK_FALSE(why_not_copied(source, server_release("8.8.0", "", "")).empty());
   apply_info(source, "role:slave\r\nmaster_host:10.0.0.1\r\nmaster_port:6379\r\n");
   CHECK(why_not_copied(source, {}).starts_with("it is a replica of 10.0.0.1:6379"));
 }

@@ -224,6 +224,8 @@ Choice Consensus::choose_winner(Instant now, std::vector<std::string> awaited) c
     question.places[voter] = rank_of(voter);
     question.unreached[voter] = unreached_by(voter).size();
   }
+  for (const auto& [node, promise] : ballot_->promises)
+    question.releases[node] = is_self(node) ? redis.release : known_of(node).facts.release;
   question.awaited = std::move(awaited);
   return choose(question);
 }
