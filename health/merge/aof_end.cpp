@@ -44,6 +44,11 @@ std::optional<LastWrite> last_write_in(const AofEnd& file) {
   std::optional<Checkpoint> latest;
   std::uint64_t offset = 0;
   for (Words words; !rest.empty();) {
+    // Redis writes annotations, such as the "#TS:" of aof-timestamp-enabled, only to the file.
+    if (rest.starts_with('#')) {
+      take_until(rest, '\n');
+      continue;
+    }
     const std::size_t size = parse_command(rest, words);
     if (size == 0 || size == kMalformed) return std::nullopt;
     rest.remove_prefix(size);

@@ -246,7 +246,9 @@ TEST_CASE("merge: checkpoints show where the writes of a former primary's AOF en
   CHECK_FALSE(ends(first + write + write + as_library(id, written), written, written));
   // These bytes lack the expected checkpoint at offset 2000, so they come from another file.
   CHECK_FALSE(ends(first, 2000, 9000));
+  // Timestamps are only in the file. They neither hide a write, nor count towards the offset.
   CHECK_FALSE(ends(first + "#TS:1\r\n" + write, 1000, idle));
+  CHECK(ends(first + "#TS:1\r\n" + write, 1000, written));
   CHECK_FALSE(ends("", 1000, idle));
 
   AofEnd seen{.checkpoint = checkpoint_at(id, 1000), .last_seen = idle};
