@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "conf/pod_name.h"
+#include "health/base/received_text.h"
 #include "proxy/control/admin/status_reader.h"
 #include "proxy/control/admin/status_table.h"
 #include "proxy/group/data_dir/state_file.h"
@@ -199,6 +200,11 @@ class NetworkExam {
       if (release != 0 && record.release != 0 && record.release != release) {
         all.push_back(members_differ("the server", release_text(release), record.id,
                                      release_text(record.release)));
+        if (leads(each) && !can_copy(record.needs.format, copy_format(redis.release))) {
+          all.push_back(problem_of("version", "members",
+                                   "this node's Redis is too old to load a copy of the primary's",
+                                   "upgrade it to " + release_text(record.release)));
+        }
       }
     }
     if (primary == nullptr || !redis.logged_in) return all;
@@ -244,6 +250,15 @@ void add_findings_of_node(const Findings& told, Findings& all) {
     } else if (known->level < finding.level) {
       *known = finding;
     }
+  }
+}
+
+// Adds a problem if the primary reports members whose Redis is too old to load a copy of its data.
+void add_members_too_old(const Reasons& reasons, Findings& all) {
+  for (const Why& why : reasons) {
+    if (why.code != WhyCode::kRedisTooOld) continue;
+    const RedisTrouble told = write_trouble_from_sentence(why.text());
+    all.push_back(problem_of("version", "members", told.fact, told.advice));
   }
 }
 
@@ -310,6 +325,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   if (can_tell) all.push_back(running_finding(settings.node.id, options->config_file, run));
   NodeReport node = report_in(status);
   add_findings_of_node(node.findings, all);
+  add_members_too_old(node.why, all);
   node.findings = std::move(all);
   // If the node did not answer, `ready` is false only because its status is empty. Set it to true,
   // so that diagnose() does not report "not ready" without a reason. The code below writes the
