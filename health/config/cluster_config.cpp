@@ -52,6 +52,22 @@ Note note_of_refusal(const std::string& node, const LocalConfig& local, const Na
   return {Note::Kind::kLimit, node + " cannot share scripts: azimuth's login lacks +script"};
 }
 
+// Returns the warning about a member's append-only file, or "" if a restart would keep its state.
+std::string note_of_aof(const std::string& node, const LocalConfig& local) {
+  if (local.holds_aof()) return aof_not_loaded(node);
+  if (local.has_only_arguments())
+    return local.restart_changes_aof() ? appendonly_not_kept(node, local.appends()) : "";
+  if (!local.unsaved(append_only())) return {};
+  return "the file of " + node +
+         " has another appendonly: run CONFIG REWRITE, or edit the file if Redis may not write it";
+}
+
+bool tells_of_held_aof(const Note& note) { return is_aof_not_loaded(note.text); }
+
+bool reports_held_aof(const std::optional<Report>& report) {
+  return report && std::ranges::any_of(report->notes, tells_of_held_aof);
+}
+
 }  // namespace
 
 ClusterConfig::ClusterConfig(Settings settings, Store store)
@@ -393,16 +409,15 @@ std::vector<Note> ClusterConfig::own_notes() const {
     notes.push_back({Note::Kind::kUsers, node + " answers no reads: its files differ in " +
                                              listed(local_.doubted(), Kind::kUser)});
   }
-  if (local_.unsaved({Kind::kSetting, "appendonly"})) {
-    notes.push_back({Note::Kind::kSettings,
-                     "the file of " + node + " has another appendonly: run CONFIG REWRITE"});
-  }
+  if (std::string text = note_of_aof(node, local_); !text.empty())
+    notes.push_back({Note::Kind::kSettings, std::move(text)});
   if (!disk_trouble_.empty()) notes.push_back({Note::Kind::kLimit, node + ": " + disk_trouble_});
   return notes;
 }
 
 std::vector<Note> ClusterConfig::group_notes(Instant now) const {
   std::vector<Note> notes = own_notes();
+  std::string held = local_.holds_aof() ? settings_.node : "";
   for (const Sight::Peer& peer : sight_.peers) {
     const auto found = followers_.find(peer.id);
     if (found == followers_.end()) continue;
@@ -413,12 +428,23 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
     const auto of_disk = [](const Name& name) { return may_weaken_persistence(name); };
     const char* remedy = "";
     if (each.report && std::ranges::any_of(each.report->notes, refusal)) remedy = kIfRefused;
-    if (std::ranges::all_of(each.differences, of_disk)) remedy = ": run CONFIG SET at any node";
+    const bool holds = reports_held_aof(each.report);
+    if (holds) held += (held.empty() ? "" : ", ") + peer.id;
+    // CONFIG SET and `align` are no remedy for appendonly if they would overwrite an AOF that was
+    // not loaded, or if a restart would undo them.
+    std::set<Name> differences = each.differences;
+    const std::string differs = peer.id + " differs from the primary in ";
+    if (holds || local_.holds_aof()) differences.erase(append_only());
+    if (local_.has_only_arguments() && differences.erase(append_only()) != 0) {
+      notes.push_back({Note::Kind::kSettings,
+                       differs + "appendonly: run `azimuth doctor` at the one without an AOF"});
+    }
+    if (std::ranges::all_of(differences, of_disk)) remedy = ": run CONFIG SET at any node";
     for (const Kind kind : {Kind::kUser, Kind::kSetting}) {
-      const std::string names = listed(each.differences, kind);
+      const std::string names = listed(differences, kind);
       if (names.empty()) continue;
       notes.push_back({kind == Kind::kUser ? Note::Kind::kUsers : Note::Kind::kSettings,
-                       peer.id + " differs from the primary in " + names + remedy});
+                       differs + names + remedy});
     }
     const RecordVersion applied = each.report ? each.report->applied : RecordVersion{};
     if (peer.member && applied != record().version() && !may_still_read(now, each)) {
@@ -428,6 +454,9 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
                            "no reads unless it is cut off"});
     }
   }
+  // One warning names all these members, because a Notice has no room for one each.
+  std::erase_if(notes, tells_of_held_aof);
+  if (!held.empty()) notes.insert(notes.begin(), {Note::Kind::kSettings, aof_not_loaded(held)});
   // An operator may expect a restart of Redis to undo CONFIG SET. But azimuth applies the cluster's
   // value again, unless Redis's startup argument was edited. So warn about such settings.
   if (const std::string names = listed(local_.overridden(), Kind::kSetting); !names.empty()) {
@@ -453,6 +482,11 @@ std::string ClusterConfig::describe_align(const LocalConfig::Values& values) con
       what += (kept ? "; the primary has " : " to ") + azimuth::quoted(value.value_or(""));
     for (const auto& [id, each] : followers_) {
       if (find_peer(id) == nullptr || !each.differences.contains(name)) continue;
+      if (name == append_only() && (local_.holds_aof() || reports_held_aof(each.report))) {
+        text += id + ": kept its own appendonly, because a Redis has not loaded its AOF\n";
+        last = "persistence still differs: see azimuth status";
+        continue;
+      }
       if (kept) last = "persistence still differs: to choose for all, run CONFIG SET at any node";
       text += id + what + '\n';
     }

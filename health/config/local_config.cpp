@@ -39,6 +39,10 @@ bool is_of_users(const Name& name) {
   return name.kind == Kind::kUser || name.kind == Kind::kForgotten;
 }
 
+bool starts_aof(const Name& name, const Item& item) {
+  return name == append_only() && item.value == "yes";
+}
+
 // Returns the command that applies an item to Redis; empty if the item has no such command.
 Command command_for(const Name& name, const Value& value, std::string_view version) {
   switch (name.kind) {
@@ -143,6 +147,7 @@ void LocalConfig::advance(Instant now) {
   if (run_id_.empty()) return identify();
   const bool must_survey = !surveyed_ || !to_refile_.empty();
   if (!must_survey) take_missed();
+  if (!must_survey) guard_aof();
   if (due_.empty()) described_.clear();
   const bool applies =
       std::ranges::any_of(due_, [&](auto& each) { return may_apply(each.second); });
@@ -289,6 +294,24 @@ std::set<Name> LocalConfig::overridden() const {
   return names;
 }
 
+void LocalConfig::set_replication(std::uint64_t epoch, std::string in_sync) {
+  epoch_ = epoch;
+  in_sync_ = std::move(in_sync);
+}
+
+bool LocalConfig::appends() const { return present_hash(append_only()) == hash_of("yes"); }
+
+bool LocalConfig::restart_changes_aof() const {
+  const std::uint64_t filed = memory_.get(append_only()).filed;
+  return surveyed_ && filed != 0 && filed != present_hash(append_only());
+}
+
+void LocalConfig::guard_aof() {
+  const bool held = aof_.holds();
+  aof_.update(appends(), epoch_, in_sync_ == run_id_);
+  if (held && !aof_.holds()) on_item(append_only());
+}
+
 bool LocalConfig::may_apply(const Name& name) const {
   const bool early = name.kind == Kind::kUser || name.kind >= Kind::kPassword;
   return allowed_ >= (early ? Allowed::kUsers : Allowed::kAll);
@@ -316,7 +339,7 @@ void LocalConfig::apply_some() {
   for (auto each = due_.begin(); each != due_.end() && cost < kCostMax;) {
     const auto& [ordered, name] = *each;
     const Item* const item = record_.find(name);
-    if (item == nullptr || item->ordered != ordered ||
+    if (item == nullptr || item->ordered != ordered || (starts_aof(name, *item) && aof_.holds()) ||
         (!is_of_users(name) && command_for(name, item->value, version_).empty())) {
       each = due_.erase(each);
       continue;
@@ -336,6 +359,7 @@ void LocalConfig::apply_some() {
 bool LocalConfig::apply(const Name& name, const Item& item) {
   const bool is_read = name.kind == Kind::kUser || name.kind == Kind::kSetting;
   if (is_read) ++applied_count_;
+  if (starts_aof(name, item)) aof_.on_switching_on();
   Command command = command_for(name, item.value, version_);
   if (name == own_user()) held_ = password_ && holds_passwords_();
   if (name == own_user() && held_ && password_) {

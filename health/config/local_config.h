@@ -4,7 +4,8 @@
 // take_commands() over one connection, and passes each reply back.
 // Invariants: each version of an item (`Item::ordered`) is applied to a Redis process only once, so
 // a direct change is never undone. After a restart, an item is applied again only if Redis came
-// back with the value that its files were known to hold. Pure; the rules are in README.md.
+// back with the value that its files were known to hold. `appendonly yes` is never applied over an
+// append-only file that Redis has not loaded (aof_guard.h). Pure; the rules are in README.md.
 #pragma once
 
 #include <cstdint>
@@ -19,6 +20,7 @@
 
 #include "conf/instant.h"
 #include "health/base/event.h"
+#include "health/config/aof_guard.h"
 #include "health/config/change.h"
 #include "health/config/record.h"
 #include "health/config/redis_replies.h"
@@ -78,6 +80,9 @@ class LocalConfig {
   // changes what a restarted Redis reports about its data.
   enum class Allowed : std::uint8_t { kNothing, kUsers, kAll };
   void allow(Allowed allowed) { allowed_ = allowed; }
+  // Sets the present epoch. `in_sync` is the run id of the local Redis if that is a replica in sync
+  // with the epoch's primary, and is otherwise empty.
+  void set_replication(std::uint64_t epoch, std::string in_sync);
   // Whether all items of the record have been applied to the Redis process with this run id.
   bool settled(std::string_view run_id) const;
   // Whether all users are applied to the Redis process `run_id`, and none was left with access that
@@ -99,6 +104,14 @@ class LocalConfig {
   // The settings where the cluster's value overrides Redis's startup argument or default. Empty if
   // Redis has a configuration file, because CONFIG REWRITE can then remove the difference.
   std::set<Name> overridden() const;
+  // Whether Redis runs without a configuration file, so that CONFIG REWRITE fails.
+  bool has_only_arguments() const { return has_only_arguments_; }
+  // Whether Redis has `appendonly yes` now.
+  bool appends() const;
+  // Whether `appendonly` differs from the value in Redis's file or arguments.
+  bool restart_changes_aof() const;
+  // Whether Redis has started without its append-only file, which azimuth therefore leaves off.
+  bool holds_aof() const { return aof_.holds(); }
 
   // --- reading from Redis
   // Calls `done` with the values of the items that `change` names, unless the connection is lost
@@ -165,6 +178,7 @@ class LocalConfig {
   void identify();
   bool may_apply(const Name& name) const;
   void take_missed();
+  void guard_aof();
   void apply_again(const Name& name);
   void apply_some();
   bool apply(const Name& name, const Item& item);
@@ -201,6 +215,9 @@ class LocalConfig {
   Memory& memory_;
   std::vector<Event>& events_;
   InFlux in_flux_;
+  AofGuard aof_{record_, memory_};
+  std::uint64_t epoch_ = 0;
+  std::string in_sync_;  // see set_replication()
 
   std::vector<Command> commands_;
   std::deque<Handler> handlers_;  // one callback for each unanswered command

@@ -195,6 +195,11 @@ void LocalConfig::finish_survey(Instant now) {
 void LocalConfig::begin_process() {
   refused_.clear();
   restored_.clear();
+  // A parked Redis has loaded the snapshot of its last stop, which has all writes of its AOF.
+  if (!appends() && !parked_) aof_.on_started_without();
+  if (!appends() && aof_.holds()) {
+    events_.push_back({"aof_not_loaded", aof_not_loaded("this node"), LogLevel::kWarn});
+  }
   for (const auto& [name, item] : record_.items()) judge_restart(name, item);
   if (!due_.empty()) {
     events_.push_back({"config_restoring", std::to_string(due_.size()) +
@@ -207,9 +212,7 @@ void LocalConfig::begin_process() {
 // Whether the running value of `name` may differ from Redis's file right after a start. This
 // applies only to `appendonly` on a parked Redis, which always starts with `appendonly no`. Parked
 // means started as a replica of a placeholder address (health/redis/parked.h).
-bool LocalConfig::hides_file(const Name& name) const {
-  return parked_ && name == Name{Kind::kSetting, "appendonly"};
-}
+bool LocalConfig::hides_file(const Name& name) const { return parked_ && name == append_only(); }
 
 // Whether an operator has evidently edited this user in Redis's files during an upgrade of Redis.
 // That is so if the user is gone, or differs in rules that all versions describe alike. A missing

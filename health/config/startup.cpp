@@ -204,7 +204,8 @@ std::string summary(const std::string& node, const Differences& all, Weight leas
     if (full) break;
   }
   if (text.empty()) return text;
-  return "the Redis of " + node + " differs: " + text + ": run it with a changed redis.conf";
+  return "the Redis of " + node + " differs: " + text +
+         ": run it with a changed redis.conf or arguments";
 }
 
 }  // namespace azimuth::config

@@ -54,7 +54,7 @@ void Memory::write(WireWriter& out, bool whole) {
   for (const Name& name : std::exchange(changed_names_, {})) changes.emplace(name, get(name));
   Encoder encoder{out};
   transfer(encoder, whole ? entries_ : changes);
-  changed_ = false;
+  changed_ = needs_sync_ = false;
 }
 
 void Memory::read(WireReader& in) {
@@ -107,6 +107,7 @@ Save Store::begin_save(const Cipher& cipher) {
   for (auto& [name, item] : delta.items) {
     if (name.kind == Kind::kPassword && item.value) item.value = cipher.seal(*item.value);
   }
+  const bool must_sync = whole || memory.needs_sync();
   WireWriter payload;
   Encoder{payload}(delta);
   memory.write(payload, whole);
@@ -116,10 +117,10 @@ Save Store::begin_save(const Cipher& cipher) {
   if (whole) frame.raw(kHeader);
   frame.text(payload.bytes());
   frame.number(hash_of(payload.bytes()));
-  // Two kinds of change need no fsync. Changes to `memory` describe the running Redis process,
-  // which would not survive a power failure either. Scripts are loaded by applications, which must
-  // not wait for the disk.
-  const bool durable = whole || std::ranges::any_of(delta.items, [](const auto& each) {
+  // Two kinds of change need no fsync. Most changes to `memory` describe the running Redis
+  // process, which would not survive a power failure either. Scripts are loaded by applications,
+  // which must not wait for the disk.
+  const bool durable = must_sync || std::ranges::any_of(delta.items, [](const auto& each) {
                          return each.first.kind != Kind::kScript && each.first.text != kScriptFlush;
                        });
   Save save{frame.take(), whole, durable};

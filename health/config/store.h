@@ -64,6 +64,9 @@ class Memory {
   const std::map<Name, Entry>& entries() const { return entries_; }
 
   bool changed() const { return changed_; }
+  // Makes the next save durable. needs_sync() is then true until write().
+  void sync_next_save() { needs_sync_ = true; }
+  bool needs_sync() const { return needs_sync_; }
   // Writes all entries, or those that have changed since the last call.
   void write(WireWriter& out, bool whole);
   // Reads the output of write(), and applies it to this object.
@@ -76,7 +79,7 @@ class Memory {
   Saves saves_;
   std::map<Name, Entry> entries_;
   std::set<Name> changed_names_;
-  bool changed_ = false;
+  bool changed_ = false, needs_sync_ = false;
 };
 
 struct Cipher {

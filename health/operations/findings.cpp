@@ -13,6 +13,7 @@
 #include "health/base/received_text.h"
 #include "health/config/redis_conf.h"
 #include "health/leadership/choice.h"
+#include "health/operations/aof_findings.h"
 #include "health/redis/divergence.h"
 
 namespace azimuth {
@@ -117,8 +118,7 @@ Finding persistence_finding(const RedisSight& sight) {
   if (*sight.saves) return fine("persistence", sight.address, redis + " saves snapshots");
   return warning_of("persistence", sight.address,
                     redis + " keeps nothing on disk: appendonly is no, save is empty",
-                    "unless it is a cache, run CONFIG SET appendonly yes, and then put "
-                    "that into redis.conf");
+                    "unless it is a cache, " + how_to_turn_aof_on(sight));
 }
 
 Finding memory_finding(const RedisSight& sight) {
@@ -408,6 +408,7 @@ Finding members_differ(const std::string& what, const std::string& here, const s
 }
 
 Finding members_differ(const std::string& difference) {
+  if (const std::optional<Finding> problem = aof_problem(difference)) return *problem;
   if (const RedisTrouble told = difference_from_sentence(difference); !told.advice.empty())
     return warning_of("members_differ", difference, told.fact, told.advice);
   const std::string align = "run azimuth align to give all members what the primary has";
@@ -476,11 +477,14 @@ Finding redis_open(const std::string& address, const Settings& settings) {
   if (!is_pod && std::ranges::all_of(settings.listen, is_local)) {
     return fine("no_password", address, text + "any user of this machine can use it");
   }
+  // Only a cluster, or a node that runs its Redis, makes a CONFIG SET survive a restart of Redis.
+  const bool lasts = settings.cluster || runs_redis(settings);
+  const std::string set_password =
+      std::string("unless a firewall guards the port, send CONFIG SET requirepass, ") +
+      (lasts ? "" : "put it into Redis's redis.conf or arguments too, ") +
+      "and set redis.password to the same on every node";
   return warning_of("no_password", address, text + "whoever reaches this node can use it",
-                    is_pod
-                        ? "give the chart auth.existingSecret or auth.password"
-                        : "unless a firewall guards the port, send CONFIG SET requirepass, and set "
-                          "redis.password to the same on every node");
+                    is_pod ? "give the chart auth.existingSecret or auth.password" : set_password);
 }
 
 Finding settings_unknown() {

@@ -139,6 +139,9 @@ struct RedisSight {
   bool appends = false;
   std::uint64_t machine_bytes = 0;  // the machine's memory; 0 if unknown
   bool is_own = false;              // the node starts this Redis itself (redis.command)
+  bool member = false;              // this Redis belongs to a cluster's member
+  bool in_pod = false;              // that member is a pod of a StatefulSet
+  bool has_config_file = true;      // false if Redis was started with arguments only
   // The fields below are read from /proc. They keep their defaults if Redis's process is not found.
   bool program_replaced = false;
   std::uint32_t user = 0;

@@ -2,6 +2,8 @@
 
 #include <string>
 
+#include "health/operations/aof_findings.h"
+
 namespace azimuth {
 
 std::optional<Finding> fsync_finding(const RedisSight& sight, std::string_view fsync,
@@ -14,11 +16,13 @@ std::optional<Finding> fsync_finding(const RedisSight& sight, std::string_view f
     return warning_of(
         "fsync", sight.address,
         redis + " has appendfsync always, but " + by + ", so a power cut can lose `quorum` writes",
-        "send `CONFIG SET " + remedy + "` to any node");
+        remedy);
   };
-  if (!sight.appends) return defeated("no append-only file", "appendonly yes");
-  if (skips_on_rewrite == "yes")
-    return defeated("also no-appendfsync-on-rewrite yes", "no-appendfsync-on-rewrite no");
+  if (!sight.appends) return defeated("no append-only file", how_to_turn_aof_on(sight));
+  if (skips_on_rewrite == "yes") {
+    return defeated("also no-appendfsync-on-rewrite yes",
+                    "send `CONFIG SET no-appendfsync-on-rewrite no` to any node");
+  }
   return Finding{Finding::Level::kOk, "fsync", sight.address,
                  redis + " syncs each write to its disk"};
 }

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "conf/text.h"
+#include "health/operations/aof_findings.h"
 
 namespace azimuth::live {
 namespace {
@@ -159,6 +160,7 @@ Diagnosis diagnose(const NodeReport& node) {
     for (const config::Note& note : node.cluster->config) {
       if (!note.is_limit()) findings.push_back(members_differ(note.text));
     }
+    heed_aof_problems(findings);
     if (node.ready && node.primary && is_out_of_sync(node)) {
       diagnosis.notes.emplace_back(
           "this node's Redis is not in sync, so other members serve its clients");

@@ -14,6 +14,7 @@
 
 #include "health/base/numbers.h"
 #include "health/merge/timeline.h"
+#include "health/operations/aof_findings.h"
 #include "health/operations/fsync_finding.h"
 #include "health/operations/overcommit_finding.h"
 #include "health/redis/redis_pilot_settings.h"
@@ -86,8 +87,12 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   sight.appends = info_value(text, "aof_enabled") == "1";
   read_number(info_value(text, "total_system_memory"), sight.machine_bytes);
   sight.sharded = settings.shards.has_value();
-  if (const auto save = setting_at(redis, "save")) sight.saves = !save->empty();
+  const std::optional<std::string> save = setting_at(redis, "save");
+  if (save) sight.saves = !save->empty();
   sight.is_own = runs_redis(settings);
+  sight.member = member;
+  sight.in_pod = member && !settings.cluster->stateful_set.empty();
+  sight.has_config_file = !info_value(text, "config_file").empty();
   if (is_loopback_address(address)) {
     look_at_process(std::string(info_value(text, "process_id")),
                     setting_at(redis, "dir").value_or(""), redis_directory(settings), sight);
@@ -101,9 +106,12 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   }
   if (is_open) exam.findings.push_back(redis_open(address, settings));
   if (!member) return;
-  const auto fsync = fsync_finding(sight, setting_at(redis, "appendfsync").value_or(""),
-                                   setting_at(redis, "no-appendfsync-on-rewrite").value_or(""));
-  if (fsync) exam.findings.push_back(*fsync);
+  const std::string fsync = setting_at(redis, "appendfsync").value_or("");
+  const std::string skips = setting_at(redis, "no-appendfsync-on-rewrite").value_or("");
+  for (const auto& found : {crash_loss_finding(sight, save.value_or(""), fsync, skips),
+                            fsync_finding(sight, fsync, skips)}) {
+    if (found) exam.findings.push_back(*found);
+  }
   append_findings(exam.findings, rights_at(redis, address, login.username));
   for (const char* const name : kComparedSettings) {
     if (const auto value = setting_at(redis, name)) exam.settings[name] = *value;

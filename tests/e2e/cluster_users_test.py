@@ -332,6 +332,9 @@ def align_names_a_member_that_the_new_primary_has_not_compared(stage: Stage) -> 
         wait_until(lambda: "stray" not in users_at(away), what="the user is deleted")
 
 
+ASK_DOCTOR = "run `azimuth doctor` at the one without an AOF"
+
+
 def remedies(node: ClusterNode) -> set[str]:
     """Returns the set of remedies that `azimuth doctor` advises for differences between the members."""
     findings = json.loads(command_line(node, "doctor", "--json", "--config", node.file).stdout)
@@ -363,7 +366,7 @@ def align_strengthens_persistence_and_never_weakens_it(stage: Stage) -> None:
         wait_until(lambda: setting_at(away, "timeout") == "998", what="the record")
         for node in (strong, away):
             assert {name: setting_at(node, name) for name in own} == own
-        wait_until(lambda: remedies(primary) == {"run CONFIG SET at any node"}, 30, "no advice to align")
+        wait_until(lambda: remedies(primary) == {"run CONFIG SET at any node", ASK_DOCTOR}, 30, "no advice to align")
 
         change(primary, ["CONFIG", "SET", "save", ""])
         change(primary, "CONFIG SET appendfsync everysec")
@@ -374,7 +377,8 @@ def align_strengthens_persistence_and_never_weakens_it(stage: Stage) -> None:
         wait_reported(primary, "differences", f"{strong.id} differs from the primary in appendonly")
         assert f'{strong.id}: changed appendonly to "yes"' in command_line(strong, "align").stdout
         wait_until(lambda: setting_at(strong, "appendonly") == "yes", what="an append-only file")
-        wait_until(lambda: remedies(primary) == {"run CONFIG REWRITE"}, 30, "no advice to align")
+        wait_reported(primary, "differences", f"{strong.id} has no configuration file", "--appendonly yes")
+        wait_until(lambda: not remedies(primary), 30, "no advice to align")
 
 
 @only_azimuth

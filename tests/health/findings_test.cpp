@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "health/operations/aof_findings.h"
 #include "health/operations/overcommit_finding.h"
 #include "health/replication/sync_gate.h"
 #include "tests/catch.h"
@@ -83,6 +84,36 @@ TEST_CASE("an old server, a node of a Redis Cluster and too high a maxmemory are
   sight.machine_bytes = 1000;
   CHECK(faults(redis_findings(sight)) ==
         Names{"problem version", "problem mode", "warning memory"});
+}
+
+TEST_CASE("the seconds that a crash of all can lose follow from Redis's settings") {
+  RedisSight sight{"127.0.0.1:6379"};
+  const auto says = [&](const char* save, const char* fsync, const char* skips, const char* words) {
+    const std::optional<Finding> found = crash_loss_finding(sight, save, fsync, skips);
+    return found && found->text.find(words) != std::string::npos &&
+           (found->level == Finding::Level::kOk) == sight.appends;
+  };
+  CHECK_FALSE(crash_loss_finding(sight, "", "always", "no").has_value());
+  CHECK(says("60 1", "always", "no", " 60 seconds"));
+  CHECK(says("3600 1 300 100 900 1", "everysec", "no", " 900 seconds"));
+  CHECK(says("60 1000", "everysec", "no", "however old"));
+  sight.appends = true;
+  CHECK(says("60 1", "everysec", "no", " 2 seconds"));
+  CHECK(says("", "always", "no", " 0 seconds"));
+  CHECK(says("", "always", "yes", " 30 seconds"));
+  CHECK(says("", "no", "no", " 30 seconds"));
+}
+
+TEST_CASE("CONFIG SET appendonly is advised only to a Redis that has a file to keep it in") {
+  RedisSight sight{"127.0.0.1:6379"};
+  const auto names = [&](const char* words) {
+    return how_to_turn_aof_on(sight).find(words) != std::string::npos;
+  };
+  CHECK((names("CONFIG SET") && names("CONFIG REWRITE")));
+  sight.has_config_file = false;
+  CHECK((names("--appendonly yes") && !names("CONFIG")));
+  sight.in_pod = true;
+  CHECK((names("redis.appendonly=true") && !names("CONFIG")));
 }
 
 TEST_CASE("overcommit is a warning only where a fork may fail") {

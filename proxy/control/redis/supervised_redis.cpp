@@ -210,9 +210,12 @@ Outcome SupervisedRedis::write_conf() {
             files_->read(kLastSaveFile) == data.snapshot + data.aof;
   AofUse last = before->empty() ? AofUse::kUnknown : AofUse::kOn;
   if (aof_off_ || (!left->empty() && !has_aof(*left))) last = AofUse::kOff;
-  const Result<bool> snapshot = parked_ ? has_aof(conf_) : must_load_snapshot(conf_, last);
+  // A parked Redis always loads its snapshot. But an AOF that was off may hold writes that the
+  // snapshot lacks, so must_load_snapshot() must still set that file aside.
+  const bool is_covered = parked_ && last != AofUse::kOff;
+  const Result<bool> snapshot = is_covered ? Result<bool>(true) : must_load_snapshot(conf_, last);
   if (!snapshot.ok()) return snapshot.error();
-  awaits_aof_ = *snapshot;
+  awaits_aof_ = parked_ ? has_aof(conf_) : *snapshot;
   // Write a file only if its content has changed, so that Redis can start on a full disk. Outside a
   // cluster, this helps only when Redis alone restarts. When azimuth restarts too, it generates a
   // new password for its Redis login, which changes both redis.conf and planned.conf.

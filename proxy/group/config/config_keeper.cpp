@@ -82,6 +82,8 @@ void ConfigKeeper::close() {
 
 void ConfigKeeper::on_group(const GroupView& view, bool adopted, bool peers_changed) {
   const std::string& run_id = redis_.reported_facts().run_id;
+  const bool in_sync = !view.leading && is_readable(redis_.reported_facts(), view);
+  machine_->redis().set_replication(view.epoch, in_sync ? run_id : "");
   if (!peers_changed && view == sight_.view && run_id == sight_.run_id && adopted == sight_.adopted)
     return;
   if (peers_changed || view.electorate != sight_.view.electorate ||

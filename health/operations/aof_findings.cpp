@@ -1,0 +1,89 @@
+#include "health/operations/aof_findings.h"
+
+#include <algorithm>
+
+#include "conf/letters.h"
+#include "health/base/numbers.h"
+#include "health/base/received_text.h"
+#include "health/config/aof_guard.h"
+
+namespace azimuth {
+namespace {
+
+// Says which writes the last snapshot may lack. `save` has pairs of seconds and changes. Only a
+// pair that a single change satisfies limits the age of every write.
+std::string lost_by_snapshots(std::string_view save) {
+  std::optional<std::uint64_t> least;
+  while (!save.empty()) {
+    const std::uint64_t after_s = leading_number(take_until(save, ' '));
+    const std::uint64_t changes = leading_number(take_until(save, ' '));
+    if (changes <= 1) least = std::min(after_s, least.value_or(after_s));
+  }
+  if (!least) return "the writes since its last snapshot, however old that is";
+  return "the last " + std::to_string(*least) + " seconds of writes, and those during a save";
+}
+
+// Redis delays a write for up to two seconds under everysec. Without an fsync, Linux writes a page
+// back after 30 seconds by default.
+std::string lost_by_aof(std::string_view fsync, std::string_view skips_on_rewrite) {
+  if (fsync == "no" || skips_on_rewrite == "yes") return "about the last 30 seconds of writes";
+  return fsync == "always" ? "0 seconds of `quorum` writes" : "the last 2 seconds of writes";
+}
+
+}  // namespace
+
+std::string how_to_turn_aof_on(const RedisSight& sight) {
+  if (sight.has_config_file) {
+    return std::string("send `CONFIG SET appendonly yes`") + (sight.member ? " to any node" : "") +
+           ", wait until INFO shows aof_rewrite_in_progress:0, and then send CONFIG REWRITE, or "
+           "add the setting to redis.conf";
+  }
+  if (sight.in_pod) {
+    return "set the chart's value redis.appendonly=true, and take --appendonly out of redis.args";
+  }
+  // With `appendonly yes` Redis ignores its snapshot, but an AOF may consist of an RDB file.
+  return "put `--appendonly yes` among Redis's arguments, since it has no configuration file: stop "
+         "it with SHUTDOWN SAVE, move any old append-only files away, copy dump.rdb to "
+         "appendonly.aof, and start it with that argument";
+}
+
+std::optional<Finding> crash_loss_finding(const RedisSight& sight, std::string_view save,
+                                          std::string_view fsync,
+                                          std::string_view skips_on_rewrite) {
+  if (sight.state.loading || (sight.appends ? fsync : save).empty()) return std::nullopt;
+  const std::string text = "if all members crash, Redis at " + sight.address + " can lose ";
+  if (sight.appends) {
+    return Finding{Finding::Level::kOk, "crash_loss", sight.address,
+                   text + lost_by_aof(fsync, skips_on_rewrite)};
+  }
+  return warning_of("crash_loss", sight.address,
+                    text + lost_by_snapshots(save) + "; `quorum` writes rest on snapshots alone",
+                    "unless it is a cache, " + how_to_turn_aof_on(sight));
+}
+
+std::optional<Finding> aof_problem(const std::string& difference) {
+  const RedisTrouble told = difference_from_sentence(difference);
+  if (config::is_aof_not_loaded(difference))
+    return problem_of("aof_not_loaded", difference, told.fact, told.advice);
+  if (config::is_appendonly_not_kept(difference))
+    return problem_of("appendonly_not_kept", difference, told.fact, told.advice);
+  return std::nullopt;
+}
+
+void heed_aof_problems(Findings& findings) {
+  const auto has = [&](std::string_view name) {
+    return std::ranges::count(findings, name, &Finding::name) != 0;
+  };
+  if (has("appendonly_not_kept")) {
+    std::erase_if(findings, [](const Finding& each) {
+      return each.name == "crash_loss" && each.level == Finding::Level::kOk;
+    });
+  }
+  if (!has("aof_not_loaded")) return;
+  for (Finding& each : findings) {
+    if (each.name != "aof_not_loaded" && each.advice.find("appendonly") != std::string::npos)
+      each.advice.insert(0, "first copy the append-only file that Redis has not loaded; then, ");
+  }
+}
+
+}  // namespace azimuth
