@@ -96,10 +96,10 @@ def replicas_first_and_the_primary_last(stage: Stage) -> None:
         wait_until(lambda: any("too old" in line for line in old.events("sync_waits")), 20, "a word of the replica")
         wait_until(lambda: any("too old" in line for line in new.events("feed_waits")), 20, "a word of the primary")
         wait_until(lambda: f"upgrade {old.id}" in new.status().get("why", ""), 20, "the advice in /status")
+        assert new.redis_info("sync_full") == copies
         for node in (new, old):
             said = subprocess.run([stage.binary, "doctor", node.file], capture_output=True, text=True, timeout=120)
             assert re.search(r"(?m)^problem .* load a (full )?copy", said.stdout), said
-        assert new.redis_info("sync_full") == copies
 
         upgrade(stage, old)
         wait_until(lambda: keys_at(old) == 2, 20, "a copy")
