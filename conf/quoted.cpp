@@ -1,7 +1,9 @@
 #include "conf/quoted.h"
 
+#include <algorithm>
 #include <cstdint>
 
+#include "conf/letters.h"
 #include "conf/plain_text.h"
 
 namespace azimuth {
@@ -19,6 +21,11 @@ void append_escape(std::string& out, std::uint32_t letter) {
   constexpr std::string_view kHex = "0123456789ABCDEF";
   out += "\\u";
   for (const unsigned shift : {12U, 8U, 4U, 0U}) out += kHex[letter >> shift & 0x0FU];
+}
+
+void append_octal(std::string& out, unsigned byte) {
+  out += '\\';
+  for (const unsigned shift : {6U, 3U, 0U}) out += static_cast<char>('0' + (byte >> shift & 7U));
 }
 
 }  // namespace
@@ -63,6 +70,28 @@ std::string printable(std::string_view text, std::size_t bytes_max) {
   std::string shown = quoted(text, bytes_max);
   const std::string_view inner = std::string_view(shown).substr(1, shown.size() - 2);
   return inner == text ? std::string(text) : shown;
+}
+
+std::string shell_word(std::string_view text) {
+  const auto is_plain = [](char c) {
+    return is_letter(c) || is_digit(c) || std::string_view("/._-:@+,").find(c) != std::string::npos;
+  };
+  if (!text.empty() && std::ranges::all_of(text, is_plain)) return std::string(text);
+  std::string plain, escaped;
+  bool hides = false;
+  for (std::string_view rest = text; !rest.empty();) {
+    const std::string_view before = rest;
+    const std::uint32_t letter = next_letter(rest);
+    const std::string_view bytes = before.substr(0, before.size() - rest.size());
+    hides = hides || is_hidden(letter);
+    plain += letter == '\'' ? "'\\''" : bytes;
+    if (is_hidden(letter) || letter == '\'' || letter == '\\') {
+      for (const unsigned char byte : bytes) append_octal(escaped, byte);
+    } else {
+      escaped += bytes;
+    }
+  }
+  return hides ? "$'" + escaped + "'" : "'" + plain + "'";
 }
 
 }  // namespace azimuth

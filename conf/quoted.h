@@ -1,5 +1,5 @@
 // Text as a TOML string, for messages, the sample file and the diff: printable whatever is in it.
-// Pure.
+// Also text as one word of a shell command. Pure.
 #pragma once
 
 #include <cstddef>
@@ -23,5 +23,10 @@ std::string quoted_in_error(std::string_view text);
 // as they typed it, such as a file's name.
 std::string printable(std::string_view text,
                       std::size_t bytes_max = std::numeric_limits<std::size_t>::max());
+
+// Returns `text` as one word of a shell command that a person may paste. A plain word stays as it
+// is, and any other gets single quotes. If it has characters that quoted() escapes as invisible,
+// the word has the form $'...', with their bytes in octal.
+std::string shell_word(std::string_view text);
 
 }  // namespace azimuth

@@ -9,6 +9,7 @@
 #include "conf/endpoint.h"
 #include "conf/limits.h"
 #include "conf/names.h"
+#include "conf/quoted.h"
 #include "conf/units.h"
 #include "health/base/received_text.h"
 #include "health/config/redis_conf.h"
@@ -432,8 +433,9 @@ Finding running_finding(const std::string& id, const std::string& file, const Ru
       sight.unit == Unit::kNone ? sight.has_state : sight.unit == Unit::kEnabled;
   if (sight.runs || !is_expected) return fine("running", id, text);
   return problem_of("running", id, text,
-                    sight.unit == Unit::kNone ? "run `azimuth run --config " + file + "`"
-                                              : "run `sudo systemctl start azimuth`");
+                    sight.unit == Unit::kNone
+                        ? "run `azimuth run --config " + shell_word(file) + "`"
+                        : "run `sudo systemctl start azimuth`");
 }
 
 Finding certificate_expired(const std::string& fault) {

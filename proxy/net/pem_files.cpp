@@ -15,6 +15,7 @@
 
 #include "conf/limits.h"
 #include "conf/plain_text.h"
+#include "conf/quoted.h"
 #include "proxy/net/files.h"
 #include "proxy/net/mounted_secret.h"
 
@@ -101,7 +102,7 @@ Result<std::string> read_small_file(const std::string& path, bool secret) {
   if (::fstat(fd, &info) != 0) return fault("cannot be looked at: ");
   if (!S_ISREG(info.st_mode)) return bad("is no file");
   if (secret && (info.st_mode & 07U) != 0 && !is_mounted_secret(fd, info.st_dev)) {
-    return bad("may be used by everybody on this machine: chmod 600 " + path);
+    return bad("may be used by everybody on this machine: chmod 600 " + shell_word(path));
   }
   std::string text;
   text.reserve(kCertificateFileBytesMax + 1);

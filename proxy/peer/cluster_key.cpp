@@ -17,6 +17,7 @@
 
 #include "conf/letters.h"
 #include "conf/plain_text.h"
+#include "conf/quoted.h"
 #include "health/base/lookup.h"
 #include "proxy/net/files.h"
 #include "proxy/net/mounted_secret.h"
@@ -140,7 +141,7 @@ Result<KeyList> read_cluster_key(const std::string& path) {
     char mode[8];
     std::snprintf(mode, sizeof mode, "%04o", info.st_mode & 07777U);
     return named("has mode " + std::string(mode) +
-                 ", so that others than its owner may use it: chmod 600 " + path);
+                 ", so that others than its owner may use it: chmod 600 " + shell_word(path));
   }
   std::string text;
   text.reserve(kFileBytesMax + 1);

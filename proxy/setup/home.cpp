@@ -77,11 +77,12 @@ void check_vacant(const Home& home) {
     const std::string text = must(read_settings_file(paths.settings()));
     const SettingsResult parsed = parse_settings(text, file, {}, {}, std::getenv);
     if (parsed.ok() && parsed.settings.cluster) {
-      throw Refusal(
-          "this machine is set up already, as a node of the cluster " +
-          parsed.settings.cluster->name + " (" + file + ").\n`azimuth status` shows it, " +
-          "and `azimuth token` prints the line for other machines. To start it: " +
-          (home.is_system ? "systemctl start azimuth, or " : "") + "azimuth run --config " + file);
+      throw Refusal("this machine is set up already, as a node of the cluster " +
+                    parsed.settings.cluster->name + " (" + file +
+                    ").\n`azimuth status` shows it, " +
+                    "and `azimuth token` prints the line for other machines. To start it: " +
+                    (home.is_system ? "systemctl start azimuth, or " : "") +
+                    "azimuth run --config " + shell_word(paths.settings()));
     }
     if (!is_sample(text, parsed)) {
       throw Refusal(file +

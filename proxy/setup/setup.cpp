@@ -278,9 +278,9 @@ std::string how_to_connect(const Plan& plan, const Home& home) {
   const std::string host = reached_locally(plan.clients).host;
   return "Clients connect to port " + port + " of any member, with Redis's password:\n\n" +
          "    REDISCLI_AUTH=$(" + (home.is_system ? "sudo " : "") + "cat " +
-         printable(plan.paths.password()) + ") redis-cli -p " + port +
-         (host == "127.0.0.1" ? "" : " -h " + host) +
-         (user.empty() ? "" : " --user " + printable(user));
+         shell_word(plan.paths.password()) + ") redis-cli -p " + port +
+         (host == "127.0.0.1" ? "" : " -h " + shell_word(host)) +
+         (user.empty() ? "" : " --user " + shell_word(user));
 }
 
 // Drops removed members from the plan's seeds. The seeds came from gossip, which lists a removed
@@ -304,8 +304,8 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   Files files(home);
   files.write(plan);
   const std::string file = printable(plan.paths.settings());
-  const std::string by_hand =
-      std::string(home.owner ? "runuser -u azimuth -- " : "") + "azimuth run --config " + file;
+  const std::string by_hand = std::string(home.owner ? "runuser -u azimuth -- " : "") +
+                              "azimuth run --config " + shell_word(plan.paths.settings());
   say(plan.redis.address ? "Using the Redis at " + to_string(*plan.redis.address) + "."
                          : "Azimuth runs its own " + plan.redis.program + ", with the data in " +
                                printable(plan.paths.data_dir) + ".");

@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/quoted.h"
 #include "proxy/base/clock.h"
 #include "proxy/net/files.h"
 #include "proxy/tools/dev_zone.h"
@@ -213,7 +214,7 @@ class Dev {
       return fail(directory_ + " holds a cluster of " + zones +
                   " zones, and fewer may lack some of its data; go on with all of them: azimuth "
                   "dev --zones " +
-                  zones + " --dir " + directory_ +
+                  zones + " --dir " + shell_word(directory_) +
                   ", choose another directory, or delete what is " +
                   "in this one of zones that are gone for good");
     }

@@ -86,6 +86,16 @@ TEST_CASE("text is quoted as TOML, whatever is in it") {
   CHECK(printable("/etc/\x1B[2J") == "\"/etc/\\u001B[2J\"");
 }
 
+TEST_CASE("a word of a printed shell command stays one word, and runs nothing") {
+  CHECK(shell_word("/etc/azimuth/redis.password") == "/etc/azimuth/redis.password");
+  CHECK(shell_word("") == "''");
+  CHECK(shell_word("my cluster") == "'my cluster'");
+  CHECK(shell_word("~/$(id);`id`*\\") == "'~/$(id);`id`*\\'");
+  CHECK(shell_word("ann's") == R"('ann'\''s')");
+  CHECK(shell_word("Z\u00FCrich") == "'Z\u00FCrich'");
+  CHECK(shell_word("a\x1B[2J'\\\n\xFF") == R"($'a\033[2J\047\134\012\377')");
+}
+
 TEST_CASE("a misspelt word finds the one that was meant") {
   const std::vector<std::string_view> words = {"address", "username", "password",
                                                "connect_timeout_ms"};

@@ -157,7 +157,8 @@ TEST_CASE("no advice gives away a path that other services may use") {
   CHECK(advice("/etc/ssl/private/azimuth.key", "/etc/ssl/private").find("sudo") ==
         std::string::npos);
   CHECK(advice("/etc/redis/server.key", "").find("sudo") == std::string::npos);
-  CHECK(advice("/srv/my azimuth/server.key", "").find("sudo") == std::string::npos);
+  CHECK(advice("/srv/my azimuth/server.key", "") ==
+        "run `sudo chown azimuth '/srv/my azimuth/server.key'`");
   CHECK(advice("/etc/ssl/azimuth.key", "").find("sudo") == std::string::npos);
   CHECK(advice("/etc/azimuth-other/server.key", "").find("sudo") == std::string::npos);
   CHECK(advice("/srv/cache/server.key", "") == "run `sudo chown azimuth /srv/cache/server.key`");

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "conf/defects.h"
+#include "conf/quoted.h"
 #include "health/base/numbers.h"
 #include "health/base/wire.h"
 #include "health/config/redis_conf.h"
@@ -96,7 +97,7 @@ class LeaveJob {
     throw merge::Failure("the Redis of " + with_.node +
                          " listens on no TCP port, so it can have no plain replicas. There, as "
                          "root and with its password in REDISCLI_AUTH, run `redis-cli -s " +
-                         address.path + " CONFIG SET bind " + plan_.host +
+                         shell_word(address.path) + " CONFIG SET bind " + plan_.host +
                          " port 6379`, or name another port if that one is taken");
   }
 
@@ -282,7 +283,8 @@ class LeaveJob {
     if (!error) {
       tell(file + " is rewritten");
       if (is_supervised()) {
-        tell("this Redis stops with azimuth: then start it by `redis-server " + file + "`");
+        tell("this Redis stops with azimuth: then start it by `redis-server " + shell_word(file) +
+             "`");
         tell("from now on, changes of users and settings last only after CONFIG REWRITE");
       } else if (found_fenced_) {
         tell("remove " + fence + " if the command line or an include has it");

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <system_error>
 
+#include "conf/quoted.h"
 #include "conf/split_epoch.h"
 #include "health/leadership/group_state.h"
 #include "proxy/base/log.h"
@@ -198,7 +199,7 @@ void Merges::add_findings(Findings& all) const {
                    "this member keeps its data and does not follow: " + rejoin_.why +
                        "; no snapshot: " + rejoin_.stuck,
                    "make room, or give that data up by `azimuth conflicts --data-dir " +
-                       data_dir_.string() + " --merge " + id + " --discard`"});
+                       shell_word(data_dir_.string()) + " --merge " + id + " --discard`"});
   }
   for (const std::filesystem::path& file : merge::merge_files(data_dir_, ".rdb")) {
     all.push_back({Finding::Level::kWarning, "data_kept", file,
