@@ -82,6 +82,14 @@ bool FrontWorld::whole() const {
   return std::ranges::all_of(shards, [](const ReplicaSet& each) { return each.whole(); });
 }
 
+bool FrontWorld::has_rival_primaries() const {
+  const auto leads = [this](std::size_t machine) {
+    const FakeRedis* const redis = server(machine).redis();
+    return redis != nullptr && redis->master();
+  };
+  return mode == Mode::kFollowing && std::ranges::count_if(shards[0].machines(), leads) > 1;
+}
+
 std::string FrontWorld::name_of(std::size_t machine) const {
   return (machine < kProxiesMax ? "p" : "r") + std::to_string(machine);
 }
