@@ -100,6 +100,9 @@ enum class Defect : std::uint8_t {
   kTransactionRepeated,    // a whole transaction that writes counts as repeatable
   // Other clients' requests follow a socket's first transaction at once.
   kSentBehindFirstTransaction,
+  kSubscribeOvertaken,   // a request does not wait for an unconfirmed SUBSCRIBE
+  kConfirmationIgnored,  // the confirmation of a SUBSCRIBE raises no floor
+  kLoginAmongPushes,     // a wrong password is sent on a connection that gets pushes
 };
 
 #ifdef AZIMUTH_DEFECTS

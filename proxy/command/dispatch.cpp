@@ -99,6 +99,7 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
   // pub/sub mode, azimuth could mistake such a reply for a message.
   if (!own.subscribed() && !drained_or_wait(client)) return Step::kWait;
   own.begin_pubsub();
+  if (row.handling == Handling::kSubscribe) own.begin_subscribe();
   client.session.subscribed = true;
   Entry entry = entry_for(client, &row, EntryKind::kReply, Topic::kSubscribe);
   entry.repeatable = request.frame.argc > 1;  // subscribing or unsubscribing by name is idempotent
@@ -432,6 +433,8 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     const std::optional<bool> lets = login.lets(client);
     if (lets != true) return before_login(worker, client, request, row, lets.has_value());
   }
+  if (!worker.backend().subscriptions().passed_or_wait(client, row)) [[unlikely]]
+    return Step::kWait;
   if (ShardPath* const shards = worker.shards()) {
     if (const std::optional<Step> step = shards->take(client, request, row)) return *step;
   }

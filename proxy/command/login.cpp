@@ -1,5 +1,7 @@
 // AUTH, HELLO and RESET: the commands that change a client's user or protocol.
+#include "conf/defects.h"
 #include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
 #include "proxy/data/judge.h"
 #include "router/emulated_mode.h"
 #include "session/hello.h"
@@ -40,6 +42,42 @@ Step ask_own(Client& client, const Request& request, Continuation then) {
   client.dedicated->prove_in_step();
   await_reply(client, *client.dedicated, entry_on_behalf(client), request.bytes, std::move(then),
               Topic::kSessionChange);
+  return Step::kDone;
+}
+
+// Returns a login for the connections that only check passwords. It is a HELLO, because AUTH may
+// have been renamed.
+std::string trial_login(std::string_view user, std::string_view password) {
+  return encode_request(std::vector<std::string_view>{"HELLO", "2", "AUTH", user, password});
+}
+
+// Redis closes an unauthenticated connection that sends a longer argument, and all clients share
+// the connections for logins. So such a login is refused without asking Redis.
+bool is_too_long(std::string_view user, std::string_view password) {
+  return std::max(user.size(), password.size()) > kUnauthBulkBytesMax;
+}
+
+// From 7.2 on, Redis does not answer a failed login while it has other output for the connection.
+// A client that gets pushes would wait for ever, so its password is first tried elsewhere. Returns
+// nothing if the login may go on to the client's own connection.
+std::optional<Step> refuse_beside_pushes(Worker& worker, Client& client, std::string_view user,
+                                         std::string_view password) {
+  const Session& session = client.session;
+  // A RESP2 subscriber may not log in at all, and Redis always says so.
+  const bool pushes = session.subscribed
+                          ? session.protocol == 3
+                          : session.tracking || session.monitoring || client.redirected_to;
+  if (client.dedicated == nullptr || !pushes || defective(Defect::kLoginAmongPushes))
+    return std::nullopt;
+  std::string reply(kWrongPassReply);
+  if (!is_too_long(user, password)) {
+    const std::string* const heard =
+        login_heard_or_wait(worker, client, trial_login(user, password));
+    if (heard == nullptr) return Step::kWait;
+    if (!heard->starts_with("-WRONGPASS")) return std::nullopt;
+    reply = *heard;
+  }
+  answer_login(worker, client, user, reply);
   return Step::kDone;
 }
 
@@ -128,14 +166,9 @@ void apply_hello_steps(Worker& worker, Client& client, const HelloRequest& hello
       worker.backend().floors().enter_scope(client);
       continue;
     }
-    if (std::max(step.user.size(), step.password.size()) > kUnauthBulkBytesMax) {
-      // Refuse the login without asking Redis. Redis closes an unauthenticated connection that
-      // sends so long an argument, and all clients share the connection for logins.
+    if (is_too_long(step.user, step.password))
       return answer_login(worker, client, step.user, kWrongPassReply);
-    }
-    // The password is checked with HELLO rather than AUTH, because AUTH may have been renamed.
-    const std::vector<std::string_view> auth = {"HELLO", "2", "AUTH", step.user, step.password};
-    ask_login(worker, client, encode_request(auth),
+    ask_login(worker, client, trial_login(step.user, step.password),
               [&worker, &client, hello, i](const std::string& reply) {
                 const HelloStep& login = hello.steps[i];
                 if (reply.starts_with('-')) return answer_login(worker, client, login.user, reply);
@@ -213,7 +246,12 @@ Step handle_auth(Worker& worker, Client& client, const Request& request) {
       return Step::kDone;
     }
   }
-  keep_database(worker, client, auth_user(request.args()));
+  const std::string_view user = auth_user(request.args());
+  if (request.frame.argc <= 3) {
+    if (const auto step = refuse_beside_pushes(worker, client, user, request.args().back()))
+      return *step;
+  }
+  keep_database(worker, client, user);
   const auto then = [&worker, &client, args = keep(client, request.bytes)](
                         const std::string& reply) { finish_auth(worker, client, args, reply); };
   if (client.dedicated != nullptr) return ask_own(client, request, then);
@@ -224,6 +262,10 @@ Step handle_hello(Worker& worker, Client& client, const Request& request) {
   if (!drained_or_wait(client)) return Step::kWait;
   const std::vector<std::string_view> args = keep(client, request.bytes);
   const HelloRequest hello = read_hello(worker, args);
+  if (const HelloStep* const login = hello.error.empty() ? hello.auth() : nullptr) {
+    if (const auto step = refuse_beside_pushes(worker, client, login->user, login->password))
+      return *step;
+  }
   if (client.dedicated == nullptr && hello.auth() != nullptr) {
     keep_database(worker, client, hello.auth()->user);
   }

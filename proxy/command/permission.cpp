@@ -165,6 +165,25 @@ std::string_view kept_by(Worker& worker, const Client& client, const CommandRow*
   return setting.empty() || is_local(worker, client) ? std::string_view() : setting;
 }
 
+// Does the work of heard_or_wait(). Without `who`, it asks on a connection for logins.
+const std::string* recall_or_ask(Worker& worker, Client& client, Identity* who, Role role,
+                                 CommandId counted_as, const std::string& bytes) {
+  ClientExtra& extra = client.extra();
+  const uint32_t request = client.totals[static_cast<size_t>(Total::kCommands)];
+  if (std::exchange(extra.heard_for, request) != request) extra.heard.clear();
+  const std::pair<const Identity*, std::string> question(who, bytes);
+  if (const auto found = extra.heard.find(question); found != extra.heard.end())
+    return &found->second;
+  if (!drained_or_wait(client)) return nullptr;
+  Pool& pool = worker.backend().pool();
+  inquire(worker, client, who != nullptr ? pool.shared(*who, role) : pool.login_judge(), counted_as,
+          bytes, [&worker, &client, question](const std::string& reply) {
+            client.extra().heard.emplace(question, reply);
+            worker.parking().wake(client, Wait::kNone);
+          });
+  return nullptr;
+}
+
 }  // namespace
 
 void inquire(Worker& worker, Client& client, Upstream& upstream, CommandId counted_as,
@@ -180,19 +199,11 @@ void inquire(Worker& worker, Client& client, Upstream& upstream, CommandId count
 
 const std::string* heard_or_wait(Worker& worker, Client& client, Identity& who,
                                  CommandId counted_as, const std::string& bytes, Role role) {
-  ClientExtra& extra = client.extra();
-  const uint32_t request = client.totals[static_cast<size_t>(Total::kCommands)];
-  if (std::exchange(extra.heard_for, request) != request) extra.heard.clear();
-  const std::pair<const Identity*, std::string> question(&who, bytes);
-  if (const auto found = extra.heard.find(question); found != extra.heard.end())
-    return &found->second;
-  if (!drained_or_wait(client)) return nullptr;
-  inquire(worker, client, worker.backend().pool().shared(who, role), counted_as, bytes,
-          [&worker, &client, question](const std::string& reply) {
-            client.extra().heard.emplace(question, reply);
-            worker.parking().wake(client, Wait::kNone);
-          });
-  return nullptr;
+  return recall_or_ask(worker, client, &who, role, counted_as, bytes);
+}
+
+const std::string* login_heard_or_wait(Worker& worker, Client& client, const std::string& login) {
+  return recall_or_ask(worker, client, nullptr, Role::kAuth, CommandId::kHello, login);
 }
 
 const std::string* heard_by_either_or_wait(Worker& worker, Client& client, CommandId counted_as,

@@ -24,6 +24,9 @@ void inquire(Worker& worker, Client& client, Upstream& upstream, CommandId count
 const std::string* heard_or_wait(Worker& worker, Client& client, Identity& who,
                                  CommandId counted_as, const std::string& bytes,
                                  Role role = Role::kAuth);
+// Like heard_or_wait(), for a `login` (HELLO with AUTH) that is only tried. No client's user
+// changes.
+const std::string* login_heard_or_wait(Worker& worker, Client& client, const std::string& login);
 // Like heard_or_wait(), using azimuth's own login first, and the client's user if that is refused.
 const std::string* heard_by_either_or_wait(Worker& worker, Client& client, CommandId counted_as,
                                            const std::string& bytes);

@@ -27,6 +27,7 @@
 #include "proxy/data/judge.h"
 #include "proxy/data/login_rule.h"
 #include "proxy/data/loss.h"
+#include "proxy/data/pending_subscriptions.h"
 #include "proxy/data/pool.h"
 #include "proxy/data/refusals.h"
 #include "proxy/data/replica.h"
@@ -81,6 +82,7 @@ class Backend {
   LoginRule& login() { return login_; }
   Replica& replica() { return replica_; }
   Floors& floors() { return floors_; }
+  PendingSubscriptions& subscriptions() { return subscriptions_; }
   Voters& voters() { return voters_; }
   WritePace& pace() { return pace_; }
   Refusals& refusals() { return refusals_; }
@@ -198,6 +200,7 @@ class Backend {
   LoginRule login_{*this};
   Replica replica_{*this};
   Floors floors_{*this};
+  PendingSubscriptions subscriptions_{worker_};
   Voters voters_{*this};
   WritePace pace_{*this};
   Refusals refusals_{*this};

@@ -56,6 +56,7 @@ enum class Wait : uint8_t {
   kMonitors,   // the other nodes, which are to write MONITOR's lines (monitors.h)
   kBatch,      // the spreading of its pipelined changes of users
   kPublish,    // subscribers that are moving to another shard
+  kSubscribe,  // an earlier SUBSCRIBE of its session (pending_subscriptions.h)
   // Its present command waits for:
   kAnswer,   // the answer to a question that was asked for it
   kBlocked,  // the reply to BLPOP or the like; the command ends if the client leaves
@@ -257,6 +258,8 @@ struct Client {
 
   Totals totals{};  // the low 32 bits; Clients has the others
   Load load;        // towards a distant primary
+  // SubscriptionBoard::latest() when its last input was read.
+  uint32_t subscriptions_seen = 0;
 
   ClientExtra& extra() {
     if (!extra_) extra_ = std::make_unique<ClientExtra>();

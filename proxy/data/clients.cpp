@@ -158,6 +158,7 @@ void Clients::note_received(Client& client, size_t bytes) {
   worker_.metrics().client_bytes_in.add(bytes);
   add_to(client, Total::kBytesIn, bytes);
   memory_.note(bytes);
+  worker_.backend().subscriptions().on_input(client);
   client.active_s = static_cast<uint32_t>(worker_.now_ms() / 1000);
 }
 

@@ -11,8 +11,17 @@
 #include "session/pubsub.h"
 
 namespace azimuth {
+namespace {
 
 constexpr size_t kIdleBytesMax = 4 * kKiB;
+
+// Whether this is a client's SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
+bool is_subscribe(const Entry& entry) {
+  return entry.topic == Topic::kSubscribe && !entry.injected && entry.row() != nullptr &&
+         entry.row()->handling == Handling::kSubscribe;
+}
+
+}  // namespace
 
 DedicatedUpstream::DedicatedUpstream(Backend& backend, Identity& identity)
     : Upstream(backend, &identity, Role::kDedicated), idle_since_ms_(worker_.now_ms()) {}
@@ -35,6 +44,7 @@ void DedicatedUpstream::end_loan() {
     client->owed.forget(this);
   }
   owner_ = ClientRef();
+  while (!unanswered_subscribes_.empty()) end_subscribe();
   bound_epoch_ = 0;
 }
 
@@ -314,6 +324,9 @@ void DedicatedUpstream::flush() {
   if (bound_epoch_ != 0 && ready() && bound_epoch_ != backend_.target().epoch && !parked())
     return backend_.losses().end(*owner());
   if (!awaits_target_) Upstream::flush();
+  if (unsent_subscribes_.empty() || !ready() || has_unsent()) return;
+  for (const uint64_t number : std::exchange(unsent_subscribes_, {}))
+    backend_.subscriptions().pass(number, PendingSubscriptions::Step::kSent);
 }
 
 // --- replies -----------------------------------------------------------------------------------
@@ -420,6 +433,7 @@ void DedicatedUpstream::finish_reply() {
     // If a restored subscription is refused, the client would wait for messages that never come.
     if (entry.injected && intake_.type() == '-')
       worker_.clients().cut(owner_, CutReason::kUpstream);
+    if (is_subscribe(entry)) end_subscribe();
     end_pubsub(1);
   }
   Upstream::finish_reply();
@@ -478,6 +492,19 @@ void DedicatedUpstream::begin_pubsub() {
   hold_change();
 }
 
+void DedicatedUpstream::begin_subscribe() {
+  const uint64_t number = backend_.subscriptions().add(*owner());
+  unanswered_subscribes_.push_back(number);
+  unsent_subscribes_.push_back(number);
+}
+
+void DedicatedUpstream::end_subscribe() {
+  if (unanswered_subscribes_.empty()) return;  // the loan has ended
+  backend_.subscriptions().pass(unanswered_subscribes_.front(),
+                                PendingSubscriptions::Step::kConfirmed);
+  unanswered_subscribes_.pop_front();
+}
+
 void DedicatedUpstream::announce_pubsub() {
   positions_.want_message_stamps();
   if (io_.stream() != nullptr) io_.stream()->note(kSubscribesNote);
@@ -507,6 +534,10 @@ void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, b
   const bool restored = confirms && own_confirmations_ != 0;
   Client* const client = restored ? nullptr : owner();
   if (client != nullptr && !confirms) raise_floor(client->session);
+  // A subscriber gets no message from before its confirmation, so it must be able to read that
+  // data.
+  const bool subscribes = confirms && last && !queue_.empty() && is_subscribe(queue_.front());
+  if (subscribes && !defective(Defect::kConfirmationIgnored)) positions_.on_confirmation();
   if (client != nullptr) worker_.clients().deliver(*client, block, bytes);
   amid_push_ = client != nullptr && !last;
   if (!last) return;

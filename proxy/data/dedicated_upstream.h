@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -86,6 +87,9 @@ class DedicatedUpstream final : public Upstream {
   TransactionLog& transaction() { return transaction_; }
   // Call before SUBSCRIBE is sent. From then on, a frame from Redis may be a pub/sub message.
   void begin_pubsub();
+  // Call before the owner's SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE is queued. Later requests of its
+  // session wait for it (pending_subscriptions.h).
+  void begin_subscribe();
   bool subscribed() const { return subscribed_; }
   // Call if the transaction contains a command such as SUBSCRIBE. EXEC's reply then has
   // confirmations among its elements, which must be counted although RESP3 encodes them as pushes.
@@ -194,6 +198,7 @@ class DedicatedUpstream final : public Upstream {
   const char* consume_opaque(const BlockRef& block, const char* p, const char* end);
   void raise_floor(const Session& session);
   void announce_pubsub();
+  void end_subscribe();
   void finish_subscribe();
   void end_pubsub(size_t from_index);
   void pass_on_count(const std::optional<Reply>& reply);
@@ -265,6 +270,9 @@ class DedicatedUpstream final : public Upstream {
   std::string secret_word_;  // the word that prove_in_step() expects Redis to echo
   std::optional<MonitorFilter> monitor_;
   FrameCount opaque_frames_;  // finds the messages among bytes that pass unread
+  // PendingSubscriptions' numbers for the owner's SUBSCRIBEs, oldest first.
+  std::list<uint64_t> unanswered_subscribes_;
+  std::vector<uint64_t> unsent_subscribes_;
   TransactionLog transaction_;
   ClientWait wait_{queue_};
   BlockedCommand blocked_;

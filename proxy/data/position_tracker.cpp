@@ -113,13 +113,16 @@ void PositionTracker::begin_stamps() {
 void PositionTracker::want_message_stamps() {
   if (!backend_.replica().there() || !stamps_.want_for_messages()) return;
   begin_stamps();
-  io_.stream() != nullptr ? io_.stream()->note(kMessageStampsWantedNote)
-                          : stamps_.begin_for_messages();
+  if (Stream* const stream = io_.stream()) {
+    stream->note(kMessageStampsWantedNote);
+    return stream->note(kConfirmationStampsWantedNote);
+  }
+  stamps_.begin_for_messages();
+  stamps_.begin_for_confirmations();
 }
 
-void PositionTracker::on_messages() {
+void PositionTracker::raise_node_floor(std::string_view stamp) {
   NodeFloor& floor = backend_.worker().process().floor;
-  const std::string_view stamp = stamps_.of_message();
   const std::optional<uint64_t> offset = primary_offset(stamp);
   if (offset && names_history(stamp) && !left_behind_)
     return floor.raise({backend_.target().epoch, *offset});
@@ -145,9 +148,16 @@ bool PositionTracker::takes_note(std::string_view note) {
     on_stamp(std::move(*stamp));
     return true;
   }
-  if (!stamps_.wanted() || (note != kStampsFollowNote && note != kMessageStampsFollowNote))
+  if (!stamps_.wanted()) return false;
+  if (note == kStampsFollowNote) {
+    stamps_.begin();
+  } else if (note == kMessageStampsFollowNote) {
+    stamps_.begin_for_messages();
+  } else if (note == kConfirmationStampsFollowNote) {
+    stamps_.begin_for_confirmations();
+  } else {
     return false;
-  note == kStampsFollowNote ? stamps_.begin() : stamps_.begin_for_messages();
+  }
   return true;
 }
 

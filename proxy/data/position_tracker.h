@@ -59,7 +59,9 @@ class PositionTracker final : private StampListener {
   // Call before the messages of one read are delivered. Raises the node's floor (the offset that a
   // replica needs to serve this node's reads), so that later reads are at least as new as the
   // messages.
-  void on_messages();
+  void on_messages() { raise_node_floor(stamps_.of_message()); }
+  // The same before the last bytes of a SUBSCRIBE's confirmation are delivered.
+  void on_confirmation() { raise_node_floor(stamps_.of_confirmation()); }
   // Returns true if these bytes from Redis are held here until their Stamp arrives.
   bool keeps(std::string_view bytes) { return stamps_.begun() && count_and_keep(bytes); }
   // Takes a note (a control message on the peer stream) from the remote node. Returns true if the
@@ -80,6 +82,7 @@ class PositionTracker final : private StampListener {
   bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
   void report_unplaced(bool held_back);
   void begin_stamps();
+  void raise_node_floor(std::string_view stamp);
   // Whether `stamp` has the expected replication id. One address of a managed service may lead to
   // servers with different histories.
   bool names_history(std::string_view stamp) const;

@@ -26,6 +26,7 @@
 #include "proxy/base/read_log.h"
 #include "proxy/base/scopes.h"
 #include "proxy/base/shard_counts.h"
+#include "proxy/base/subscription_board.h"
 #include "proxy/net/io_ring.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/net/tls_faults.h"
@@ -63,6 +64,7 @@ struct Process {
   PingBoard pings;
   Scopes scopes;
   NodeFloor floor;
+  SubscriptionBoard subscriptions;
   ShardCounts shard_counts;
   LoadSamples load_samples;
   ReadLog read_log;

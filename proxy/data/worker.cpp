@@ -85,6 +85,7 @@ void Worker::on_mail() {
   mailbox_.run(*this);
   backend_.replica().on_applied();
   backend_.voters().on_progress();
+  backend_.subscriptions().wake_all();
 }
 
 void Worker::apply_settings(std::shared_ptr<const Settings> settings) {

@@ -21,6 +21,7 @@ namespace {
 // A wire moves to io_uring only after this many small reads in a row. Moving there and back costs
 // seven system calls, which a short-lived connection would never recoup.
 constexpr uint8_t kSmallReadsBeforeRing = 8;
+constexpr uint8_t kNeverOnRing = UINT8_MAX;
 // A read of at most this size counts as small. It is half the size at which a wire leaves the
 // io_uring, so that input near that size does not move the wire back and forth.
 constexpr size_t kSmallReadBytesMax = IoRing::kSmallInputBytes / 2;
@@ -97,7 +98,15 @@ void Wire::report(int status, int events) {
   callback_(poll_.data, status, status < 0 ? 0 : events);
 }
 
+void Wire::stay_on_epoll() {
+  small_reads_ = kNeverOnRing;
+  if (!inbox_ || !inbox_->receiving()) return;
+  IoRing::current()->stop(*inbox_);
+  update_poll();
+}
+
 void Wire::consider_ring(size_t bytes_read) {
+  if (small_reads_ == kNeverOnRing) return;
   small_reads_ = bytes_read <= kSmallReadBytesMax && wants_input() ? small_reads_ + 1 : 0;
   if (small_reads_ < kSmallReadsBeforeRing) return;
   small_reads_ = 0;

@@ -53,6 +53,9 @@ class Wire {
 
   // Calls `on_event` for `events` from now on. Pass 0 to stop watching.
   void watch(int events, Callback on_event);
+  // Keeps the wire off the io_uring from now on. In each turn of the loop, such a wire is reported
+  // before those that receive through the ring, so their later input cannot overtake its input.
+  void stay_on_epoll();
 
   // Returns the bytes read, 0 at the end of the input, -EAGAIN if none have come, or another
   // -errno.
@@ -153,7 +156,7 @@ class Wire {
   Inbox* inbox_ = nullptr;  // exists from the ring's first receive until close()
   int fd_ = -1;
   uint8_t events_ = 0;
-  uint8_t small_reads_ = 0;  // the number of consecutive small reads
+  uint8_t small_reads_ = 0;  // the number of consecutive small reads, or kNeverOnRing
   bool secure_ = false;
   bool given_up_ = false;
 };

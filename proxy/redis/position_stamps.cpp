@@ -55,6 +55,7 @@ bool FrameCount::feed(std::string_view bytes) {
     messages_ += count_word(kMessage, bytes, of_message_);
     messages_ += count_word(kInvalidation, bytes, of_invalidation_);
   }
+  if (counts_confirmations_) messages_ += count_word(kConfirmation, bytes, of_confirmation_);
   return count() != before;
 }
 

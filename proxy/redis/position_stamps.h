@@ -5,8 +5,9 @@
 // (peer/position_asker.h). That answer is a Stamp. Input is held until its Stamp arrives. The Stamp
 // then replaces the reply to HELLO, so other code sees an ordinary reply to ROLE.
 //
-// Pub/sub messages and invalidations wait for a Stamp in the same way; both are called messages
-// here. The Stamp's offset covers everything that was written before the message.
+// Pub/sub messages, invalidations and the confirmations of SUBSCRIBE wait for a Stamp in the same
+// way; all are called messages here. The Stamp's offset covers everything that was written before
+// the message.
 //
 // Invariants:
 //   - A Stamp replaces only a reply that had arrived before the Stamp was requested. So its offset
@@ -36,6 +37,10 @@ class FrameCount {
  public:
   static bool is_hello(std::string_view reply) { return reply.find(kHello) != reply.npos; }
   void count_messages() { counts_messages_ = true; }
+  // Confirmations are switched on apart, because both ends of a stream must count alike, and
+  // release 0.5.0 does not count them.
+  void count_confirmations() { counts_confirmations_ = true; }
+  bool counts_confirmations() const { return counts_confirmations_; }
   // Returns true if `bytes` have raised the count.
   bool feed(std::string_view bytes);
   uint64_t count() const { return hellos_ + messages_; }
@@ -46,11 +51,12 @@ class FrameCount {
   static constexpr std::string_view kHello = "$5\r\nproto\r\n";
   static constexpr std::string_view kMessage = "message\r\n";  // also matches pmessage and smessage
   static constexpr std::string_view kInvalidation = "validate\r\n";
+  static constexpr std::string_view kConfirmation = "ubscribe\r\n";
 
   uint64_t hellos_ = 0, messages_ = 0;
-  bool counts_messages_ = false;
-  size_t of_hello_ = 0, of_message_ = 0,
-         of_invalidation_ = 0;  // each pattern's partial match at the end of the input, in bytes
+  bool counts_messages_ = false, counts_confirmations_ = false;
+  // Each pattern's partial match at the end of the input, in bytes.
+  size_t of_hello_ = 0, of_message_ = 0, of_invalidation_ = 0, of_confirmation_ = 0;
 };
 
 struct Stamp {
@@ -68,6 +74,8 @@ inline constexpr std::string_view kStampsWantedNote = "stamps wanted";
 inline constexpr std::string_view kStampsFollowNote = "stamps follow";
 inline constexpr std::string_view kMessageStampsWantedNote = "message stamps wanted";
 inline constexpr std::string_view kMessageStampsFollowNote = "message stamps follow";
+inline constexpr std::string_view kConfirmationStampsWantedNote = "confirmation stamps wanted";
+inline constexpr std::string_view kConfirmationStampsFollowNote = "confirmation stamps follow";
 // Encodes `stamp` as the text of a NOTE, cut to kLinkControlFrameBytesMax. A long list of replicas
 // in ROLE's reply loses its end.
 std::string encode(const Stamp& stamp);
@@ -89,6 +97,7 @@ class PositionStamps {
   bool want_for_messages() { return !std::exchange(wanted_for_messages_, true); }
   void begin_for_messages();
   bool wanted_for_messages() const { return wanted_for_messages_; }
+  void begin_for_confirmations() { frames_.count_confirmations(); }
 
   // --- bytes from Redis
   enum class Intake : uint8_t {
@@ -123,6 +132,10 @@ class PositionStamps {
   // Returns a reply to ROLE or INFO that the server gave after it sent the message now being
   // consumed, or empty if there is none. Valid until the next on_stamp().
   std::string_view of_message() const;
+  // Like of_message(), for the last bytes of a confirmation.
+  std::string_view of_confirmation() const {
+    return frames_.counts_confirmations() ? of_message() : std::string_view();
+  }
 
  private:
   static constexpr size_t kKeptBytesMax = size_t{256} * 1024;

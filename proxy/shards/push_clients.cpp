@@ -57,7 +57,7 @@ Inbox& PushClients::enter(ClientContext& context) {
 
 void PushClients::leave(ClientContext& context) {
   members_.erase(context.client.id);
-  if (context.subscriber) context.subscriber->feeds().close();
+  if (context.subscriber) context.subscriber->close();
 }
 
 void PushClients::mark_due(const ClientContext& context) { due_.push_back(context.client.self); }

@@ -60,6 +60,9 @@ Step Subscriber::take(const Command& command) {
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   park(context_.client, Wait::kAnswer);
   pending_ = {kind, subscribes, std::move(interests), {}};
+  // A subscription may wait for a dead shard, which must delay no other connection.
+  if (command.row.handling == Handling::kSubscribe && !context_.shards.lost().any_lately())
+    pending_.number = command.worker.backend().subscriptions().add(context_.client);
   subscribes ? feeds_.add(pending_.interests, command.args[0]) : feeds_.remove(pending_.interests);
   return Step::kDone;
 }
@@ -103,6 +106,9 @@ void Subscriber::on_message(const Interest& interest, std::string_view frame) {
 void Subscriber::on_changed(std::string_view error) {
   Inbox& inbox = *context_.inbox;
   if (error.empty()) {
+    // Messages from before the confirmation never come, so later reads must show their data.
+    if (pending_.subscribes && pending_.kind != Interest::Kind::kMonitor)
+      context_.worker.process().floor.raise_to_time(monotonic_next_ms());
     if (pending_.interests.empty()) inbox.add(confirmation(nullptr));
     for (const Interest& each : pending_.interests) {
       record(each);
@@ -115,10 +121,21 @@ void Subscriber::on_changed(std::string_view error) {
     context_.worker.audit().on_error(context_.client, context_.client.last_command, error);
     inbox.add(error);
   }
+  release_session();
   // std::exchange frees the buffers, which a plain assignment would keep.
   std::exchange(pending_, {});
   inbox.deliver();
   context_.worker.parking().finish_command(context_.client);
+}
+
+void Subscriber::close() {
+  release_session();
+  feeds_.close();
+}
+
+void Subscriber::release_session() {
+  context_.worker.backend().subscriptions().pass(pending_.number,
+                                                 PendingSubscriptions::Step::kConfirmed);
 }
 
 // Records a confirmed subscribe or unsubscribe. A subscription's memory counts twice, because Feeds

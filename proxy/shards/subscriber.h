@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <set>
 #include <string>
@@ -32,6 +33,8 @@ class Subscriber {
   bool subscribed() const { return confirmed_.size() > (monitors() ? 1U : 0U); }
   size_t bytes_held() const { return bytes_ + pending_.early.size() + feeds_.bytes_held(); }
   Feeds& feeds() { return feeds_; }
+  // Call when the client leaves.
+  void close();
 
   // --- called by Feeds
   // Passes a message to the client. `frame` is in RESP3.
@@ -45,9 +48,11 @@ class Subscriber {
     Interest::Kind kind = Interest::Kind::kChannel;
     bool subscribes = false;
     std::vector<Interest> interests;
-    std::string early;  // Messages that are held until the confirmations are written.
+    std::string early;    // Messages that are held until the confirmations are written.
+    uint64_t number = 0;  // From PendingSubscriptions::add(); 0 if nobody waits for the command.
   };
 
+  void release_session();
   void record(const Interest& interest);
   std::string confirmation(const Interest* interest) const;
 

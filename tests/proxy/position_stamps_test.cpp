@@ -38,6 +38,31 @@ TEST_CASE("FrameCount counts alike wherever the bytes are cut") {
   }
 }
 
+TEST_CASE("I4: a confirmation does not get the stamp of an earlier message") {
+  const std::string message = "*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n";
+  const std::string confirmation = "*3\r\n$9\r\nsubscribe\r\n$1\r\nd\r\n:2\r\n";
+  const std::string at_90 = "*3\r\n$6\r\nmaster\r\n:90\r\n*0\r\n";
+  PositionStamps stamps;
+  stamps.want(0);
+  stamps.begin();
+  stamps.begin_for_messages();
+  CHECK(stamps.take(message) == Intake::kKeptAsk);
+  stamps.on_stamp({1, 7, kAt70}, 0);
+  CHECK(released(stamps) == message);
+  SECTION("the other node is of release 0.5.0, and counts no confirmation") {
+    CHECK(stamps.take(confirmation) == Intake::kPass);
+    CHECK(stamps.of_confirmation().empty());
+  }
+  SECTION("it counts them") {
+    stamps.begin_for_confirmations();
+    CHECK(stamps.take(confirmation) == Intake::kKeptAsk);
+    CHECK(released(stamps).empty());
+    stamps.on_stamp({2, 7, at_90}, 0);
+    CHECK(released(stamps) == confirmation);
+    CHECK(stamps.of_confirmation() == at_90);
+  }
+}
+
 TEST_CASE("I4: a message has a stamp only if that was asked for after the message had come") {
   const std::string head = "*4\r\n$8\r\npmessage\r\n", tail = "$1\r\n*\r\n$1\r\nc\r\n$1\r\nm\r\n";
   PositionStamps stamps;

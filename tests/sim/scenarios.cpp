@@ -11,6 +11,7 @@
 #include "tests/sim/procedure_scenarios.h"
 #include "tests/sim/region_scenarios.h"
 #include "tests/sim/split_scenarios.h"
+#include "tests/sim/subscriber_scenarios.h"
 #include "tests/sim/tree_scenarios.h"
 #include "tests/sim/user_scenarios.h"
 
@@ -533,6 +534,7 @@ const std::vector<Scenario>& scenarios() {
     std::vector<Scenario> joined = fault_scenarios();
     std::ranges::copy(procedure_scenarios(), std::back_inserter(joined));
     std::ranges::copy(client_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(subscriber_scenarios(), std::back_inserter(joined));
     std::ranges::copy(gray_scenarios(), std::back_inserter(joined));
     return joined;
   }();

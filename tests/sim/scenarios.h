@@ -64,6 +64,10 @@ struct Scenario {
   Mode mode = Mode::kCluster;
 };
 
+inline Scenario in_front(const char* name, Mode mode, void (*play)(FrontWorld&)) {
+  return {name, 0, nullptr, nullptr, play, mode};
+}
+
 const std::vector<Scenario>& scenarios();
 const Scenario* scenario_named(std::string_view name);  // null: there is none
 

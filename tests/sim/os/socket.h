@@ -48,6 +48,11 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   ssize_t write(std::string_view bytes) override;
   void close() override;
 
+  // Whether the peer's program has read all that was written here.
+  bool is_read() const {
+    const std::shared_ptr<Socket> reader = peer_.lock();
+    return !reader || reader->buffer_.size() == reader->read_;
+  }
   // Returns how many of the bytes written here have reached the peer, or 0 if the peer no longer
   // exists.
   std::uint64_t delivered() const;

@@ -1,0 +1,107 @@
+// The parts from which a scenario scripts a client's conversation.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "tests/sim/os/socket.h"
+#include "tests/sim/simulation.h"
+#include "tests/sim/traffic/keyspace.h"
+#include "tests/sim/traffic/resp.h"
+
+namespace azimuth::sim {
+
+// A client connection that a scenario drives step by step. It sends AZIMUTH ERRORS on, so that
+// azimuth reports trouble with an error reply instead of disconnecting. Its methods advance the
+// simulated time while they wait.
+class ScriptedClient {
+ public:
+  using Command = std::vector<std::string>;
+
+  ScriptedClient(Simulation& simulation, std::size_t machine)
+      : simulation_(simulation), socket_(simulation.tcp.make_socket({machine, 0})) {
+    socket_->connect({machine, kClientPort});
+    ask({{"AZIMUTH", "ERRORS", "on"}});
+  }
+  ~ScriptedClient() { socket_->close(); }
+  ScriptedClient(const ScriptedClient&) = delete;
+  ScriptedClient& operator=(const ScriptedClient&) = delete;
+
+  void send(const std::vector<Command>& pipeline) {
+    std::string output;
+    for (const Command& command : pipeline) output += resp::command(command);
+    unanswered_ += pipeline.size();
+    const auto is_sent = [&] {
+      const ssize_t written = socket_->connected() ? socket_->write(output) : 0;
+      if (written > 0) output.erase(0, static_cast<std::size_t>(written));
+      return output.empty();
+    };
+    simulation_.wait_for(seconds_of(1), is_sent, us(10));
+  }
+
+  // Waits until azimuth has read all that was sent.
+  void await_read() {
+    simulation_.wait_for(
+        seconds_of(1), [this] { return socket_->is_read(); }, us(5));
+  }
+
+  // Waits up to `within` for all outstanding replies. Returns the bytes of the replies that have
+  // arrived by then.
+  std::string receive(Time within = seconds_of(5)) {
+    std::string replies;
+    const auto has_all = [&] {
+      const std::string_view input = socket_->input();
+      std::string_view rest = input;
+      for (resp::Value reply; resp::parse(rest, reply) == resp::Parsed::kWhole;) --unanswered_;
+      replies += input.substr(0, input.size() - rest.size());
+      socket_->consume(input.size() - rest.size());
+      return unanswered_ == 0;
+    };
+    simulation_.wait_for(within, has_all, ms(1));
+    simulation_.say(socket_->local().machine, "the scripted client gets " + replies);
+    return replies;
+  }
+
+  std::string ask(const std::vector<Command>& pipeline) {
+    send(pipeline);
+    return receive();
+  }
+
+  // For a subscriber, whose input is not only replies. Waits up to `within` until the unread input
+  // contains `text`, and reads none of it.
+  bool hears(const std::string& text, Time within = seconds_of(5)) {
+    const auto has_come = [&] { return socket_->input().find(text) != std::string_view::npos; };
+    return simulation_.wait_for(within, has_come, us(100));
+  }
+  bool is_disconnected() { return socket_->why_no_input() != -EAGAIN; }
+
+ private:
+  Simulation& simulation_;
+  std::shared_ptr<Socket> socket_;
+  std::size_t unanswered_ = 0;
+};
+
+// A write with a fresh id for the given key. The default is key 0, whose values are short.
+struct ScriptedWrite {
+  explicit ScriptedWrite(Simulation& simulation, std::size_t key = 0) : id(simulation.new_write()) {
+    while (key_of(id) != key) id = simulation.new_write();
+  }
+  ScriptedClient::Command set() const {
+    return {"SET", std::string(kKeyNames[key_of(id)]), value_of(id)};
+  }
+  static ScriptedClient::Command get(std::size_t key = 0) {
+    return {"GET", std::string(kKeyNames[key])};
+  }
+  bool is_shown_in(const std::string& replies) const {
+    return replies.find(resp::bulk(value_of(id))) != std::string::npos;
+  }
+
+  WriteId id;
+};
+
+inline void expect_staged(Simulation& simulation, bool is_so, const std::string& what) {
+  if (!is_so && simulation.going()) simulation.fail(0, "stage", "expected that " + what);
+}
+
+}  // namespace azimuth::sim
