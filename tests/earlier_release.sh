@@ -2,7 +2,7 @@
 # Builds the binary of an earlier release from git history, for the upgrade tests.
 set -euo pipefail
 
-LAST_RELEASE=691dd83bb71572a4ca22d454c42009d55e1820c9 # 0.4.0
+LAST_RELEASE=1b61eae7164c14f688f3d12c1eb6aae14366eeed # 0.5.0
 
 usage() {
   cat <<'TEXT'

@@ -8,6 +8,7 @@ files are.
 """
 # load: 150 s, 50 % of a core
 # checks: release --previous last
+# full: release --previous 691dd83b
 # full: release --previous f9634793
 # full: release --previous 4b829ef8 --only users_are_shared
 import argparse
@@ -37,7 +38,7 @@ from cluster_config import (change, command_line, direct, reads_locally, reporte
                             wait_reported)
 from harness import Late, Skipped, Stage, held, needs, only_azimuth, promptly, wait_until
 from machines import Machines
-from reading import replicas_of
+from reading import lagging, reads_next_door, replicas_of
 from rotation import Traffic, give_key, why
 
 
@@ -436,7 +437,7 @@ def crash_with_one_whole_file(cluster: Cluster, leader: ClusterNode, fullest: Cl
 @only_azimuth
 def i5_a_crash_of_all_in_the_middle_of_the_upgrade_picks_no_wrong_winner(stage: Stage) -> None:
     """The only member that has all writes runs a different release from the leader."""
-    previous = release_without_checkpoints(stage)
+    previous = earlier_release(stage)
     for leads, follows in ((previous, stage.binary), (stage.binary, previous)):
         with cluster_of(stage, redis=AOF) as cluster:
             for node, binary in zip(cluster.nodes, (leads, leads, follows)):
@@ -474,7 +475,8 @@ def i5_checkpoints_from_before_a_leader_of_the_earlier_release_decide_nothing(st
 
 @only_azimuth
 def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_way_back(stage: Stage) -> None:
-    old, new = release_without_checkpoints(stage), stage.binary
+    old, new = earlier_release(stage), stage.binary
+    marks = version_of(old) < (0, 5)
     with cluster_of(stage, redis=AOF) as cluster:
         ledger = Ledger()
         start_all(cluster, old)
@@ -483,17 +485,17 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
             primary = cluster.lead_by(leader)
             ledger.write(primary)
             wait_appending(cluster.nodes)
-            wait_marked([node for node in cluster.nodes if node.binary == old], primary)
-            if primary.binary == new:
+            wait_marked([node for node in cluster.nodes if marks and node.binary == old], primary)
+            if primary.binary == new or not marks:
                 wait_until(lambda: "checkpoints_from" in members_file(primary), what="checkpoints")
             shut_down(primary_last(cluster))
             boot_with(cluster, *next_binaries)
             ledger.check(wait_settled(cluster))
             kept = [file for node in cluster.nodes for file in files_of(node, "merge-*.rdb")]
-            # Only a downgrade may leave snapshots behind. The earlier release expects append-only files to be described
-            # by the file aof.mark, which is missing after a downgrade. That release therefore treats the data as being
-            # of unknown origin, and saves a snapshot of it.
-            assert not kept or next_binaries == [old], (leader, next_binaries, kept)
+            # Only a downgrade to a release without checkpoints may leave snapshots behind. That release expects
+            # append-only files to be described by the file aof.mark, which is missing after a downgrade. It therefore
+            # treats the data as being of unknown origin, and saves a snapshot of it.
+            assert not kept or (marks and next_binaries == [old]), (leader, next_binaries, kept)
             for file in kept:
                 file.unlink()
 
@@ -592,6 +594,27 @@ def a_blocked_client_does_not_hold_up_a_stop_behind_an_earlier_primary(stage: St
             wait_until(lambda: b"blocked_clients:1" in admin.cmd("INFO", "clients"), what="it is blocked")
             sidecar.process.terminate()
             assert sidecar.process.wait(60) == 0
+
+
+@only_azimuth
+@needs((6, 2))
+def i4_a_read_behind_a_confirmation_is_fresh_behind_an_earlier_primary(stage: Stage) -> None:
+    """The earlier release gives messages a position, but not confirmations."""
+    with cluster_of(stage) as cluster:
+        primary, upgraded, _ = cluster.nodes
+        primary.binary = earlier_release(stage)
+        for node in cluster.nodes:
+            node.start()
+        cluster.lead_by(primary.id)
+        with upgraded.client() as reader, upgraded.client() as subscriber, primary.client() as worker:
+            reads_next_door(reader)
+            assert subscriber.cmd("SUBSCRIBE", "news")[2] == 1
+            assert worker.cmd("PUBLISH", "news", "first") == 1 and subscriber.read()[2] == b"first"
+            with lagging(*(node.redis for node in replicas_of(cluster, primary))):
+                assert worker.cmd("SET", "k", "done") == "OK"
+                assert subscriber.cmd("SUBSCRIBE", "k")[2] == 2
+                assert reader.cmd("GET", "k") == b"done"
+                assert worker.cmd("PUBLISH", "k", "second") == 1 and subscriber.read()[2] == b"second"
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
