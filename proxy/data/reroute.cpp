@@ -1,11 +1,14 @@
 #include "proxy/data/reroute.h"
 
 #include <algorithm>
+#include <iterator>
+#include <set>
 #include <span>
 #include <utility>
 
 #include "proxy/data/judge.h"
 #include "proxy/data/worker.h"
+#include "proxy/redis/disposition.h"
 
 namespace azimuth {
 namespace {
@@ -25,6 +28,17 @@ Upstream* substitute(Backend& backend, Client& client, std::span<const Salvaged>
   return replica != nullptr && replica->can_retain(bytes) ? replica : nullptr;
 }
 
+// The kind of shared connection that may carry all of one client's `requests`.
+Role role_for_all(std::span<const Salvaged> requests) {
+  const auto any = [&](auto is_it) {
+    return std::ranges::any_of(requests, is_it, &Salvaged::entry);
+  };
+  if (any([](const Entry& each) { return each.quorum; })) return Role::kQuorum;
+  // On the connection for reads, other clients and SCRIPT KILL would wait behind a script.
+  if (any(&Entry::runs_script)) return Role::kScripts;
+  return any([](const Entry& each) { return !each.repeatable; }) ? Role::kWrites : Role::kReads;
+}
+
 Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& client,
                       std::span<const Salvaged> requests) {
   Pool& pool = backend.pool();
@@ -34,12 +48,15 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
     case Cause::kLost:
     case Cause::kRefused:
       break;
-    case Cause::kReplicaFailed: {
+    case Cause::kBroken:
+      if (!as_client || client.dedicated != nullptr || requests.size() != client.owed.count())
+        break;
+      return pool.lend(client);
+    case Cause::kNotOpened:
+      return pool.shared(*identity, role_for_all(requests));
+    case Cause::kReplicaFailed:
       if (!from.traits().shared) return pool.login_judge();
-      // On the connection for reads, other clients and SCRIPT KILL would wait behind a script.
-      const bool script = std::ranges::any_of(requests, &Entry::runs_script, &Salvaged::entry);
-      return pool.shared(*identity, script ? Role::kScripts : Role::kReads);
-    }
+      return pool.shared(*identity, role_for_all(requests));
     case Cause::kSlowReader: {
       // A client that pipelines, or that was moved before, gets a connection of its own. No read
       // is then sent more than three times, however many clients are slow.
@@ -65,16 +82,30 @@ void note_move(Entry& entry, Cause cause, uint32_t now_us) {
   if (cause == Cause::kRefused) {
     entry.refused = true;
   } else if (cause != Cause::kReplicaFailed && cause != Cause::kRedisFull &&
-             entry.moves < kMovesMax) {
+             cause != Cause::kNotOpened && entry.moves < kMovesMax) {
     ++entry.moves;
   }
   if (cause == Cause::kReadStranded || cause == Cause::kRefused) entry.start_us = now_us;
 }
 
+// The answered commands of an open transaction are replayed on each new connection, though they are
+// outstanding at no loss. So their repeats are counted here, in the entry of their MULTI. Returns
+// false if they have had enough.
+bool admits_replay(Entry& first) {
+  if (!first.opens_transaction() || !first.must_pass || !first.silent || first.answered())
+    return true;
+  if (disposition_of({.repeats = first.repeats}) != Disposition::kResend) return false;
+  ++first.repeats;
+  return true;
+}
+
 void reroute_client(Backend& backend, Cause cause, Upstream& from, Client& client,
                     std::span<Salvaged> requests) {
+  if (cause == Cause::kLost && !admits_replay(requests.front().entry))
+    return backend.losses().end(client);
   Upstream& to = destination(backend, cause, from, client, requests);
-  const bool stays = &to == &from && (cause == Cause::kLost || cause == Cause::kReadStranded);
+  const bool stays = &to == &from && (cause == Cause::kLost || cause == Cause::kBroken ||
+                                      cause == Cause::kReadStranded);
   client.owed.move_to(&to);
   for (const Salvaged& each : requests) {
     if (each.entry.queues_evalsha()) to.load_lost_script(each.bytes);
@@ -92,14 +123,21 @@ void reroute_client(Backend& backend, Cause cause, Upstream& from, Client& clien
   if (!stays) to.deliver_canned();
 }
 
-}  // namespace
-
-bool may_return_to_replica(const Client& client, const Entry& entry) {
-  return needs_no_primary(client.session.consistency) && entry.kind == EntryKind::kReply &&
-         entry.anywhere && !entry.answered() && entry.moves < kMovesMax;
+// Removes and returns the requests of the clients that have no suspect among `requests`.
+std::vector<Salvaged> take_unsuspected(std::vector<Salvaged>& requests) {
+  std::set<ClientRef> suspected;
+  for (const Salvaged& each : requests) {
+    if (each.entry.tried && !each.entry.answered()) suspected.insert(each.entry.client);
+  }
+  const auto rest = std::ranges::stable_partition(
+      requests, [&](const Salvaged& each) { return suspected.contains(each.entry.client); });
+  std::vector<Salvaged> others(std::make_move_iterator(rest.begin()),
+                               std::make_move_iterator(rest.end()));
+  requests.erase(rest.begin(), rest.end());
+  return others;
 }
 
-void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {
+void reroute_all(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {
   // Group the requests by client. After kLost all requests stay on their connection, so their order
   // is kept.
   if (cause != Cause::kLost) {
@@ -111,6 +149,23 @@ void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged
     if (Client* const client = backend.worker().client(ref))
       reroute_client(backend, cause, from, *client, {begin, end});
   }
+}
+
+}  // namespace
+
+bool may_return_to_replica(const Client& client, const Entry& entry) {
+  return needs_no_primary(client.session.consistency) && entry.kind == EntryKind::kReply &&
+         entry.anywhere && !entry.answered() && entry.moves < kMovesMax;
+}
+
+void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {
+  if (cause == Cause::kBroken) {
+    reroute_all(backend, Cause::kLost, from, take_unsuspected(requests));
+    if (requests.empty()) return;
+    // Redis may have closed the idle connections too, and a suspect would lose its last try there.
+    for (Upstream* each : std::exchange(from.identity()->idle, {})) each->close();
+  }
+  reroute_all(backend, cause, from, std::move(requests));
 }
 
 }  // namespace azimuth

@@ -12,10 +12,33 @@
 #include "proxy/redis/disposition.h"
 
 namespace azimuth {
+namespace {
+
+// Whether a request may have caused this unplanned loss: Redis has closed the connection, or
+// azimuth cannot take a reply. No request causes the loss of a link, a refusal by the primary's
+// node, or a silent machine. `away_ms` is how long Redis has been out of reach.
+bool is_break(const ServerIo& io, std::string_view why, uint64_t away_ms) {
+  if (io.wire() != nullptr) return !io.wire()->given_up() && away_ms <= kStuckMsMax;
+  return io.stream() != nullptr || why == "closed by redis";
+}
+
+// Whether this suspect has come from a shared connection, if it is on a dedicated one now.
+bool was_set_apart(const Entry& entry, uint64_t) { return entry.tried && entry.moves != 0; }
+
+}  // namespace
 
 void Upstream::lost(std::string_view why, bool planned) {
   if (closed()) return;
   const bool was_ready = ready();
+  // Redis is away, or has no connection to spare. On a shared connection the requests need none,
+  // and their reads can return to a replica.
+  if (!was_ready && owner() != nullptr && queue_.find(was_set_apart).index != queue_.size()) {
+    disconnect();
+    requeue_outstanding(Cause::kNotOpened);
+    return close();
+  }
+  if (was_ready && !planned && is_break(io_, why, worker_.now_ms() - backend_.away_since_ms()))
+    queue_.on_broken();
   if (was_ready || !connector_.down()) {  // only the first loss of an outage is logged
     // Silent connections die together, and the log has named the cause for all of them.
     const bool known = queue_.empty() && io_.wire() != nullptr && io_.wire()->given_up();
@@ -33,7 +56,9 @@ void Upstream::lost(std::string_view why, bool planned) {
 }
 
 void Upstream::recover(bool was_ready) {
-  if (was_ready) requeue_outstanding();
+  if (was_ready)
+    requeue_outstanding(queue_.broken() && traits_.shares_primary() ? Cause::kBroken
+                                                                    : Cause::kLost);
   if (retired_ && queue_.empty()) return close();
   backend_.on_upstream_lost(*this);
   schedule_connect();
@@ -59,6 +84,7 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
   end_replies();
   SalvageRules rules{.transactions = transactions,
                      .last_streams = unfinished().request,
+                     .handed_over = hand_over_.stopped_sending(),
                      .now_us = worker_.now_us(),
                      .at_primary = traits_.leased,
                      .unheard_ms = worker_.now_ms() - heard_ms_};

@@ -6,14 +6,20 @@
 //   may have run                                       resend    uncertain
 //   is behind an uncertain write of its client         resend    fails
 //   has no copy, or a later request has overtaken it   fails     fails
+//   is a suspect for the second time                   fails     fails
+//   has been repeated kRepeatsMax times                fails     fails
 //
-// A request that fails is uncertain if it may have run. A read that has probably stalled its
-// primary is not repeated, or it would take one server after the other out of service.
+// A request that fails is uncertain if it may have run. A "suspect" may have caused the loss
+// itself: by stalling or crashing Redis, or by a reply or request that is too large for Redis's
+// limits. It would do the same to one connection or server after the other.
 #pragma once
 
 #include <cstdint>
 
 namespace azimuth {
+
+// How often a request is sent again after losses for which it is no suspect.
+inline constexpr uint8_t kRepeatsMax = 7;
 
 struct Interruption {
   bool may_have_run = false;  // a server was given all of it, and has not refused it
@@ -21,13 +27,17 @@ struct Interruption {
   bool has_copy = true;
   bool overtaken = false;  // its client's later request may have run, and their order matters
   bool behind_uncertain = false;
+  bool suspect = false;  // it may have caused this loss
+  bool tried = false;    // as a suspect, it gets no further try
+  uint8_t repeats = 0;   // earlier losses that it has survived; pass 0 if this loss does not count
 };
 
 enum class Disposition : uint8_t { kResend, kDidNotRun, kUncertain };
 
 constexpr Disposition disposition_of(const Interruption& request) {
   const bool harmless = request.repeatable || !(request.may_have_run || request.behind_uncertain);
-  if (harmless && request.has_copy && !request.overtaken) return Disposition::kResend;
+  const bool exhausted = (request.suspect && request.tried) || request.repeats >= kRepeatsMax;
+  if (harmless && request.has_copy && !request.overtaken && !exhausted) return Disposition::kResend;
   return request.may_have_run ? Disposition::kUncertain : Disposition::kDidNotRun;
 }
 

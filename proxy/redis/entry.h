@@ -117,8 +117,9 @@ struct Entry {
   bool confirmed : 1 = false;   // SUBSCRIBE has had a confirmation
   bool opened : 1 = false;      // kTransaction: Redis has accepted its MULTI
   bool must_pass : 1 = false;   // later requests wait until Redis has accepted this MULTI
-  uint8_t moves : 2 = 0;   // how often the request has left a connection to the primary; at most 3
-  bool tried : 1 = false;  // sent again although it may have stalled a primary
+  uint8_t moves : 2 = 0;    // how often the request has left a connection to the primary; at most 3
+  bool tried : 1 = false;   // sent again although it was a suspect (disposition.h)
+  uint8_t repeats : 3 = 0;  // lost connections that it was sent on; at most kRepeatsMax
   bool refused : 1 = false;   // sent again after Redis refused it, or a request in front of it
   bool quorum : 1 = false;    // the reply is withheld until enough voters have caught up
   bool strong : 1 = false;    // a read at level `strong`

@@ -14,6 +14,9 @@ namespace {
 using Left = RequestQueue::Left;
 
 constexpr size_t kTransactionLogBytesMax = 64 * kKiB;
+// A command that has been blocked for this long has harmed no server, so its earlier losses are
+// forgotten. Otherwise unrelated losses would add up while it waits for days.
+constexpr uint64_t kHarmlessBlockMsMin = 60'000;
 
 bool reads_keys(const Entry& entry) {
   const CommandRow* const row = entry.row();
@@ -36,26 +39,38 @@ uint64_t silent_ms_of(const std::vector<RequestQueue::Outstanding>& all,
   return 0;
 }
 
-// Whether this read may have caused the loss of the primary by stalling it. A script is suspect
-// even without a stall, because it may have crashed the server.
-bool is_suspect(const RequestQueue::Outstanding& request, uint64_t silent_ms,
-                const SalvageRules& rules) {
+// Whether this read may have caused the loss of the primary by stalling it. A script counts even
+// without a stall, because it may have crashed the server.
+bool may_stall(const RequestQueue::Outstanding& request, uint64_t silent_ms,
+               const SalvageRules& rules) {
   const Entry& entry = request.entry;
   const bool reads =
       entry.topic == Topic::kTransaction
           ? !entry.write
           : entry.row() != nullptr && repeatable(*entry.row(), entry.topic == Topic::kBlocking);
-  if (!rules.at_primary || request.left != Left::kWhole || !reads || entry.dry_run) return false;
+  if (request.left != Left::kWhole || !reads || entry.dry_run || entry.bound) return false;
   return entry.runs_script() || may_have_stalled(age_ms_of(entry, rules), silent_ms);
 }
 
-// Whether a read that may have stalled the lost primary is sent again. It is resent at most once,
-// and not at all if the primary was silent nearly long enough to cause the failover. Commands that
-// Redis flags as fast are resent even after such a long silence, because they most likely just
-// waited for another connection's slow command.
-bool gets_second_try(const Entry& suspect, uint64_t silent_ms, const SalvageRules& rules) {
-  const bool caused_failover = rules.silence_ms_max && silent_ms >= *rules.silence_ms_max * 9 / 10;
-  return !suspect.tried && (!caused_failover || has_flag(*suspect.row(), kFast));
+// Returns the part of the request's Interruption that says whether it has had enough tries.
+// `broken` is RequestQueue::broken().
+Interruption tries_of(const RequestQueue::Outstanding& request, uint64_t silent_ms, bool broken,
+                      const SalvageRules& rules) {
+  const Entry& entry = request.entry;
+  if (request.left == Left::kNothing) return {};
+  const uint64_t blocked_ms = entry.topic == Topic::kBlocking ? age_ms_of(entry, rules) : 0;
+  const bool stalls = may_stall(request, silent_ms, rules);
+  // A read gets no second try if the primary was silent nearly long enough to cause the failover.
+  // Commands that Redis flags as fast do, because they most likely just waited for another
+  // connection's slow command.
+  const bool caused_failover = stalls && rules.silence_ms_max &&
+                               silent_ms >= *rules.silence_ms_max * 9 / 10 &&
+                               !has_flag(*entry.row(), kFast);
+  // A command that has been blocked for a while meets every close, whatever the cause. If the
+  // command is the cause, the next close comes at once.
+  return {.suspect = rules.at_primary && (stalls || (broken && blocked_ms < kStallMsMin)),
+          .tried = entry.tried || caused_failover,
+          .repeats = rules.handed_over ? uint8_t{0} : entry.repeats};
 }
 
 bool left_whole(const std::vector<RequestQueue::Outstanding>& all, size_t index,
@@ -88,7 +103,8 @@ std::vector<bool> find_unguarded(const std::vector<RequestQueue::Outstanding>& a
 // a later write of its client may have run, since the read might then show the effect of that later
 // write.
 std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstanding>& all,
-                                         uint64_t silent_ms, const SalvageRules& rules) {
+                                         const std::vector<Interruption>& tries,
+                                         const SalvageRules& rules) {
   const std::vector<bool> unguarded = find_unguarded(all, rules);
   std::vector<Disposition> dispositions(all.size());
   std::unordered_set<uint32_t> writes_later;
@@ -98,13 +114,14 @@ std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstan
     const bool may_have_run = unguarded[i] || left_whole(all, i, rules);
     if (unguarded[i] || entry.topic == Topic::kExec || entry.topic == Topic::kDiscard)
       executed = may_have_run;
-    Interruption request{.may_have_run = may_have_run, .has_copy = all[i].complete};
+    Interruption request = tries[i];
+    request.may_have_run = may_have_run;
+    request.has_copy = all[i].complete;
     if (entry.bound) {
       request.repeatable = !executed;
       request.has_copy = request.has_copy && rules.transactions;
     } else {
-      request.repeatable = entry.repeatable && (!is_suspect(all[i], silent_ms, rules) ||
-                                                gets_second_try(entry, silent_ms, rules));
+      request.repeatable = entry.repeatable;
       request.overtaken = writes_later.contains(entry.client.index) && reads_keys(entry);
     }
     dispositions[i] = disposition_of(request);
@@ -135,9 +152,17 @@ std::optional<size_t> unexecuted_transaction(std::span<const Reply> replies, siz
 }  // namespace
 
 std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
+  const bool broken = queue.broken();
   std::vector<RequestQueue::Outstanding> all = queue.take_all();
   const uint64_t silent_ms = silent_ms_of(all, rules);
-  const std::vector<Disposition> dispositions = dispositions_of(all, silent_ms, rules);
+  std::vector<Interruption> tries;
+  tries.reserve(all.size());
+  for (RequestQueue::Outstanding& each : all) {
+    const bool blocked = each.entry.topic == Topic::kBlocking && each.left == Left::kWhole;
+    if (blocked && age_ms_of(each.entry, rules) >= kHarmlessBlockMsMin) each.entry.repeats = 0;
+    tries.push_back(tries_of(each, silent_ms, broken, rules));
+  }
+  const std::vector<Disposition> dispositions = dispositions_of(all, tries, rules);
   std::vector<Salvaged> salvaged;
   for (size_t i = 0; i < all.size(); ++i) {
     if (all[i].entry.injected) continue;
@@ -147,7 +172,8 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
     if (dispositions[i] == Disposition::kResend) {
       each.bytes = std::move(all[i].bytes);
       entry.opened = false;
-      entry.tried = entry.tried || is_suspect(all[i], silent_ms, rules);
+      entry.tried = entry.tried || tries[i].suspect;
+      if (all[i].left != Left::kNothing && !rules.handed_over) ++entry.repeats;
     } else {
       entry.answer_with(dispositions[i] == Disposition::kUncertain ? Canned::kUncertain
                                                                    : Canned::kNotSent);

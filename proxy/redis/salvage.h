@@ -28,6 +28,7 @@ struct Salvaged {
 struct SalvageRules {
   bool transactions = false;  // a transaction that was not executed may be sent again
   bool last_streams = false;  // the last request has not arrived whole from its client
+  bool handed_over = false;   // a switchover ends the connection, which counts against no request
   uint32_t now_us = 0;
   // False at a replica, because a read that was slow there should still be tried at the primary.
   bool at_primary = true;

@@ -97,7 +97,8 @@ struct CallProgress {
   // then.
   uint64_t answered_ns = 0;
   State state = State::kSent;
-  uint8_t stalls = 0;      // How many primaries this call may have stalled (redis/disposition.h).
+  bool suspect = false;    // The call may have ended its last connection (redis/disposition.h).
+  bool tried = false;      // The call was sent again although it was a suspect.
   bool asking = false;     // ASKING is sent before the call.
   bool migrating = false;  // The call got ASK or TRYAGAIN, so its slot is migrating key by key.
   // The blocked call was woken because its stream was gone. The stream may only have migrated.

@@ -92,6 +92,10 @@ void ConnectionPool::take_back(ShardConnection& connection) {
   connection.account().at(connection.server()).idle.push_back(&connection);
 }
 
+void ConnectionPool::close_idle(Account& account, const Server& server) {
+  for (ShardConnection* each : std::exchange(account.at(server).idle, {})) each->close();
+}
+
 bool ConnectionPool::any_to(const Server& server) const {
   return std::any_of(open_.begin(), open_.end(),
                      [&](const auto& each) { return &each->server() == &server; });
@@ -175,12 +179,14 @@ void ClientConnections::follow_login() {
 }
 
 ShardConnection* ClientConnections::for_call(const Call& call) {
-  if (call.via == Via::kOwn || (alone_ && call.via == Via::kShared)) return own(*call.server);
+  const bool alone = alone_ || resends_alone_;
+  if (call.via == Via::kOwn || (alone && call.via == Via::kShared)) return own(*call.server);
   Account& account = call.via == Via::kQuestions ? Account::own(shards_.worker()) : *account_;
   return shards_.connections().shared(account, *call.server, call.via);
 }
 
 void ClientConnections::on_drained() {
+  suspected_ = resends_alone_ = false;
   if (apart_ && client_.translated) [[unlikely]] {
     close_own();
     alone_ = apart_ = false;
@@ -205,7 +211,10 @@ ShardConnection* ClientConnections::own(Server& server) {
     if (&each->server() == &server) return each;
   }
   ShardConnection* const connection = shards_.connections().lend(*account_, server, *this);
-  if (connection == nullptr) return nullptr;
+  if (connection == nullptr) {
+    suspected_ = false;
+    return nullptr;
+  }
   own_.push_back(connection);
   for (const auto& [name, request] : fieldsets_) connection->say(request);
   if (tracker_ == nullptr || tracker_->attach(*connection)) return connection;

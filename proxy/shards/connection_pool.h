@@ -87,6 +87,8 @@ class ConnectionPool {
   ShardConnection* open_feed(Account& account, Server& server, ConnectionListener& listener);
   // Returns a connection from lend() to the pool. The connection must have no state left in Redis.
   void take_back(ShardConnection& connection);
+  // Closes the account's own connections to `server` that no client is using.
+  static void close_idle(Account& account, const Server& server);
   bool any_to(const Server& server) const;
 
   // --- called by connections
@@ -162,6 +164,14 @@ class ClientConnections {
   // Moves later calls to own connections, because the client reads too slowly to share a
   // connection.
   void go_alone();
+  // Call with true when a server has closed a shared connection on which the client had a call, and
+  // with false when an own connection cannot be opened. A suspected client's calls are resent on
+  // own connections, where a second close harms nobody else.
+  void set_suspected(bool suspected) { suspected_ = suspected; }
+  bool suspected() const { return suspected_; }
+  // Call before calls are resent. No call is at a server then, so changing connections keeps the
+  // order.
+  void on_resend() { resends_alone_ = suspected_; }
   // Moves later calls to own connections that the client keeps, and that no other client ever
   // reuses. For a REST client, this ends when its calls have finished. No call may be outstanding
   // now.
@@ -185,6 +195,8 @@ class ClientConnections {
   bool keeps_ = false;
   bool alone_ = false;
   bool apart_ = false;
+  bool suspected_ = false;
+  bool resends_alone_ = false;
 };
 
 }  // namespace azimuth::shards

@@ -246,7 +246,9 @@ void Pipeline::ask_primary(Call& call, Reason why) {
   call.via = Via::kShared;
   call.second_choice = true;
   fences_.enter(call);
-  launch(call);
+  if (!connections_.suspected()) return launch(call);
+  retries_.defer(call);
+  mark_dirty();
 }
 
 void Pipeline::on_shut_out(Call& call, const ShardConnection& connection) {

@@ -26,10 +26,6 @@ constexpr uint64_t kRetryDelayMsMax = 100;
 // promotion, and briefly see slots without an owner. So slots count as unserved only after
 // hold_timeout_ms divided by this number.
 constexpr uint64_t kGapsPerHold = 10;
-// A read is not resent once it may have stalled this many primaries. A read is suspected if the
-// primary fell silent while the read was outstanding. One such case proves nothing, because an
-// ordinary failover also begins with a long silence.
-constexpr uint8_t kStallsMax = 2;
 constexpr std::string_view kOwnRefusal = "-CLUSTERDOWN azimuth: ";
 constexpr std::string_view kSlotsDifferReply =
     "-CROSSSLOT azimuth: keys that are needed together are in different slots of the cluster, or "
@@ -221,9 +217,11 @@ void Retries::on_shut_out(Call& call, std::string_view refusal) {
 
 void Retries::on_lost(Call& call, bool may_have_run, bool torn) {
   const bool doubted = !std::exchange(call.doubted, {}).empty();
-  const Interruption request{
-      .may_have_run = may_have_run || doubted,
-      .repeatable = !call.writes && !call.blocks && !torn && call.stalls < kStallsMax};
+  const Interruption request{.may_have_run = may_have_run || doubted,
+                             .repeatable = !call.writes && !call.blocks && !torn,
+                             .suspect = std::exchange(call.suspect, false) && may_have_run,
+                             .tried = call.tried};
+  call.tried = call.tried || request.suspect;
   if (disposition_of(request) == Disposition::kUncertain) {
     give_up(call, kUncertainReply, ErrorKind::kUncertain);
   } else if (call.server != nullptr && call.server->unreachable() &&
@@ -357,6 +355,7 @@ void Retries::resend() {
   // The server to which each slot's calls were resent. Null holds back the slot's remaining calls.
   std::unordered_map<uint16_t, const Server*> destinations;
   bool behind_loss = loss_passed_;
+  pipeline_.connections().on_resend();
   for (Call* call = calls_.open(); call != nullptr; call = call->next) {
     behind_loss = behind_loss || call->lost;
     if (call->state != Call::State::kBounced) continue;

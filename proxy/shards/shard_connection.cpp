@@ -366,7 +366,7 @@ void ShardConnection::on_tick(uint64_t now_ms) {
   // for the cluster to declare the server failed would stall all publishers (invariant I14).
   if (via_ == Via::kPublish && &server_ != shards_.push_clients().home() && outstanding() != 0 &&
       now_ms - heard_ms_ > kDeposedSilenceMsMax) {
-    return fail("it is silent, and no longer the home server");
+    return give_up("it is silent, and no longer the home server");
   }
   if (is_at_former_address() && outstanding() == 0) return close();
   // A feed stays useful at a server without slots, which still receives published messages.
@@ -374,11 +374,19 @@ void ShardConnection::on_tick(uint64_t now_ms) {
       is_feed() && server_.online ? server_.moved_ms : server_.given_up_ms();
   if (given_up_ms < made_ms_) return;
   if (now_ms - std::max(given_up_ms, heard_ms_) <= kDeposedSilenceMsMax) return;
-  outstanding() != 0 ? fail("it is silent, and the cluster has given it up") : close();
+  outstanding() != 0 ? give_up("it is silent, and the cluster has given it up") : close();
 }
 
 void ShardConnection::fail(std::string_view why) {
   if (closed()) return;
+  broken_ = ready() && !io_.wire()->given_up();
+  // Redis may have closed the idle connections too, and a suspect would lose its last try there.
+  if (broken_ && has_calls()) ConnectionPool::close_idle(*account_, server_);
+  if (!ready() && borrower != nullptr) borrower->set_suspected(false);
+  give_up(why);
+}
+
+void ShardConnection::give_up(std::string_view why) {
   if (has_calls() && server_.retry_at_ms == 0) {
     log_warning("shard_lost", {{"server", to_string(server_.endpoint)}, {"reason", why}});
   }
@@ -411,18 +419,24 @@ void ShardConnection::close() {
       if (call->pipeline == nullptr) {
         shards_.calls().give(*call);
       } else if (connector_.refusal().empty()) {
-        const uint64_t age_ms = (worker_.now_us() - call->start_us) / 1000;
-        if (calls == &sent_ && via_ != Via::kReplica &&
-            may_have_stalled(age_ms, worker_.now_ms() - heard_ms_)) {
-          ++call->stalls;
-        }
-        call->pipeline->on_lost(*call, calls == &sent_ && !defective(Defect::kSentCallRepeats));
+        return_call(*call, calls == &sent_);
       } else {
         call->pipeline->on_shut_out(*call, *this);
       }
     }
   }
   while (said_.answered != said_.asked) finish_said({});
+}
+
+// A run at a replica costs the call none of its tries. But a call that has made a replica close its
+// connection would do the same to the primary's shared connection, which carries writes.
+void ShardConnection::return_call(Call& call, bool sent) {
+  const uint64_t age_ms = (worker_.now_us() - call.start_us) / 1000;
+  call.suspect = sent && via_ != Via::kReplica &&
+                 (broken_ || may_have_stalled(age_ms, worker_.now_ms() - heard_ms_));
+  if (sent && broken_ && (via_ == Via::kShared || via_ == Via::kReplica))
+    call.pipeline->connections().set_suspected(true);
+  call.pipeline->on_lost(call, sent && !defective(Defect::kSentCallRepeats));
 }
 
 }  // namespace azimuth::shards

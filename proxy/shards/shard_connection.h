@@ -139,6 +139,9 @@ class ShardConnection final : public ServerConnection {
   void finish_said(std::string_view reply);
   bool has_calls() const { return outstanding() != said_.asked - said_.answered; }
   void fail(std::string_view why) override;
+  // As fail(), for a loss that no call has caused, except by stalling the server.
+  void give_up(std::string_view why);
+  void return_call(Call& call, bool sent);
   FileUse file_use() const override {
     return via_ == Via::kOwn ? FileUse::kDedicated : FileUse::kShared;
   }
@@ -155,6 +158,8 @@ class ShardConnection final : public ServerConnection {
   // home server refuses the login too.
   uint64_t refused_ms_ = 0;
   bool refused_only_here_ = false;
+  // The connection has ended in a way that a sent call can bring about, such as a close by Redis.
+  bool broken_ = false;
 
   Ring<Call*> unsent_;
   // The calls that are in `out_` or already written, and so may have run. A null entry is a request

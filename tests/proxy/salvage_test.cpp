@@ -212,6 +212,62 @@ TEST_CASE_METHOD(Stalling, "salvage suspects no request for its waiting alone") 
   for (int i = 0; i < 3; ++i) CHECK(fail_over() == "cmd;");
 }
 
+TEST_CASE_METHOD(Stalling, "salvage repeats a request once if Redis closes the connection on it") {
+  rules = {.transactions = true};
+  SECTION("a read") { ask(CommandId::kGet, "cmd;"); }
+  SECTION("an XREAD that has not blocked") { ask(CommandId::kXread, "cmd;", 0, Topic::kBlocking); }
+  SECTION("a queued command") {
+    push(in_multi(a_write()), "cmd;");
+    send();
+  }
+  queue.on_broken();
+  CHECK(fail_over() == "cmd;");
+  CHECK(fail_over() == "cmd;");  // a lost link
+  queue.on_broken();
+  CHECK(fail_over() == "UNCERTAIN;");
+}
+
+TEST_CASE_METHOD(Losing, "salvage suspects a partly sent write, but no unsent one") {
+  Entry write = a_write();
+  for (int i = 0; i < 2 * kRepeatsMax; ++i) {
+    push(write, "set;");
+    send(i == 0 ? 2 : 0);
+    queue.on_broken();
+    const Salvaged again = salvage(queue, {}).at(0);
+    REQUIRE(outcome(again) == "set;");
+    write = again.entry;
+  }
+  push(write, "set;");
+  send(2);
+  queue.on_broken();
+  CHECK(lose() == "NOT-SENT;");
+}
+
+TEST_CASE_METHOD(Stalling, "salvage repeats no request without end") {
+  bool broken = true;
+  SECTION("a read that meets only lost links") {
+    rules = {};
+    broken = false;
+    ask(CommandId::kGet, "cmd;");
+  }
+  SECTION("a slow XREAD") { ask(CommandId::kXread, "cmd;", 0, Topic::kBlocking); }
+  SECTION("a login") {
+    rules.at_primary = false;
+    ask(CommandId::kAuth, "cmd;");
+  }
+  for (int i = 0; i <= kRepeatsMax; ++i) {
+    if (broken) queue.on_broken();
+    CHECK(fail_over() == (i < kRepeatsMax ? "cmd;" : "UNCERTAIN;"));
+  }
+}
+
+TEST_CASE_METHOD(Stalling, "salvage counts neither switchovers nor losses that are far apart") {
+  SECTION("switchovers") { rules.handed_over = true; }
+  SECTION("an hour apart") { rules.now_us = 3'600'000'000; }
+  ask(CommandId::kXread, "cmd;", 0, Topic::kBlocking);
+  for (int i = 0; i < 3 * kRepeatsMax; ++i) CHECK(fail_over() == "cmd;");
+}
+
 // A random pipeline of distinct requests, and a model of the Redis that receives it.
 struct Pipeline : Queued {
   struct Sent {

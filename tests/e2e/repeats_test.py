@@ -1,0 +1,196 @@
+#!/usr/bin/python3
+"""Tests that no request is repeated without end, and that a request on which Redis closes the connection harms no other
+client's read. Redis does that here because a reply exceeds one of its limits. Tests in all modes are named MODE_WHAT.
+"""
+# load: 20 s, 25 % of a core
+import contextlib
+from collections.abc import Callable, Sequence
+
+import harness
+import rest
+from cluster import Cluster
+from followed import ask, info
+from harness import RedisServer, Stage, needs, only_azimuth, wait_until
+from load import reply_or_disconnect
+from modes import MODES, Mode, add_test, in_mode
+from resp import Client, encode
+
+LIMIT = ("--client-output-buffer-limit", "normal 1mb 0 0")
+BIG = b"x" * 3_000_000
+RUNS_MAX = 3  # one at a replica, and two at the primary
+Connect = Callable[[], Client]
+
+
+def runs(servers: Sequence[RedisServer], command: str) -> int:
+    lines = (info(each, "commandstats").get(f"cmdstat_{command}", "calls=0") for each in servers)
+    return sum(int(line.split(",")[0].removeprefix("calls=")) for line in lines)
+
+
+def fill(connect: Connect) -> None:
+    with connect() as client:
+        assert client.pipeline(["SET", "{k}big", BIG], ["SET", "{k}small", "value"]) == ["OK", "OK"]
+
+
+def ask_among_others(connect: Connect, servers: Sequence[RedisServer], *commands: Sequence[str]) -> bytes:
+    """Sends `commands`, which ask for too much, in one batch with other clients' reads. Those must be answered.
+
+    Returns what the sender of `commands` gets before it is disconnected.
+    """
+    with contextlib.ExitStack() as stack:
+        greedy, *others = (stack.enter_context(connect()) for _ in range(7))
+        for client in (greedy, *others):
+            assert client.cmd("STRLEN", "{k}small") == 5
+        # The pause lets the requests gather on the shared connections.
+        for server in servers:
+            assert ask(server, "CLIENT", "PAUSE", 200) == "OK"
+        greedy.send_raw(b"".join(map(encode, commands)))
+        for client in others:
+            client.send("STRLEN", "{k}small")
+        assert [reply_or_disconnect(client) for client in others] == [5] * len(others)
+        told: bytes = greedy.read_to_end(timeout=20)
+        assert [client.cmd("STRLEN", "{k}small") for client in others] == [5] * len(others)
+    return told
+
+
+def check_oversized_get(connect: Connect, servers: Sequence[RedisServer]) -> None:
+    before = runs(servers, "get")
+    assert ask_among_others(connect, servers, ["GET", "{k}big"]) == b""
+    assert 1 <= runs(servers, "get") - before <= RUNS_MAX
+
+
+def an_oversized_read_disconnects_only_its_client(mode: Mode) -> None:
+    check_oversized_get(mode.connect, mode.servers)
+
+
+def an_oversized_transaction_disconnects_only_its_client(mode: Mode) -> None:
+    with mode.connect() as client:
+        for _ in range(2):  # Transactions share a connection once Redis has executed one.
+            assert client.pipeline(["MULTI"], ["STRLEN", "{k}small"], ["EXEC"])[2] == [5]
+    before = runs(mode.servers, "get")
+    told = ask_among_others(mode.connect, mode.servers, ["MULTI"], ["GET", "{k}big"], ["EXEC"])
+    assert b"+OK\r\n+QUEUED\r\n".startswith(told), told[:100]
+    assert 1 <= runs(mode.servers, "get") - before <= RUNS_MAX
+
+
+def an_oversized_read_gets_an_error_if_its_client_asks(mode: Mode) -> None:
+    before = runs(mode.servers, "get")
+    with mode.connect() as client:
+        assert client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+        assert client.cmd("GET", "{k}big").startswith("UNCERTAIN ")
+        assert client.pipeline(["INCR", "{k}count"], ["STRLEN", "{k}small"]) == [1, 5]
+    assert 1 <= runs(mode.servers, "get") - before <= RUNS_MAX
+
+
+def an_oversized_entry_ends_a_blocked_xread(mode: Mode) -> None:
+    before = runs(mode.servers, "xread")
+    with mode.connect() as reader, mode.connect() as writer:
+        reader.send("XREAD", "BLOCK", 0, "STREAMS", "stream", "0")
+        wait_until(lambda: any(int(info(each, "clients")["blocked_clients"]) for each in mode.servers), what="blocked")
+        assert writer.cmd("XADD", "stream", "1-1", "field", BIG) == b"1-1"
+        assert reader.read_to_end(timeout=20) == b""
+    # On a slow machine, a close can come too late to be blamed on the XREAD. The general bound applies then.
+    assert runs(mode.servers, "xread") - before <= 9
+
+
+IN_ALL_MODES = (an_oversized_read_disconnects_only_its_client, an_oversized_transaction_disconnects_only_its_client,
+                an_oversized_read_gets_an_error_if_its_client_asks, an_oversized_entry_ends_a_blocked_xread)
+
+
+def add_in_mode(name: str, check: Callable[[Mode], None]) -> None:
+    def body(stage: Stage) -> None:
+        with in_mode(name, stage, *LIMIT, last=check is IN_ALL_MODES[-1]) as mode:
+            fill(mode.connect)
+            check(mode)
+    add_test(f"{name}_{check.__name__}", body)
+
+
+for each_mode in MODES:
+    for each_check in IN_ALL_MODES:
+        add_in_mode(each_mode, each_check)
+
+
+@only_azimuth
+def at_the_primarys_node_and_at_a_sidecar(stage: Stage) -> None:
+    with Cluster(stage, members=1, sidecars=1, redis=LIMIT) as cluster:
+        primary = cluster.wait_whole()
+        fill(primary.client)
+        for node in (primary, cluster.by_id("s1")):
+            check_oversized_get(node.client, [primary.redis])
+
+
+@only_azimuth
+def an_open_transaction_is_not_replayed_without_end(stage: Stage) -> None:
+    with Cluster(stage, members=1) as cluster:
+        primary = cluster.wait_whole()
+        with primary.client() as client, primary.redis.connect() as admin:
+            def in_multi() -> list[bytes]:
+                lines = admin.cmd("CLIENT", "LIST").splitlines()
+                return [line.split()[0].removeprefix(b"id=") for line in lines if b" multi=1 " in line]
+
+            assert client.pipeline(["MULTI"], ["INCR", "count"]) == ["OK", "QUEUED"]
+            for _ in range(8):
+                assert admin.cmd("CLIENT", "KILL", "ID", wait_until(in_multi, what="a replay")[0]) == 1
+            assert client.read_to_end(timeout=20) == b""
+            assert admin.cmd("GET", "count") is None
+
+
+@only_azimuth
+@needs((7, 0))
+def a_read_that_gets_its_connection_evicted(stage: Stage) -> None:
+    redis = stage.redis()
+    front = stage.azimuth(redis)
+    fill(redis.connect)
+    # Redis evicts a client only after it has filled the socket's buffer, so the value must be much larger than that.
+    size = ask(redis, "SETRANGE", "huge", 40_000_000, "x")
+    assert ask(redis, "CONFIG", "SET", "maxmemory-clients", "1mb") == "OK"
+    assert len(ask_among_others(front.connect, [redis], ["GET", "huge"])) < size
+    assert runs([redis], "get") <= 2
+
+
+@only_azimuth
+def replies_that_are_too_large_only_together(stage: Stage) -> None:
+    redis = stage.redis(*LIMIT)
+    front = stage.azimuth(redis)
+    value = BIG[:400_000]
+    assert ask(redis, "SET", "k", value) == "OK"
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(front.connect()) for _ in range(8)]
+        assert [client.cmd("EXISTS", "k") for client in clients] == [1] * len(clients)
+        assert ask(redis, "CLIENT", "PAUSE", 200) == "OK"
+        for client in clients:
+            client.send("GET", "k")
+        assert [reply_or_disconnect(client) == value for client in clients] == [True] * len(clients)
+
+
+@only_azimuth
+def reads_need_no_connection_of_their_own_at_maxclients(stage: Stage) -> None:
+    redis = stage.redis()
+    front = stage.azimuth(redis)
+    with contextlib.ExitStack() as stack:
+        admin = stack.enter_context(redis.connect())
+        clients = [stack.enter_context(front.connect()) for _ in range(40)]
+        assert [client.cmd("GET", "k") for client in clients] == [None] * len(clients)
+        assert admin.cmd("CONFIG", "SET", "maxclients", 12) == "OK"
+        # Redis pauses while the reads arrive, and then closes their connection.
+        admin.send_raw(encode(["CLIENT", "PAUSE", 300]) + encode(["CLIENT", "KILL", "TYPE", "normal"]))
+        assert admin.reply() == "OK"
+        for client in clients:
+            client.send("GET", "k")
+        assert [reply_or_disconnect(client) for client in clients] == [None] * len(clients)
+        assert admin.reply() >= 1
+
+
+@only_azimuth
+def an_oversized_read_over_rest(stage: Stage) -> None:
+    site = rest.Single(stage, *LIMIT)
+    assert site.direct.cmd("SET", "big", BIG) == "OK"
+    with contextlib.closing(site.client()) as client:
+        answer = client.get("/get/big")
+        assert answer is None or answer[0] >= 400, answer[0]
+    assert site.calls("get") == 2
+    with contextlib.closing(site.client()) as client:
+        assert client.get("/strlen/big") == (200, {"result": len(BIG)})
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
