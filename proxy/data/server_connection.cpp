@@ -52,14 +52,13 @@ void ServerIo::on_full() {
 void ServerIo::close() {
   socket_.close();
   if (stream_ != nullptr) std::exchange(stream_, nullptr)->close();
-  full_ = paused_ = awaits_lease_ = awaits_stamp_ = false;
+  full_ = paused_ = awaits_lease_ = awaits_stamp_ = awaits_voters_ = false;
 }
 
 void ServerIo::pause(bool paused) {
   if (paused_ == paused || (!socket_.is_open() && stream_ == nullptr)) return;
   paused_ = paused;
-  if (stream_ != nullptr) stream_->pause_reading(paused_ || awaits_stamp_);
-  update_watch();
+  update_reading();
 }
 
 void ServerIo::await_lease(bool awaits) {
@@ -68,13 +67,20 @@ void ServerIo::await_lease(bool awaits) {
 }
 
 void ServerIo::await_stamp(bool awaits) {
-  if (std::exchange(awaits_stamp_, awaits) == awaits) return;
-  if (stream_ != nullptr) stream_->pause_reading(paused_ || awaits_stamp_);
+  if (std::exchange(awaits_stamp_, awaits) != awaits) update_reading();
+}
+
+void ServerIo::await_voters(bool awaits) {
+  if (std::exchange(awaits_voters_, awaits) != awaits) update_reading();
+}
+
+void ServerIo::update_reading() {
+  if (stream_ != nullptr) stream_->pause_reading(paused_ || awaits_stamp_ || awaits_voters_);
   update_watch();
 }
 
 void ServerIo::update_watch() {
-  const bool reads = !paused_ && !awaits_lease_ && !awaits_stamp_;
+  const bool reads = !paused_ && !awaits_lease_ && !awaits_stamp_ && !awaits_voters_;
   const int events = (reads ? Wire::kReadable : 0) | (full_ ? Wire::kWritable : 0);
   socket_.watch(events, on_event_);
 }

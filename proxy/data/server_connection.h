@@ -69,12 +69,14 @@ class ServerIo {
   void update_watch();
 
   // Nothing is read while a client is too slow for its replies, while the primary's lease is
-  // missing, or while too many replies wait for their replication offset.
+  // missing, or while too many replies wait for their replication offset or for a quorum.
   void pause(bool paused);
   bool paused() const { return paused_; }
   void await_lease(bool awaits);
   bool awaits_lease() const { return awaits_lease_; }
   void await_stamp(bool awaits);
+  void await_voters(bool awaits);
+  bool awaits_voters() const { return awaits_voters_; }
 
   // Records that the handshake took `bytes`, and that requests follow from queue offset `place`.
   void begin_requests(uint64_t bytes, uint64_t place) {
@@ -96,6 +98,7 @@ class ServerIo {
 
  private:
   void on_full();
+  void update_reading();
 
   PolledSocket socket_;
   Stream* stream_ = nullptr;
@@ -104,6 +107,7 @@ class ServerIo {
   bool paused_ = false;
   bool awaits_lease_ = false;
   bool awaits_stamp_ = false;
+  bool awaits_voters_ = false;
   uint64_t handshake_bytes_ = 0;
   uint64_t first_place_ = 0;
 };

@@ -223,6 +223,7 @@ void Upstream::on_stream_quorum(uint16_t replicas) {
 }
 
 void Upstream::check_voters() {
+  if (io_.awaits_voters()) release_early();
   if (!quorum_.awaited()) return;
   const bool enough = quorum_.is_reached() && may_use_redis();
   if (quorum_.in_time(queue_.front()) && !enough) return quorum_.await(*this);
@@ -238,7 +239,40 @@ void Upstream::settle_quorum(QuorumHold::Verdict verdict) {
     release_withheld(verdict == QuorumHold::Verdict::kEnough);
 }
 
+// Keeps the withheld replies within their limit: stops reading before they reach it, and passes
+// them on as soon as a quorum has their data. A hand-over lets no connection ask for the offset.
+void Upstream::release_early() {
+  using Early = QuorumWaiter::Early;
+  const bool arriving = intake_.fate() == Fate::kWithhold;
+  const size_t bytes = quorum_.bytes() + (arriving ? intake_.kept_bytes() : 0);
+  const Client* const client = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
+  if (quorum_.awaited() || hand_over_.held() || !quorum_.is_crowded(bytes, client)) {
+    quorum_.end_early();
+    return io_.await_voters(false);
+  }
+  const Early step = quorum_.confirm_early(*this);
+  if (step != Early::kRelease || !may_use_redis()) return io_.await_voters(step != Early::kReadOn);
+  // The voters keep up, so the question gets its full time again.
+  const auto is_question = [](const Entry& each, uint64_t) { return each.topic == Topic::kQuorum; };
+  if (const size_t index = queue_.find(is_question).index; index != queue_.size())
+    queue_[index].start_us = worker_.now_us();
+  release_withheld(true);
+  // Redis has run a command before its reply begins, so the quorum covers an unfinished reply too.
+  if (ready() && arriving && intake_.kept_bytes() >= kStreamThresholdBytes) {
+    const Entry entry = queue_.front();
+    if (entry.kind != EntryKind::kCollect && !backend_.refusals().holds(entry.client))
+      pass_on_long_reply();
+    if (const Client* const reader = worker_.client(entry.client))
+      worker_.clients().output_limit().on_released(*reader);
+  }
+  // A stream that resumes brings another window, so first see whether the client has room for it.
+  flush_replies();
+  check_front_reads();
+  io_.await_voters(false);
+}
+
 void Upstream::release_withheld(bool enough) {
+  quorum_.end_early();
   for (Reply& each : quorum_.release(enough)) {
     const ClientRef ref = each.entry.client;
     offer(std::move(each));

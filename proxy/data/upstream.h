@@ -340,6 +340,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool ask_quorum();
   void settle_quorum(QuorumHold::Verdict verdict);
   void release_withheld(bool enough);
+  void release_early();
   void on_stream_quorum(uint16_t replicas) override;
 
   void fail(std::string_view why) final;

@@ -102,6 +102,10 @@ void Upstream::receive(const BlockRef& block, std::string_view bytes) {
   }
   deliver_canned();
   while (p != end && ready()) p = consume_next(joined ? joined : block, p, end);
+  if (withholds() || io_.awaits_voters()) [[unlikely]] {
+    quorum_.on_more_replies();
+    release_early();
+  }
   flush_replies();
   check_front_reads();
 }
@@ -278,7 +282,7 @@ bool Upstream::pass_on_long_reply() {
   if (entry.topic == Topic::kInfo || entry.topic == Topic::kLibraries) {
     entry.kind = EntryKind::kReply;
     entry.topic = Topic::kNone;
-  } else if (intake_.fate() != Fate::kInspect) {
+  } else if (intake_.fate() != Fate::kInspect && intake_.fate() != Fate::kWithhold) {
     return false;
   }
   const bool silent = entry.silent;
@@ -400,6 +404,8 @@ void Upstream::pass_on(const Reply& reply) {
 
 void Upstream::take_answer(const Entry& question, const std::string& text) {
   if (question.topic == Topic::kTag || question.tags) positions_.take_tag(text, hand_over_.held());
+  if (question.topic == Topic::kTag && traits_.shares_primary() && !retired_)
+    backend_.voters().on_tag(question, text);
   if (question.topic == Topic::kQuorum) {
     const std::optional<QuorumHold::Verdict> verdict = quorum_.take_answer(question, text);
     verdict ? settle_quorum(*verdict) : check_voters();

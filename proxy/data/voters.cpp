@@ -15,6 +15,12 @@ namespace azimuth {
 namespace {
 
 constexpr uint64_t kWarnEveryMs = 60'000;
+// A request for the primary's offset is repeated after this time, since its connection may be lost.
+constexpr uint64_t kAskAgainMs = 100;
+
+uint64_t quorum_timeout_ms(const Worker& worker) {
+  return std::max(worker.settings().hold.timeout_ms, kQuorumMsLeast);
+}
 
 }  // namespace
 
@@ -51,8 +57,12 @@ void Voters::prompt() {
   if (asked_ms.compare_exchange_strong(last_ms, now_ms)) worker_.process().await_copies();
 }
 
-void Voters::await(Upstream& upstream, uint64_t offset) {
+void Voters::enlist(Upstream& upstream) {
   if (std::count(waiting_.begin(), waiting_.end(), &upstream) == 0) waiting_.push_back(&upstream);
+}
+
+void Voters::await(Upstream& upstream, uint64_t offset) {
+  enlist(upstream);
   if (backend_.target().kind != TargetKind::kNear) return;  // the link will wake the worker
   Applied& safe = worker_.process().lease.safe;
   safe.want(worker_.index(), offset);
@@ -73,6 +83,28 @@ void Voters::on_progress() {
   for (Upstream* each : std::exchange(waiting_, {})) {
     if (!each->closed()) each->check_voters();
   }
+}
+
+void Voters::await_offset(Upstream& upstream) {
+  enlist(upstream);
+  // Forget an old tag, because the clock of `asked_us` wraps.
+  if (worker_.now_ms() >= tag_.wanted_until_ms) tag_.position.reset();
+  tag_.wanted_until_ms = worker_.now_ms() + 2 * kAskAgainMs;
+}
+
+void Voters::on_tag(const Entry& tag, std::string_view answer) {
+  if (worker_.now_ms() >= tag_.wanted_until_ms) return;
+  const std::optional<uint64_t> offset = primary_offset(answer);
+  if (!offset) return;
+  tag_.asked_us = tag.start_us;
+  tag_.position = Position{backend_.target().epoch, *offset};
+  if (!waiting_.empty()) worker_.wake();
+}
+
+std::optional<Position> Voters::written_since(uint32_t since_us) const {
+  const bool covers = tag_.position && tag_.position->epoch == backend_.target().epoch &&
+                      static_cast<int32_t>(tag_.asked_us - since_us) > 0;
+  return covers ? tag_.position : std::nullopt;
 }
 
 void Voters::warn_uncounted() {
@@ -129,9 +161,8 @@ const char* QuorumWaiter::ask(Line line, bool may_ask_role, bool handing_over) {
 }
 
 bool QuorumWaiter::in_time(const Entry& question) const {
-  const uint64_t timeout_ms =
-      std::max(backend_.worker().settings().hold.timeout_ms, kQuorumMsLeast);
-  return backend_.worker().now_us() - question.start_us < timeout_ms * 1000;
+  Worker& worker = backend_.worker();
+  return worker.now_us() - question.start_us < quorum_timeout_ms(worker) * 1000;
 }
 
 std::optional<QuorumHold::Verdict> QuorumWaiter::take_answer(const Entry& question,
@@ -169,11 +200,12 @@ void QuorumWaiter::await(Upstream& upstream) {
 }
 
 // Replies that are withheld for a quorum have the same limit per client as the unread replies of a
-// pipeline (I8). Clients::count_memory() limits the total of all clients.
+// pipeline (I8). Clients::count_memory() limits the total of all clients. A paused stream still
+// brings at most one window, which is not held against the client.
 void QuorumWaiter::bound(ReplyIntake& intake, ClientRef arriving_for) {
   Worker& worker = backend_.worker();
   const size_t bytes = intake.kept_bytes() + bytes_of(arriving_for);
-  if (bytes > worker.settings().limits.pipeline_bytes_max) {
+  if (bytes > worker.settings().limits.pipeline_bytes_max && !io_.awaits_voters()) {
     drop(arriving_for);
     intake.stop_keeping(Fate::kDrop);
     worker.clients().cut(arriving_for, CutReason::kOutputLimit, bytes);
@@ -181,6 +213,59 @@ void QuorumWaiter::bound(ReplyIntake& intake, ClientRef arriving_for) {
              worker.client(arriving_for) == nullptr) {
     intake.stop_keeping(Fate::kDrop);
   }
+}
+
+// --- replies that are too large to withhold until the question is answered ---------------------
+
+void QuorumWaiter::on_more_replies() {
+  heard_us_ = backend_.worker().now_us();
+  early_.asked_ms = 0;
+  early_.written.reset();
+}
+
+bool QuorumWaiter::is_crowded(size_t bytes, const Client* client) const {
+  if (bytes < kStreamThresholdBytes) return false;
+  Worker& worker = backend_.worker();
+  const OutputBufferLimit& limit = worker.clients().output_limit();
+  uint64_t room = std::min(worker.settings().limits.pipeline_bytes_max, limit.share());
+  if (client != nullptr) {
+    const uint64_t most = limit.most_for(*client);
+    room = std::min(room, most - std::min<uint64_t>(most, client->unread));
+  }
+  return bytes >= room / 2;
+}
+
+QuorumWaiter::Early QuorumWaiter::confirm_early(Upstream& upstream) {
+  // A single Redis has no voters to wait for.
+  if (!backend_.may_be_clustered() && quorum_count() == 0U) return Early::kRelease;
+  const uint64_t now_ms = backend_.worker().now_ms();
+  if (early_.since_ms == 0) early_.since_ms = now_ms;
+  const std::optional<Position> safe = safe_position();
+  if (!safe || now_ms - early_.since_ms >= quorum_timeout_ms(backend_.worker()) ||
+      upstream.identity()->denies_role(now_ms) || is_split_epoch(backend_.target().epoch)) {
+    return Early::kReadOn;
+  }
+  prompt_voters();
+  if (!early_.written) ask_beside(upstream);
+  if (!early_.written) return Early::kWait;
+  if (safe->epoch >= early_.written->epoch && safe->offset >= early_.written->offset)
+    return Early::kRelease;
+  backend_.voters().await(upstream, early_.written->offset);
+  return Early::kWait;
+}
+
+// The question's answer lies behind the replies that are not read, so the connection for reads asks
+// for the offset instead.
+void QuorumWaiter::ask_beside(Upstream& upstream) {
+  Worker& worker = backend_.worker();
+  backend_.voters().await_offset(upstream);
+  early_.written = backend_.voters().written_since(heard_us_);
+  if (early_.written) return;
+  // The clock stands still during a turn, so only a later turn's request is known to be later.
+  if (worker.now_us() == heard_us_) return backend_.retry_in(1);
+  if (early_.asked_ms != 0 && worker.now_ms() - early_.asked_ms < kAskAgainMs) return;
+  early_.asked_ms = worker.now_ms();
+  backend_.pool().shared(*upstream.identity(), Role::kReads).ask_offset();
 }
 
 }  // namespace azimuth

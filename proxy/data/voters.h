@@ -18,6 +18,7 @@ namespace azimuth {
 
 class Backend;
 class Upstream;
+struct Client;
 
 // What a worker knows about the voters of this node's own primary, and which of the worker's
 // connections are waiting for the voters of a local or remote primary.
@@ -38,15 +39,31 @@ class Voters {
   void forget(Upstream& upstream) { std::erase(waiting_, &upstream); }
   void on_progress();
 
+  // Calls upstream.check_voters() when a shared connection may have heard the primary's offset.
+  void await_offset(Upstream& upstream);
+  // Call with each answer that the primary gives to a `tag` on a shared connection.
+  void on_tag(const Entry& tag, std::string_view answer);
+  // Returns the primary's present position, if one was asked for after `since_us` by the worker's
+  // clock. That position covers every reply that had arrived by then.
+  std::optional<Position> written_since(uint32_t since_us) const;
+
   // Logs, once a minute, that the primary does not say how many replicas a quorum takes.
   void warn_uncounted();
 
  private:
+  void enlist(Upstream& upstream);
+
   Worker& worker_;
   Backend& backend_;
   QuorumCount::Seen seen_;
   std::vector<Upstream*> waiting_;
   uint64_t warned_ms_ = 0;
+  // The latest tag, which is recorded only while a connection awaits one.
+  struct {
+    uint64_t wanted_until_ms = 0;
+    uint32_t asked_us = 0;
+    std::optional<Position> position;
+  } tag_;
 };
 
 // One Upstream's QuorumHold, and what it needs to know of the voters. For a local primary, the
@@ -74,13 +91,34 @@ class QuorumWaiter : public QuorumHold {
   // `intake`, exceed their limit.
   void bound(ReplyIntake& intake, ClientRef arriving_for);
 
+  // --- replies that are too large to withhold until the question is answered (cluster.md)
+  enum class Early : uint8_t { kReadOn, kWait, kRelease };
+  // Call when more replies have been read. An offset that was asked earlier does not cover them.
+  void on_more_replies();
+  // Whether `bytes` of withheld replies take half the room that is left for `client`, which may be
+  // null.
+  bool is_crowded(size_t bytes, const Client* client) const;
+  // Call while is_crowded(). With kWait, nothing more may be read, and upstream.check_voters() will
+  // be called. kRelease says that a quorum has all that the replies so far have shown. kReadOn
+  // leaves the replies to the question: there is no other way to ask, or the time is up.
+  Early confirm_early(Upstream& upstream);
+  // Call when the replies are released or no longer crowded.
+  void end_early() { early_ = {}; }
+
  private:
+  void ask_beside(Upstream& upstream);
   std::optional<Position> safe_position();
   std::optional<unsigned> quorum_count();
   void prompt_voters();
 
   Backend& backend_;
   const ServerIo& io_;
+  uint32_t heard_us_ = 0;  // when replies were last read
+  struct {
+    uint64_t since_ms = 0;  // 0: the connection is not waiting
+    uint64_t asked_ms = 0;  // 0: the offset has not been asked since `heard_us_`
+    std::optional<Position> written;
+  } early_;
 };
 
 }  // namespace azimuth

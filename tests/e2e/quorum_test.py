@@ -8,6 +8,7 @@ import re
 import signal
 import socket
 import time
+from typing import Any
 
 import harness
 from between import QUORUM, SAFE, BetweenAll
@@ -20,6 +21,8 @@ FROZEN = "redis_silence_ms = 120000\n"  # a Redis that a test freezes stays in t
 HOLD_MS = 1000
 TEXT = f"{FROZEN}hold_timeout_ms = {HOLD_MS}\n"  # for tests that wait until the hold time is over
 ENDLESS = f"{FROZEN}hold_timeout_ms = 60000\n"  # for tests in which only the client's leaving may end its wait
+SMALL_LIMIT = "client_output_bytes_max=4194304"
+QUORUM_WRITES = ["AZIMUTH", "DURABILITY", "quorum"]
 
 
 def ask(client, commands):
@@ -78,6 +81,75 @@ def a_pipeline_waits_once_for_its_quorum(stage):
                 # (What had begun when it was sent may be a batch of its own.)
                 in_time(seconds < 2.9 * HOLD_MS / 1000, f"{name} at {node.name}: {seconds:.1f} s: {replies}")
                 print(f"       {name} at {node.name}: {seconds:.1f} s", flush=True)
+
+
+def read_beyond_the_limit(client: Any) -> None:
+    """Sends pipelines whose replies take several times `SMALL_LIMIT`, in many replies and in one."""
+    page, book = b"p" * 500_000, b"b" * (10 << 20)
+    assert client.pipeline(["MSET", "page", page, "n", 0], ["SET", "book", book]) == ["OK", "OK"]
+    replies = client.pipeline(*[["INCR", "n"], ["GET", "page"]] * 30)
+    held(replies == [each for count in range(30) for each in (count + 1, page)], "the replies of the pairs differ")
+    held(client.pipeline(["INCR", "n"], ["GET", "book"]) == [31, book], "the reply behind a write differs")
+    held(client.pipeline(["GETSET", "book", ""], ["INCR", "n"]) == [book, 32], "the reply of a write differs")
+
+
+@only_azimuth
+def replies_above_the_limit_are_confirmed_in_parts(stage: Any) -> None:
+    with Cluster(stage, sidecars=1, text=f"[limits]\n{SMALL_LIMIT}\n") as cluster:
+        primary = cluster.wait_whole()
+        with primary.client() as admin:
+            assert admin.cmd("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-role") == "OK"
+        for node in (primary, cluster.nodes[-1]):
+            for greeting in ([QUORUM_WRITES], [["AZIMUTH", "CONSISTENCY", "strong"]], [QUORUM_WRITES, ["WATCH", "w"]],
+                             [["AUTH", "app", "secret"], QUORUM_WRITES]):
+                with node.client(timeout=60) as client:
+                    assert set(client.pipeline(*greeting)) == {"OK"}
+                    read_beyond_the_limit(client)
+
+
+@only_azimuth
+def replies_above_the_limit_wait_in_redis_for_a_late_reader(stage: Any) -> None:
+    page = b"p" * 2_000_000
+    with Cluster(stage, sidecars=1, text=f"[limits]\n{SMALL_LIMIT}\n") as cluster:
+        primary = cluster.wait_whole()
+        cluster.write(primary, "page", page)
+        for node in (primary, cluster.nodes[-1]):
+            with node.client(timeout=60) as late, node.client() as idle:
+                assert late.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"
+                late.send_raw(encode(["GET", "page"]) * 15)
+                assert idle.silent(1)  # the reader is late
+                held(all(late.reply() == page for _ in range(15)), f"a reply at {node.name} differs")
+
+
+@only_azimuth
+def replies_above_the_limit_need_no_replica_of_a_single_redis(stage: Any) -> None:
+    with stage.azimuth(stage.redis(), settings=[f"limits.{SMALL_LIMIT}"]).connect() as client:
+        assert client.cmd(*QUORUM_WRITES) == "OK"
+        read_beyond_the_limit(client)
+
+
+@only_azimuth
+def who_holds_too_much_without_a_quorum_is_cut_alone(stage: Any) -> None:
+    """No part of the replies is confirmed (I3), and the node does not keep them all either (I8)."""
+    with Cluster(stage, sidecars=1, text=f"{TEXT}[limits]\n{SMALL_LIMIT}\n") as cluster:
+        primary, sidecar = cluster.wait_whole(), cluster.nodes[-1]
+        cluster.write(primary, "page", "p" * 500_000)
+        replicas = [node for node in cluster.members() if node is not primary]
+        for node in (primary, sidecar):
+            with node.client(timeout=30) as greedy, node.client(timeout=30) as other:
+                for each in (greedy, other):
+                    assert each.cmd(*QUORUM_WRITES) == "OK"
+                    assert within_hold(each, ["SET", "k", "v"], hold_ms=HOLD_MS) == ["OK"]
+                for replica in replicas:
+                    replica.redis.freeze()
+                greedy.send_raw((encode(["INCR", "n"]) + encode(["GET", "page"])) * 30)
+                other.send("INCR", "other")
+                received, reply = greedy.read_to_end(timeout=30), other.reply()
+                for replica in replicas:
+                    replica.redis.thaw()
+                held(received == b"", f"at {node.name}, nobody has it, and it is acknowledged: {received[:40]!r}")
+                held(str(reply).startswith("UNCERTAIN"), f"the other client at {node.name} got {reply}")
+            assert "event=client_cut reason=output-limit" in node.log()
 
 
 @only_azimuth

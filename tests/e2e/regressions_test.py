@@ -711,21 +711,6 @@ def a_quorum_client_may_have_large_replies(stage):
         assert set(replies) == {b"x" * 1024}
 
 
-@only_azimuth
-def who_holds_too_much_for_a_quorum_is_cut_alone(stage):
-    redis = stage.redis()
-    front = stage.azimuth(redis, settings=["limits.client_output_bytes_max=8388608"])
-    with front.connect() as greedy, front.connect() as other, redis.connect() as admin:
-        for each in (greedy, other):
-            assert each.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-        admin.cmd("SET", "large", b"v" * (20 << 20))
-        greedy.send("GETDEL", "large")
-        for turn in range(20):
-            assert other.cmd("INCR", "n") == turn + 1
-        assert greedy.read_to_end(timeout=20) == b""
-    wait_until(lambda: b"event=client_cut reason=output-limit" in front.log(), what="the log names the limit")
-
-
 def buffer_in_front_of_a_write(front, redis, reader, value):
     """Another client's write cannot leave the shared connection, so the reader's whole reply is buffered."""
     with front.connect() as writer, front.connect() as third, redis.connect() as admin:
