@@ -279,10 +279,11 @@ uint64_t Backend::away_since_ms() const {
 }
 
 // One connection may be lost long before the others, so the outage counts from the loss of the last
-// connection.
+// connection. A primary that holds requests for a switchover is not away.
 void Backend::measure_outage(uint64_t now_ms) {
   if (away_since_ms_ == 0 || pool_.any_of(reaches_primary)) reached_ms_ = now_ms;
-  const uint64_t away_ms = now_ms - std::max(away_since_ms_, reached_ms_);
+  const uint64_t away_ms =
+      now_ms - std::max({away_since_ms_, reached_ms_, succession_.far_hold_ms()});
   worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms));
 }
 

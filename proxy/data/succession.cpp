@@ -64,6 +64,13 @@ void Succession::step_down() {
   for_each_dedicated(backend_.pool(), [&](DedicatedUpstream& each) { each.quit(in_time); });
 }
 
+void Succession::on_far_hold() { far_hold_ms_ = backend_.worker().now_ms(); }
+
+bool Succession::far_hold_is_recent() const {
+  const Worker& worker = backend_.worker();
+  return far_hold_ms_ != 0 && worker.now_ms() - far_hold_ms_ < worker.settings().hold.timeout_ms;
+}
+
 void Succession::check_ready() {
   Worker& worker = backend_.worker();
   const auto waits = [](Upstream& each) {

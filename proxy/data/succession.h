@@ -29,6 +29,14 @@ class Succession {
   // former primary.
   bool elected() const { return elected_; }
 
+  // Call when the primary's node has turned a connection away because it holds requests for a
+  // switchover. That is no outage, so hold_timeout_ms counts from the last such call.
+  void on_far_hold();
+  // Returns the time of the last on_far_hold(), or 0 if there was none.
+  uint64_t far_hold_ms() const { return far_hold_ms_; }
+  // Whether less than hold_timeout_ms has passed since then.
+  bool far_hold_is_recent() const;
+
  private:
   void step_down();
 
@@ -37,6 +45,7 @@ class Succession {
   uint64_t epoch_ = 0;           // the epoch in which the successor was named
   uint64_t announced_step_ = 0;  // 0: nothing is to be reported
   uint64_t ready_by_ms_ = 0;
+  uint64_t far_hold_ms_ = 0;
   bool elected_ = false;
 };
 

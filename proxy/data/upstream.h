@@ -361,6 +361,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool waits_for_sender();
   const Entry* awaited_request();
   void tend_shared(uint64_t now_ms);
+  void discount_far_hold();
   void return_to_replica();
   void recheck_in_place();
   bool is_orphaned(const Entry& entry);

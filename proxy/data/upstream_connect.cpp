@@ -76,7 +76,14 @@ void Upstream::schedule_connect() {
     if (traits_.essential) backend_.note_redis_away();
     connector_.count_outage_from(backend_.away_since_ms());
   }
-  backend_.retry_in(connector_.back_off(worker_.now_ms(), worker_.random()));
+  uint64_t delay_ms = connector_.back_off(worker_.now_ms(), worker_.random());
+  // Only the next attempt shows that a switchover still lasts, so it must precede the timeout.
+  if (backend_.succession().far_hold_is_recent()) {
+    const uint64_t timeout_ms = worker_.settings().hold.timeout_ms;
+    delay_ms = std::min(delay_ms, std::max<uint64_t>(timeout_ms / 4, kReconnectDelayLeastMs));
+    connector_.retry_at(worker_.now_ms() + delay_ms);
+  }
+  backend_.retry_in(delay_ms);
 }
 
 // With a password that has expired only one connection keeps trying, which shows a deleted user.
@@ -128,6 +135,7 @@ void Upstream::on_stream_writable() {
 void Upstream::on_stream_note(std::string_view payload) {
   if (positions_.takes_note(payload)) return;
   if (payload == kSuccessorNote && !backend_.holding()) release();  // the switchover is given up
+  if (payload == kSwitchoverNote) backend_.succession().on_far_hold();
   if (payload.starts_with(kStoppedNote))
     stopped_at_ = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
   if (payload == kLeaseBackNote && first_abandoned(stopped_at_) != queue_.size()) {
@@ -306,6 +314,11 @@ void Upstream::hold() {
 
 void Upstream::release() {
   if (!hand_over_.held() || awaits_end_) return;
+  // The time for a quorum begins only now if the hold has kept the question back.
+  const auto [index, place] =
+      queue_.find([](const Entry& each, uint64_t) { return each.topic == Topic::kQuorum; });
+  if (index != queue_.size() && place >= queue_.fence() && !quorum_.awaited())
+    queue_[index].start_us = worker_.now_us();
   hand_over_.release();
   mark_dirty();
 }
@@ -377,6 +390,7 @@ void Upstream::break_off(bool fences) {
 }
 
 void Upstream::leave_far_node() {
+  backend_.succession().on_far_hold();
   hand_over_.release();
   lost("its node begins a switchover", true);
 }
@@ -455,6 +469,15 @@ void Upstream::tend_shared(uint64_t now_ms) {
   }
 }
 
+// The time for which another node holds requests for a switchover does not count as an outage. An
+// unused connection makes no attempts and would miss that the hold goes on, so its outage ends.
+void Upstream::discount_far_hold() {
+  const Succession& succession = backend_.succession();
+  if (!connector_.down() || traits_.at_replica || !succession.far_hold_is_recent()) return;
+  const bool unused = traits_.shares_primary() && queue_.empty() && !wanted();
+  unused ? connector_.end_outage() : connector_.count_outage_from(succession.far_hold_ms());
+}
+
 void Upstream::on_tick(uint64_t now_ms) {
   if (now_ms >= ends_at_ms_) lost("writes were abandoned", true);
   if (closed()) return;
@@ -480,6 +503,7 @@ void Upstream::on_tick(uint64_t now_ms) {
   }
   if (retired_ && forsaken()) return close();
   check_deadline(now_ms, true);
+  discount_far_hold();
   if (connector_.gives_up(now_ms, worker_.settings().hold.timeout_ms)) {
     answer_all(Canned::kClusterDown);
     on_given_up();

@@ -443,6 +443,8 @@ void Relays::on_stream_offered(Stream& stream) {
   if (!taken || full || (!waits && fd < 0)) {
     metrics_.relays_refused.add();
     if (full) stream.note(kTooManyNote);
+    const bool switches = lead_.holding && !lead_.successor.empty() && lease_.holds(stream.epoch());
+    if (switches && stream.kind() == StreamKind::kCommands) stream.note(kSwitchoverNote);
     return stream.end(StreamEnd::kRefused, 0);
   }
   Relay& made = relays_.add(std::make_unique<Relay>(*this, stream));

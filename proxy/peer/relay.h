@@ -59,6 +59,10 @@ inline constexpr std::string_view kHangUpNote = "hang up";
 // The answer to HOLD of a stream that is owed replies. An OpenWork's age and client follow.
 inline constexpr std::string_view kBusyNote = "busy ";
 
+// A note in front of a refusal: this node still leads, and is only holding requests back for a
+// switchover.
+inline constexpr std::string_view kSwitchoverNote = "switchover";
+
 // The notes that move a subscriber in a switchover (frames.md), and the epoch of its stream to the
 // successor.
 inline constexpr std::string_view kSubscribesNote = "subscribes";

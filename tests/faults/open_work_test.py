@@ -64,6 +64,38 @@ def an_operators_switchover_waits_for_work_or_names_its_client(stage: Any) -> No
 
 
 @only_azimuth
+def a_refused_switchover_fails_no_request_at_a_node_with_a_short_hold_timeout(stage: Any) -> None:
+    """The primary waits two seconds for a script, and the sidecar would wait only half a second for a lost primary."""
+    with Cluster(stage, sidecars=1, start=False, errors=True) as cluster:
+        sidecar = cluster.nodes[-1]
+        sidecar.more_text = "hold_timeout_ms = 500\n"
+        for node in cluster.nodes:
+            node.start()
+        primary = cluster.wait_whole()
+        cluster.write(sidecar, "k", "v")
+        with primary.redis.connect() as redis, primary.client() as operator, sidecar.client() as shared, \
+                sidecar.client() as durable:
+            assert shared.cmd("SET", "k", "v") == "OK"
+            assert durable.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["WATCH", "w"]) == ["OK", "OK"]
+            assert redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE") == "OK"
+            with begin_script(primary, primary, "slow"):
+                operator.send("AZIMUTH", "SWITCHOVER")
+                wait_until(lambda: "begins a switchover" in sidecar.log(), what="the hold")
+                shared.send("INCR", "n")
+                durable.send("INCR", "m")
+                with sidecar.client() as own:
+                    own.send("WATCH", "w")
+                    in_time("(slow, " in (reply := operator.reply()), reply)
+                    assert redis.cmd("CLIENT", "UNPAUSE") == "OK"
+                    replies = [reply_or_disconnect(each) for each in (shared, durable, own)]
+            promptly(replies == [1, 1, "OK"], replies)
+            # A real outage still ends the wait.
+            for node in cluster.members():
+                node.kill()
+            wait_until(lambda: str(shared.cmd("INCR", "n")).startswith("CLUSTERDOWN"), what="the timeout")
+
+
+@only_azimuth
 def a_switchover_gives_way_to_a_steady_upload(stage: Any) -> None:
     request, sent = encode(["SET", "upload", b"v" * 2_000_000]), 200_000
     with Cluster(stage) as cluster:
