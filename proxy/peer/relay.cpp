@@ -152,6 +152,10 @@ class Relays::Relay final : public Pipe, private StampListener {
       frames_.count_messages();
       return stream()->note(kMessageStampsFollowNote);
     }
+    if (payload == kConfirmationStampsWantedNote && asker_) {
+      frames_.count_confirmations();
+      return stream()->note(kConfirmationStampsFollowNote);
+    }
     if (payload != kStampsWantedNote || sync_ || asker_ || !owner_.hooks_.find_asker) return;
     asker_ = owner_.hooks_.find_asker(redis_);
     stream()->note(kStampsFollowNote);
