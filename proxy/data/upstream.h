@@ -280,6 +280,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool forsaken();
 
   // --- upstream_loss.cpp
+  // The reason for the loss of a stream whose Redis has closed the connection.
+  static constexpr std::string_view kClosedByRedis = "closed by redis";
   // `planned`: nothing went wrong, so the log need not warn.
   virtual void lost(std::string_view why, bool planned);
   virtual void recover(bool was_ready);

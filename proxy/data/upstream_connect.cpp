@@ -161,7 +161,7 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   const bool refused = end == StreamEnd::kRefused;
   connector_.set_over_limit(limit_noted_ && refused);
   io_.on_stream_end();
-  std::string_view why = "closed by redis";
+  std::string_view why = kClosedByRedis;
   if (end == StreamEnd::kLost) {
     why = "the link to the primary's node is lost";
   } else if (connector_.over_limit()) {

@@ -17,9 +17,9 @@ namespace {
 // Whether a request may have caused this unplanned loss: Redis has closed the connection, or
 // azimuth cannot take a reply. No request causes the loss of a link, a refusal by the primary's
 // node, or a silent machine. `away_ms` is how long Redis has been out of reach.
-bool is_break(const ServerIo& io, std::string_view why, uint64_t away_ms) {
+bool is_break(const ServerIo& io, bool closed_by_redis, uint64_t away_ms) {
   if (io.wire() != nullptr) return !io.wire()->given_up() && away_ms <= kStuckMsMax;
-  return io.stream() != nullptr || why == "closed by redis";
+  return io.stream() != nullptr || closed_by_redis;
 }
 
 // Whether this suspect has come from a shared connection, if it is on a dedicated one now.
@@ -37,7 +37,8 @@ void Upstream::lost(std::string_view why, bool planned) {
     requeue_outstanding(Cause::kNotOpened);
     return close();
   }
-  if (was_ready && !planned && is_break(io_, why, worker_.now_ms() - backend_.away_since_ms()))
+  if (was_ready && !planned &&
+      is_break(io_, why == kClosedByRedis, worker_.now_ms() - backend_.away_since_ms()))
     queue_.on_broken();
   if (was_ready || !connector_.down()) {  // only the first loss of an outage is logged
     // Silent connections die together, and the log has named the cause for all of them.
