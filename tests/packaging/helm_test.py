@@ -438,6 +438,32 @@ def redis_starts_from_its_newer_file_whenever_the_aof_is_turned_on(stage: Any) -
 
 
 @test
+def a_crashed_redis_does_not_start_from_an_older_or_empty_snapshot(stage: Any) -> None:
+    on, outgrown = render({}), render({"redis": {"resources": {"limits": {"memory": "3Gi"}}}})
+    assert not keeps_aof(outgrown)
+    with Pod(stage) as pod:
+        pod.start(on)
+        assert pod.ask("SAVE") == "OK" and pod.ask("INCR", "n") == 1
+        pod.redis.kill()
+        pod.shift("dump.rdb", -10)
+        try:
+            pod.start(outgrown)
+        except AssertionError as refusal:
+            assert "the AOF has writes that the snapshot lacks" in str(refusal).partition("ended with 1")[2]
+        else:
+            raise AssertionError("Redis has started without its AOF")
+
+        (pod.data / "dump.rdb").write_bytes(b"")
+        pod.shift("dump.rdb", 10)
+        pod.start(on)
+        assert pod.ask("INCR", "n") == 2
+
+        pod.stop()
+        pod.start(outgrown)
+        assert pod.ask("INCR", "n") == 3
+
+
+@test
 def an_aof_that_config_set_began_is_loaded_under_its_own_name(stage: Any) -> None:
     names = ["--dbfilename", "my.rdb", "--appendfilename", "my.aof", "--appenddirname", "parts"]
     on, off = (render({"redis": {"args": names, "appendonly": each}}) for each in (True, False))

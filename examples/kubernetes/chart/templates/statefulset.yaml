@@ -73,6 +73,15 @@ spec:
             {{- range list "dir=/data" "dbfilename=dump.rdb" "appendfilename=appendonly.aof" "appenddirname=appendonlydir" "aof-load-truncated=yes" }}
             - {{ get $options (splitList "=" . | first) | default (splitList "=" . | last) | quote }}
             {{- end }}
+            {{- else if $plan.whyNoAof }}
+            {{- /* Nobody has asked for the AOF to end, so Redis must not fall back to an older snapshot. */}}
+            - |
+              newer=$$([ ! -e dump.rdb ] || echo -newer dump.rdb)
+              if [ -e aof-in-use ] && find . -maxdepth 2 -name '*.aof' ! -path './outdated-aof/*' $$newer | grep -q .; then
+                echo "the AOF has writes that the snapshot lacks: set redis.appendonly to true, or to false to lose them"
+                exit 1
+              fi
+              rm -f aof-in-use
             {{- else }}
             - rm -f aof-in-use
             {{- end }}

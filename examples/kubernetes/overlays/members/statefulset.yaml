@@ -284,7 +284,7 @@ spec:
                 done
               }
               # The margin covers the rounding to seconds, and the time from Redis's fork to the header.
-              if [ -e "$$snapshot" ] && [ "$$(began)" -gt $$(($$(appended) + 1)) ]; then
+              if [ -s "$$snapshot" ] && [ "$$(began)" -gt $$(($$(appended) + 1)) ]; then
                 echo "starting the AOF from $$snapshot"
                 trap 'rm -f temp-copy' EXIT
                 cp -- "$$snapshot" temp-copy
