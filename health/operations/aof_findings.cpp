@@ -10,6 +10,8 @@
 namespace azimuth {
 namespace {
 
+constexpr std::string_view kToAnyNode = " to any node";
+
 // Says which writes the last snapshot may lack. `save` has pairs of seconds and changes. Only a
 // pair that a single change satisfies limits the age of every write.
 std::string lost_by_snapshots(std::string_view save) {
@@ -34,7 +36,7 @@ std::string lost_by_aof(std::string_view fsync, std::string_view skips_on_rewrit
 
 std::string how_to_turn_aof_on(const RedisSight& sight) {
   if (sight.has_config_file) {
-    return std::string("send `CONFIG SET appendonly yes`") + (sight.member ? " to any node" : "") +
+    return "send `CONFIG SET appendonly yes`" + std::string(sight.member ? kToAnyNode : "") +
            ", wait until INFO shows aof_rewrite_in_progress:0, and then send CONFIG REWRITE, or "
            "add the setting to redis.conf";
   }
@@ -81,8 +83,12 @@ void heed_aof_problems(Findings& findings) {
   }
   if (!has("aof_not_loaded")) return;
   for (Finding& each : findings) {
-    if (each.name != "aof_not_loaded" && each.advice.find("appendonly") != std::string::npos)
-      each.advice.insert(0, "first copy the append-only file that Redis has not loaded; then, ");
+    if (each.name == "aof_not_loaded" || each.advice.find("appendonly") == std::string::npos)
+      continue;
+    // Azimuth does not pass this setting on to a Redis that has not loaded its AOF.
+    if (const std::size_t at = each.advice.find(kToAnyNode); at != std::string::npos)
+      each.advice.replace(at, kToAnyNode.size(), " straight to that Redis");
+    each.advice.insert(0, "first copy the append-only file that Redis has not loaded; then, ");
   }
 }
 
