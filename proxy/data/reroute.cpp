@@ -51,7 +51,8 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
     case Cause::kBroken:
       if (!as_client || client.dedicated != nullptr || requests.size() != client.owed.count())
         break;
-      return pool.lend(client);
+      pool.lend(client).taint();  // thousands of these must not stay idle at Redis
+      return *client.dedicated;
     case Cause::kNotOpened:
       return pool.shared(*identity, role_for_all(requests));
     case Cause::kReplicaFailed:

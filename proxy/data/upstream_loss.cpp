@@ -33,6 +33,10 @@ void Upstream::lost(std::string_view why, bool planned) {
   // Redis is away, or has no connection to spare. On a shared connection the requests need none,
   // and their reads can return to a replica.
   if (!was_ready && owner() != nullptr && queue_.find(was_set_apart).index != queue_.size()) {
+    // A suspect that is turned away keeps its try, or it would fail together with the cause.
+    if (connector_.over_limit() || is_full("-" + std::string(why))) {
+      for (size_t i = 0; i < queue_.size(); ++i) queue_[i].tried = false;
+    }
     disconnect();
     requeue_outstanding(Cause::kNotOpened);
     return close();

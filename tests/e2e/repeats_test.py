@@ -181,6 +181,23 @@ def reads_need_no_connection_of_their_own_at_maxclients(stage: Stage) -> None:
 
 
 @only_azimuth
+def an_oversized_read_disconnects_nobody_else_when_connections_are_short(stage: Stage) -> None:
+    redis = stage.redis(*LIMIT)
+    front = stage.azimuth(redis, workers=1)
+    with contextlib.ExitStack() as stack:
+        admin = stack.enter_context(redis.connect())
+        *others, greedy = (stack.enter_context(front.connect()) for _ in range(60))
+        assert [client.cmd("GET", "k") for client in (*others, greedy)] == [None] * 60
+        assert admin.pipeline(["SET", "big", BIG], ["CONFIG", "SET", "maxclients", 40]) == ["OK", "OK"]
+        assert admin.cmd("CLIENT", "PAUSE", 300) == "OK"
+        for client in others:
+            client.send("GET", "k")
+        greedy.send("GET", "big")
+        assert [reply_or_disconnect(client) for client in others] == [None] * len(others)
+        assert greedy.read_to_end(timeout=20) == b""
+
+
+@only_azimuth
 def an_oversized_read_over_rest(stage: Stage) -> None:
     site = rest.Single(stage, *LIMIT)
     assert site.direct.cmd("SET", "big", BIG) == "OK"
