@@ -54,7 +54,7 @@ constexpr size_t kScriptNameBytes = 40;
 constexpr size_t kSharedScriptBytesMax = 60 * kKiB;
 constexpr size_t kBatchCommandsMax = 1000;
 
-Duration patience(Worker& worker) { return milliseconds(worker.settings().hold.timeout_ms); }
+Duration patience(Worker& worker) { return milliseconds(Succession::patience_ms(worker)); }
 
 // Returns true if azimuth's leader manages the users, settings and scripts. Returns false while the
 // cluster is taking over from an external Redis, which still owns all three.

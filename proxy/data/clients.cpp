@@ -401,7 +401,8 @@ void Clients::cut_if_late(Client& client, uint64_t now_ms) {
     // A client that has closed stays connected for its outstanding replies. Limit that wait, so
     // that a silent Redis does not tie up the client's file descriptor.
     const uint64_t silent_ms = now_ms - uint64_t{client.active_s} * 1000;
-    if (client.eof && silent_ms > settings.hold.timeout_ms + 1000) cut(client, CutReason::kClosed);
+    if (client.eof && silent_ms > Succession::patience_ms(worker_) + 1000)
+      cut(client, CutReason::kClosed);
     return;
   }
   const bool stalls = client.stream && client.wait == Wait::kNone &&

@@ -71,6 +71,13 @@ bool Succession::far_hold_is_recent() const {
   return far_hold_ms_ != 0 && worker.now_ms() - far_hold_ms_ < worker.settings().hold.timeout_ms;
 }
 
+uint32_t Succession::patience_ms(const Worker& worker) {
+  constexpr uint32_t kMarginMs = 500;
+  const Settings& settings = worker.settings();
+  return std::max<uint32_t>(settings.hold.timeout_ms,
+                            settings.cluster ? kOpenWorkMsMax + kMarginMs : 0);
+}
+
 void Succession::check_ready() {
   Worker& worker = backend_.worker();
   const auto waits = [](Upstream& each) {

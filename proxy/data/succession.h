@@ -8,6 +8,7 @@
 namespace azimuth {
 
 class Backend;
+class Worker;
 
 // Tells the dedicated connections and the relays (which carry other nodes' connections) when this
 // node has named a successor, has stepped down, or is elected.
@@ -36,6 +37,9 @@ class Succession {
   uint64_t far_hold_ms() const { return far_hold_ms_; }
   // Whether less than hold_timeout_ms has passed since then.
   bool far_hold_is_recent() const;
+  // The timeout for a wait that cannot see such a hold. In a cluster it is at least as long as the
+  // hold, and otherwise it is hold_timeout_ms.
+  static uint32_t patience_ms(const Worker& worker);
 
  private:
   void step_down();

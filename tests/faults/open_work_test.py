@@ -74,8 +74,8 @@ def a_refused_switchover_fails_no_request_at_a_node_with_a_short_hold_timeout(st
         primary = cluster.wait_whole()
         cluster.write(sidecar, "k", "v")
         with primary.redis.connect() as redis, primary.client() as operator, sidecar.client() as shared, \
-                sidecar.client() as durable:
-            assert shared.cmd("SET", "k", "v") == "OK"
+                sidecar.client() as durable, sidecar.client() as admin:
+            assert shared.cmd("SET", "k", "v") == "OK" and admin.cmd("CONFIG", "SET", "hz", 10) == "OK"
             assert durable.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["WATCH", "w"]) == ["OK", "OK"]
             assert redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE") == "OK"
             with begin_script(primary, primary, "slow"):
@@ -83,12 +83,13 @@ def a_refused_switchover_fails_no_request_at_a_node_with_a_short_hold_timeout(st
                 wait_until(lambda: "begins a switchover" in sidecar.log(), what="the hold")
                 shared.send("INCR", "n")
                 durable.send("INCR", "m")
+                admin.send("CONFIG", "SET", "hz", 20)
                 with sidecar.client() as own:
                     own.send("WATCH", "w")
                     in_time("(slow, " in (reply := operator.reply()), reply)
                     assert redis.cmd("CLIENT", "UNPAUSE") == "OK"
-                    replies = [reply_or_disconnect(each) for each in (shared, durable, own)]
-            promptly(replies == [1, 1, "OK"], replies)
+                    replies = [reply_or_disconnect(each) for each in (shared, durable, own, admin)]
+            promptly(replies == [1, 1, "OK", "OK"], replies)
             # A real outage still ends the wait.
             for node in cluster.members():
                 node.kill()
