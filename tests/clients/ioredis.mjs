@@ -132,6 +132,8 @@ await play({
   },
   async monitor() {
     const watcher = open();
+    // ioredis throws if a line arrives together with MONITOR's OK, so the watcher's own INFO must be over by then.
+    await watcher.ping();
     const monitor = await watcher.monitor();
     const seen = [];
     monitor.on('monitor', (time, args) => args[1] === 'watched' && seen.push(args));
