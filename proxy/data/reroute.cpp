@@ -130,11 +130,12 @@ std::vector<Salvaged> take_unsuspected(std::vector<Salvaged>& requests) {
   for (const Salvaged& each : requests) {
     if (each.entry.tried && !each.entry.answered()) suspected.insert(each.entry.client);
   }
-  const auto rest = std::ranges::stable_partition(
-      requests, [&](const Salvaged& each) { return suspected.contains(each.entry.client); });
-  std::vector<Salvaged> others(std::make_move_iterator(rest.begin()),
-                               std::make_move_iterator(rest.end()));
-  requests.erase(rest.begin(), rest.end());
+  const auto rest = std::stable_partition(
+      requests.begin(), requests.end(),
+      [&](const Salvaged& each) { return suspected.contains(each.entry.client); });
+  std::vector<Salvaged> others(std::make_move_iterator(rest),
+                               std::make_move_iterator(requests.end()));
+  requests.erase(rest, requests.end());
   return others;
 }
 
