@@ -175,6 +175,8 @@ if(build STREQUAL "release")
   azimuth_entry(sim.seeds.cluster_stateful LABELS checks ${simulate} --mode cluster --sessions stateful --seeds 1 20)
   azimuth_entry(sim.ceilings LABELS checks NEEDS sim IDLE
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/ceilings_test.py --sim $<TARGET_FILE:sim>)
+  azimuth_entry(sim.compare LABELS checks NEEDS sim IDLE
+                COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/compare_test.py --sim $<TARGET_FILE:sim>)
   # In this seed the source is not lost, and a pod goes back to it after the others have committed.
   azimuth_entry(sim.scaled_away LABELS checks ${simulate} --scenario pod_leaves_during_takeover 3 1)
   azimuth_entry(sim.watch_ends_in_move LABELS checks ${simulate} --seed 7004082 --mode cluster --sessions stateful)

@@ -5,6 +5,7 @@
 //   sim --mode MODE ...                    those two in one mode, and not in all four
 //   sim --sessions plain|stateful ...      those two with one kind of sessions, and not with each
 //   sim --scenario NAME FROM COUNT         of the troubles made for a purpose; NAME may be "all"
+//   sim --fingerprints ...                 prints each run's fingerprint, for compare.py
 //   sim --defects                          each deliberate defect must be caught
 //   sim --defect NAME --scenario ...       runs with that defect switched on
 //   sim --converse MODE                    for conversations_test.py
@@ -43,20 +44,35 @@ struct Totals {
   Ceilings ceilings;
 };
 
+// Returns the command line's arguments that make this one run.
+std::string arguments_of(const RunOptions& options) {
+  const std::string seed = std::to_string(options.seed);
+  if (options.scenario != nullptr)
+    return "--scenario " + std::string(options.scenario->name) + " " + seed + " 1";
+  std::string text = "--seed " + seed + " --mode " + std::string(name_of(kModeNames, options.mode));
+  text += options.stateful ? " --sessions stateful" : " --sessions plain";
+  if (options.nodes > 0) text += " --nodes " + std::to_string(options.nodes);
+  return text;
+}
+
 void print_failure(const RunOptions& options, const RunResult& result) {
   const Failure& failure = *result.failure;
   std::printf("FAILED at %.3f s, %s, %s: %s\n  (%s)\n", static_cast<double>(failure.at) / 1e6,
               failure.machine.c_str(), failure.kind.c_str(), failure.what.c_str(),
               result.plan.c_str());
-  const std::string seed = std::to_string(options.seed);
-  std::string again =
-      "--seed " + seed + " --mode " + std::string(name_of(kModeNames, options.mode));
-  again += options.stateful ? " --sessions stateful" : " --sessions plain";
-  if (options.nodes > 0) again += " --nodes " + std::to_string(options.nodes);
-  if (options.scenario != nullptr)
-    again = "--scenario " + std::string(options.scenario->name) + " " + seed + " 1";
-  std::printf("again: sim %s --verbose\n", again.c_str());
+  std::printf("again: sim %s --verbose\n", arguments_of(options).c_str());
   std::fflush(stdout);
+}
+
+// A failure is a part of the trace here, and does not change the exit status.
+int print_fingerprints(const std::vector<RunOptions>& runs) {
+  for (const RunOptions& options : runs) {
+    const RunResult result = run(options);
+    std::printf("%016llx %s %s\n", static_cast<unsigned long long>(result.fingerprint),
+                result.failure ? "fails" : "passes", arguments_of(options).c_str());
+    std::fflush(stdout);
+  }
+  return 0;
 }
 
 // Returns the run's fingerprint.
@@ -127,7 +143,7 @@ int usage() {
                "usage: sim --seed S [--nodes N] [--verbose] | --seeds FROM COUNT [--nodes N] | "
                "--mode single|following|shards|cluster ... | --sessions plain|stateful ... | "
                "--scenario NAME|all "
-               "FROM COUNT | --defects | --defect NAME ... | "
+               "FROM COUNT | --fingerprints ... | --defects | --defect NAME ... | "
                "--scale N\n");
   return 2;
 }
@@ -149,6 +165,7 @@ int main_of(int argc, char** argv) {
   std::vector<Mode> modes = {Mode::kSingle, Mode::kFollowing, Mode::kShards, Mode::kCluster};
   std::vector<bool> stateful = {false, true};
   std::vector<RunOptions> runs;
+  bool fingerprints = false;
   for (int i = 1; i < argc; ++i) {
     const std::string argument = argv[i];
     if (argument == "--seed" && i + 1 < argc) {
@@ -164,6 +181,8 @@ int main_of(int argc, char** argv) {
       std::erase_if(modes, [name](Mode each) { return name_of(kModeNames, each) != name; });
     } else if (argument == "--sessions" && i + 1 < argc) {
       stateful = {argv[++i] == std::string_view("stateful")};
+    } else if (argument == "--fingerprints") {
+      fingerprints = true;
     } else if (argument == "--verbose") {
       common.verbose = true;
     } else if (argument == "--scenario" && i + 3 < argc) {
@@ -194,7 +213,7 @@ int main_of(int argc, char** argv) {
     options.nodes = common.nodes;
     options.verbose = common.verbose;
   }
-  return run_all(runs);
+  return fingerprints ? print_fingerprints(runs) : run_all(runs);
 }
 
 }  // namespace

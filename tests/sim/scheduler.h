@@ -2,8 +2,8 @@
 //
 // Invariants: events happen in the order of their times, and of two at one time in the order in
 // which they were asked for; so a run is decided by its seed alone. `fingerprint` mixes in every
-// event's time and every note: two runs of a seed that differ anywhere differ there. Owned by one
-// simulation.
+// event's time and every note. Sockets and disks note the bytes that they are given
+// (README.md#the-same-trace). Owned by one simulation.
 #pragma once
 
 #include <cstdint>
@@ -51,9 +51,7 @@ class Scheduler {
     fingerprint_ = (fingerprint_ ^ value) * 0x100000001b3;  // FNV-1a's prime
     fingerprint_ ^= fingerprint_ >> 29;
   }
-  void note(std::string_view what) {
-    for (const char c : what) mix(static_cast<unsigned char>(c));
-  }
+  void note(std::string_view what) { mix(std::hash<std::string_view>()(what)); }
 
  private:
   struct Event {

@@ -33,6 +33,7 @@ class DiskFile final : public File {
       bytes = bytes.substr(0, at_ == 0 ? 0 : program_.tcp.random.below(bytes.size()));
       if (bytes.empty()) return -ENOSPC;
     }
+    program_.tcp.scheduler.note(bytes);
     inode->bytes.replace(at_, bytes.size(), bytes);
     inode->has_block = true;
     at_ += bytes.size();
@@ -91,6 +92,7 @@ int __wrap_openat64(int, const char* name, int flags, int) {
   const bool exists = program.disk->inodes.contains(name);
   if (!exists && (flags & O_CREAT) == 0) return -1;
   if (!exists || (flags & O_TRUNC) != 0) program.disk->put(name, {});
+  program.tcp.scheduler.note(name);
   const bool appends = (flags & O_APPEND) != 0;
   return program.open(std::make_shared<DiskFile>(program, program.disk->inodes[name], appends));
 }
@@ -122,6 +124,7 @@ int __wrap_ftruncate64(int fd, off_t size) {
 }
 
 int __wrap_unlinkat(int, const char* name, int) {
+  Program::current->tcp.scheduler.note(name);
   return change_disk([name](Disk& disk) {
     if (disk.inodes.erase(name) == 0) return ENOENT;
     disk.on_name(name);
@@ -130,6 +133,7 @@ int __wrap_unlinkat(int, const char* name, int) {
 }
 
 int __wrap_renameat2(int, const char* from, int, const char* to, unsigned flags) {
+  Program::current->tcp.scheduler.note(to);
   return change_disk([=](Disk& disk) {
     const bool exchanges = flags == RENAME_EXCHANGE;
     if (!disk.inodes.contains(from) || (exchanges && !disk.inodes.contains(to))) return ENOENT;

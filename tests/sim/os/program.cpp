@@ -42,6 +42,7 @@ void Program::listen(int fd) {
 
 void Program::send(int fd, Address to, std::string_view bytes) {
   if (killed_) return;
+  tcp.scheduler.note(bytes);
   on_datagram(to, bytes);
   const auto deliver = [&all = tcp.datagram_sockets, to,
                         from = file<DatagramFile>(fd)->address](const std::string& arrived) {

@@ -148,7 +148,6 @@ void Application::take_replies() {
     }
     const Request& request = unanswered.front();
     const auto line = [&] { return name() + ": " + request.text() + " ->" + text_of(reply); };
-    simulation_.scheduler.mix(reply.text.size());
     if (simulation_.verbose()) simulation_.say(machine_, line());
     if (!fits(request, reply))
       simulation_.fail(machine_, "I7", "no reply to this request: " + line());
