@@ -15,9 +15,6 @@ void Session::set_name(std::string_view name) {
 }
 
 void apply_reset(Session& session) {
-  session.in_multi = false;
-  session.watching = false;
-  session.multi_commands = 0;
   session.db = 0;
   session.protocol = 2;
   session.authenticated = false;

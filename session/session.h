@@ -3,20 +3,12 @@
 //
 // Transitions, by the commands that the client sends:
 //
-//   command     in_multi  watching  moved when             else
-//   MULTI       on        same      it is sent             multi_commands = 0
-//   queued      on        same      it is sent             multi_commands + 1
-//   EXEC        off       off       it is sent
-//   DISCARD     off       off       it is sent             both back if Redis refuses it
-//   WATCH       same      on        it is sent             (inside MULTI it is an error)
-//   UNWATCH     same      off       it is sent             back if Redis refuses it
-//   SELECT      same      same      it is answered         db; inside MULTI it is not followed
-//   RESET       off       off       it is answered         as on connecting; no_evict stays
+//   SELECT: db, when it is answered; inside MULTI it is not followed.
+//   RESET: as on connecting; no_evict stays.
 //   (P|S)SUBSCRIBE: subscribed when it is sent, until Redis counts no subscription any more.
 //   CLIENT REPLY: set_reply_mode. CLIENT TRACKING: client_command.h. HELLO: hello.h.
 //
-// Requests behind MULTI must not wait for its reply; so the state moves when a command is sent, and
-// the client keeps its own connection until EXEC, DISCARD or UNWATCH is answered.
+// MULTI and WATCH have an owner of their own: proxy/redis/transaction_state.h.
 //
 // Owned by one worker. Pure.
 #pragma once
@@ -47,7 +39,6 @@ struct Session {
   Position floor;  // what the next read must reach
   std::unique_ptr<SessionExtra> extra_;
   std::int32_t db = 0;
-  std::uint32_t multi_commands = 0;   // queued in this MULTI
   std::uint32_t staleness_bound = 0;  // of bounded-staleness: milliseconds, or writes
   std::uint8_t protocol = 2;
   Consistency consistency = Consistency::kCausal;
@@ -55,8 +46,6 @@ struct Session {
   SessionScope scope = SessionScope::kConnection;
   bool bound_in_writes : 1 = false;
   bool authenticated : 1 = false;
-  bool in_multi : 1 = false;
-  bool watching : 1 = false;
   bool subscribed : 1 = false;
   bool monitoring : 1 = false;
   bool tracking : 1 = false;
@@ -64,7 +53,6 @@ struct Session {
   bool reply_off : 1 = false;        // CLIENT REPLY OFF
   bool reply_skip : 1 = false;       // this request is not answered
   bool reply_skip_next : 1 = false;  // CLIENT REPLY SKIP was this request
-  bool multi_writes : 1 = false;     // something that writes is queued in this MULTI
   // Is it told by an error that Redis is lost, or disconnected? Until AZIMUTH ERRORS has said so,
   // its listener does.
   bool errors_set : 1 = false;

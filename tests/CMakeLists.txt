@@ -154,14 +154,14 @@ if(build STREQUAL "release")
   # The folders that have deliberate defects once more, with the switch in them, and hardly optimised. The linker
   # takes the other folders from the product's libraries.
   set(switched "")
-  foreach(folder session health proxy/command proxy/data proxy/shards proxy/group proxy/peer)
+  foreach(folder session health proxy/redis proxy/command proxy/data proxy/shards proxy/group proxy/peer)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.cpp)
     list(APPEND switched ${sources})
   endforeach()
   list(FILTER switched EXCLUDE REGEX "/health/merge/[^/]+$")
   target_sources(sim PRIVATE ${switched})
   azimuth_by_folder(sim ${switched})
-  foreach(folder session proxy/command proxy/data proxy/shards proxy/group proxy/peer)
+  foreach(folder session proxy/redis proxy/command proxy/data proxy/shards proxy/group proxy/peer)
     set_property(SOURCE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/sim.dir/Unity/unity_${folder}_cxx.cxx
                  APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
   endforeach()

@@ -213,7 +213,7 @@ ReplyOrStep azimuth_route(const Invocation& asked) {
   if (row != nullptr) row = &routed_as(worker, *row, command);
   const bool blocks = row != nullptr && asks_to_block(*row, command);
   // A client that is pinned to its own connection never reads from a replica.
-  const bool own = client.pinned() && !client.session.in_multi && !client.session.watching;
+  const bool own = client.pinned() && !client.transaction.active();
   const Scope::Sight shared = Floors::shared_sight(client);
   Backend& backend = worker.backend();
   const Topology& topology = backend.topology();

@@ -48,7 +48,7 @@ ClientDescription describe(Worker& worker, Client& client, uint64_t asker) {
   line.age = now_s - client.created_s;
   line.idle = std::max<int64_t>(0, now_s - client.active_s);
   line.db = session.db;
-  line.multi = session.in_multi ? static_cast<int>(session.multi_commands) : -1;
+  line.multi = client.transaction.open() ? static_cast<int>(client.transaction.queued()) : -1;
   if (client.extra_) {
     line.sub = client.extra_->subscriptions.count(PubsubFamily::kChannel);
     line.psub = client.extra_->subscriptions.count(PubsubFamily::kPattern);
@@ -75,7 +75,7 @@ ClientDescription describe(Worker& worker, Client& client, uint64_t asker) {
   if (client.id == asker && line.tot_cmds != 0) --line.tot_cmds;
   if (session.monitoring) line.flags |= kClientMonitor;
   if (line.sub + line.psub + line.ssub != 0) line.flags |= kClientPubsub;
-  if (session.in_multi) line.flags |= kClientMulti;
+  if (client.transaction.open()) line.flags |= kClientMulti;
   if (session.tracking) line.flags |= kClientTracking;
   if (session.no_evict) line.flags |= kClientNoEvict;
   if (client.wait == Wait::kBlocked) line.flags |= kClientBlocked;
@@ -392,7 +392,7 @@ std::optional<Step> queue_if_nobody(Worker& worker, Client& client, const Reques
     search_clients(worker, query->with(ClientAction::kFind),
                    continuation(worker, client, on_found));
   };
-  ++client.session.multi_commands;
+  client.transaction.on_queued();
   await_reply(client, *client.dedicated, entry_on_behalf(client),
               encode_request(question_for(args).words), then);
   return Step::kDone;

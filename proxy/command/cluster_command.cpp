@@ -35,7 +35,7 @@ bool single_server_answers(const Worker& worker, const CommandRow& row) {
 Step handle_cluster(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   const bool renamed = resolve(request.args(), nullptr) != &row;
-  if (mode == EmulatedMode::kNone || client.session.in_multi || renamed) {
+  if (mode == EmulatedMode::kNone || client.transaction.open() || renamed) {
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;

@@ -85,7 +85,7 @@ void report_uses(Worker& worker) {
 // sends an invalid form of the command, which Redis rejects only after its ACL check.
 Step refuse_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
                    const std::string& why) {
-  if (client.session.in_multi) return poison(client);
+  if (client.transaction.open()) return poison(client);
   std::vector<std::string_view> question = {request.args()[0], request.args()[1], "default"};
   if (!is(row, CommandId::kAclDeluser)) question.emplace_back("?");
   const auto then = [&worker, &client, why](const std::string& reply) {
@@ -167,7 +167,7 @@ std::optional<Step> change_followed(Worker& worker, Client& client, const Reques
   const std::string* const heard = replication_or_wait(worker, client);
   if (heard == nullptr) return Step::kWait;
   const std::string replication = *heard;
-  if (replication.starts_with("-CLUSTERDOWN") && !client.session.in_multi) {
+  if (replication.starts_with("-CLUSTERDOWN") && !client.transaction.open()) {
     answer(worker, client, replication);  // the client has waited for hold_timeout_ms already
     return Step::kDone;
   }
@@ -175,7 +175,7 @@ std::optional<Step> change_followed(Worker& worker, Client& client, const Reques
   const std::vector<std::string_view> args = all_args(request);
   const Spread spread = spread_to_followed(worker, client, row, args, replication);
   if (!spread) return std::nullopt;
-  if (!client.session.in_multi) return run_change(worker, client, request, row, spread);
+  if (!client.transaction.open()) return run_change(worker, client, request, row, spread);
   if (worker.backend().topology().members.size() > 1) return poison(client, row.id);
   MissedServers missed(row, args);
   missed.add_unknown(replication, worker.backend().topology());
@@ -307,7 +307,7 @@ void queue_get(Client& client, const std::string& reply) {
     if (!config::may_name_login(name.text)) words.push_back(name.text);
   }
   if (words.size() == 2) words.emplace_back("");
-  ++client.session.multi_commands;
+  client.transaction.on_queued();
   client.dedicated->forward(client, entry_for(client, &command_row(CommandId::kConfigGet)), {},
                             encode_request(words));
 }
@@ -321,10 +321,10 @@ Step get_settings(Worker& worker, Client& client, const Request& request, const 
   }
   if (!drained_or_wait(client)) return Step::kWait;
   const auto then = [&worker, &client,
-                     in_multi = client.session.in_multi](const std::string& reply) {
+                     in_multi = client.transaction.open()](const std::string& reply) {
     in_multi ? queue_get(client, reply) : answer(worker, client, without_logins(reply));
   };
-  if (!client.session.in_multi) return ask_redis(worker, client, &row, request.bytes, then);
+  if (!client.transaction.open()) return ask_redis(worker, client, &row, request.bytes, then);
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
   // Expand the patterns on a shared connection, outside the transaction.
   inquire(worker, client, reads, CommandId::kConfigGet, request.bytes, then);
@@ -349,7 +349,7 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
                               "*3\r\n$3\r\nACL\r\n$7\r\nGETUSER\r\n$7\r\ndefault\r\n");
   if (user == nullptr) return Step::kWait;
   const std::string flags = user->substr(0, user->find("\npasswords\r"));
-  const bool in_multi = client.session.in_multi, hidden = user->starts_with('-');
+  const bool in_multi = client.transaction.open(), hidden = user->starts_with('-');
   const std::optional<bool> open = worker.backend().login().open();
   const config::Protection now{!mode->ends_with("\nno\r\n"), flags.find("\noff\r") == flags.npos,
                                hidden ? open == true : flags.find("\nnopass\r") != flags.npos};
@@ -457,7 +457,7 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   }
   const ChangeVerdict& verdict = prepared->verdict;
   if (verdict.kind == ChangeVerdict::Kind::kAlone) return std::nullopt;
-  if (client.session.in_multi) return poison(client, row.id);
+  if (client.transaction.open()) return poison(client, row.id);
   if (verdict.kind == ChangeVerdict::Kind::kRefused) {
     return refuse_change(worker, client, request, row, verdict.why);
   }

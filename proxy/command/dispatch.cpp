@@ -151,7 +151,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   const int32_t wanted = valid ? static_cast<int32_t>(number) : -1;
   // Selecting the current database changes nothing, so later requests need not wait.
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
-  if (client.session.in_multi) {
+  if (client.transaction.open()) {
     // Azimuth does not track whether EXEC runs the queued SELECT, so it will not know the client's
     // database. The client therefore keeps this connection, which has the right database either
     // way.
@@ -210,7 +210,7 @@ Step info(Worker& worker, Client& client, const Request& request, const CommandR
   }
   const bool collects = ours || (rewritten && worker.backend().clustered()) ||
                         emulated_mode_of(worker.settings(), client.listener) != EmulatedMode::kNone;
-  if (!collects || client.session.in_multi) return forward_plain(worker, client, request, &row);
+  if (!collects || client.transaction.open()) return forward_plain(worker, client, request, &row);
   return forward_plain(worker, client, request, &row, EntryKind::kCollect,
                        ours ? Topic::kInfo : Topic::kReplicas);
 }
@@ -220,7 +220,7 @@ bool sync_allowed(Worker& worker, const Client& client) {
 }
 
 Step refuse_with(Worker& worker, Client& client, std::string_view error) {
-  if (client.session.in_multi) return poison(client);
+  if (client.transaction.open()) return poison(client);
   if (!drained_or_wait(client)) return Step::kWait;
   worker.metrics().count_error(ErrorKind::kRefused);
   return answer_in_turn(worker, client, error);
@@ -242,7 +242,7 @@ Step refuse(Worker& worker, Client& client, const CommandRow& row) {
 }
 
 Step special(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  const bool in_multi = client.session.in_multi;
+  const bool in_multi = client.transaction.open();
   switch (row.handling) {
     case Handling::kQuit:
       return quit(worker, client);
@@ -347,7 +347,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
 }
 
 Step unfamiliar(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  const bool blocks = row.handling == Handling::kBlocking && !client.session.in_multi;
+  const bool blocks = row.handling == Handling::kBlocking && !client.transaction.open();
   if (keeps_apart(worker, row, request.args()[0])) {
     if (!own_connection(worker, client)) return Step::kWait;
     keep_connection(client);
@@ -474,7 +474,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   // A command with the wrong number of arguments is simply forwarded, so that Redis produces the
   // error. EXEC inside MULTI is the exception: even a malformed EXEC ends the transaction, and
   // azimuth must record that.
-  const bool ends = row->handling == Handling::kExec && client.session.in_multi;
+  const bool ends = row->handling == Handling::kExec && client.transaction.open();
   if (!arity_ok(*row, request.frame.argc) && !ends) {
     return forward_plain(worker, client, request, row);
   }

@@ -189,7 +189,7 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
 }
 
 bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
-  if (!reply_wanted(client.session) || client.session.in_multi || upstream.retired() ||
+  if (!reply_wanted(client.session) || client.transaction.open() || upstream.retired() ||
       upstream.connector().failing_fast() || upstream.full()) {
     return false;
   }
@@ -273,7 +273,7 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
     if (upstream == nullptr) return Step::kWait;
   }
   if (!admitted_or_wait(client, *upstream)) return Step::kWait;
-  if (client.session.in_multi) ++client.session.multi_commands;
+  if (client.transaction.open()) client.transaction.on_queued();
   worker.record_command(row, upstream->traits().route);
   upstream->forward(client, entry_for(client, row, kind, topic), request.block, request.bytes);
   return Step::kDone;
@@ -320,8 +320,8 @@ Entry entry_for(Client& client, const CommandRow* row, EntryKind kind, Topic top
   entry.repeatable = row != nullptr && repeatable(*row);
   entry.write = row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0;
   entry.silent = !reply_wanted(client.session);
-  entry.bound = client.session.in_multi;
-  if (entry.bound && is_slowed(row)) client.session.multi_writes = true;
+  entry.bound = client.transaction.open();
+  if (entry.bound && is_slowed(row)) client.transaction.on_queued_write();
   entry.anywhere = row != nullptr && row->place == Place::kAnywhere;
   return entry;
 }
@@ -340,8 +340,8 @@ bool is_slowed(const CommandRow* row) {
 
 bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes) {
   const bool writes =
-      client.session.in_multi
-          ? row != nullptr && row->handling == Handling::kExec && client.session.multi_writes
+      client.transaction.open()
+          ? row != nullptr && row->handling == Handling::kExec && client.transaction.writes()
           : is_slowed(row);
   WritePace& pace = worker.backend().pace();
   return !writes || pace.admits(client) || !pace.wait(client, bytes);

@@ -139,7 +139,7 @@ inline Continuation pass_reply(Worker& worker, Client& client) {
 // a failover. It may not do so for a command inside MULTI, because the transaction would then run
 // without that command. The loss is reported at EXEC instead.
 inline bool may_be_told(Worker& worker, const Client& client) {
-  return worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session);
+  return worker.backend().clustered() && !client.transaction.open() && reply_wanted(client.session);
 }
 // Tells the client that a failover lost a write, once no replies are outstanding. Returns nullopt
 // if no notice is due.

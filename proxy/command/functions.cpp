@@ -46,7 +46,7 @@ std::optional<Step> hide_checkpoint(Worker& worker, Client& client, const Reques
   if (is(row, kFunctionRestore)) return restore_functions(worker, client, request, row);
   if (is(row, kFunctionFlush)) return flush_functions(worker, client, request, row);
   // Inside MULTI the reply is part of EXEC's reply, and is not filtered.
-  if (!is_any(row, kFunctionList, kFunctionDump) || client.session.in_multi) return std::nullopt;
+  if (!is_any(row, kFunctionList, kFunctionDump) || client.transaction.open()) return std::nullopt;
   return read_functions(worker, client, request, row);
 }
 

@@ -282,6 +282,7 @@ Step handle_reset(Worker& worker, Client& client) {
     worker.backend().pool().take_back(client);
   }
   apply_reset(client.session);
+  client.transaction = {};
   worker.clients().apply_listener(client);
   client.keep_dedicated = client.redirected_to = client.opaque = client.nameless = false;
   client.extra_.reset();

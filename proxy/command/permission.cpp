@@ -332,7 +332,7 @@ std::optional<Step> keep_local(Worker& worker, Client& client, const Request& re
                     encode_request(std::vector<std::string_view>{"CONFIG", "GET", setting}));
   if (value == nullptr) return Step::kWait;
   if (is_same_for_all(*value)) return std::nullopt;
-  if (client.session.in_multi) return poison(client);
+  if (client.transaction.open()) return poison(client);
   const char* const advice = row != nullptr
                                  ? ""
                                  : ". If it is no renamed DEBUG, MODULE or CONFIG, allow "

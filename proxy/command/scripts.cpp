@@ -103,7 +103,7 @@ const CommandRow& routed_as(Worker& worker, const CommandRow& row, Args args) {
 }
 
 Step handle_script(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  const bool in_multi = client.session.in_multi;
+  const bool in_multi = client.transaction.open();
   switch (row.handling) {
     case Handling::kEval:
       note_evaluated(worker, request.args()[1],

@@ -107,7 +107,7 @@ SentinelView sentinel_view(const Settings& settings, const Directory& directory,
 
 bool is_sentinel_command(const Client& client, const Request& request) {
   const Session& session = client.session;
-  return equal_ignoring_case(request.args()[0], "sentinel") && !session.in_multi &&
+  return equal_ignoring_case(request.args()[0], "sentinel") && !client.transaction.open() &&
          !(session.subscribed && session.protocol == 2);
 }
 

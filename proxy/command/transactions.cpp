@@ -39,7 +39,7 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
     client.extra().login_in_multi = request.bytes;
   }
   client.dedicated->bind_to_owner();
-  ++client.session.multi_commands;
+  client.transaction.on_queued();
   return forward_dedicated(worker, client, request, row);
 }
 
@@ -58,11 +58,6 @@ void ask_state(Client& client, bool name) {
 
 namespace {
 
-LostState take_lost(Client& client) {
-  return client.extra_ ? std::exchange(client.extra_->lost, LostState::kNothing)
-                       : LostState::kNothing;
-}
-
 // Sends EXEC. Sends DISCARD instead if the session must be told of a lost write, or if the primary
 // that held the transaction or its watched keys is gone.
 Step exec_transaction(Worker& worker, Client& client, const Request& request,
@@ -73,9 +68,8 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
   const bool confirms = client.extra_ && client.extra_->unsubscribes;
   if ((mixed || confirms || losses.is_notice_due(entry)) && !drained_or_wait(client))
     return Step::kWait;
-  if (const LostState lost = take_lost(client); lost != LostState::kNothing) {
-    entry.abort_exec(abort_topic(lost));
-  }
+  if (const Topic topic = client.transaction.topic_of(Handling::kExec); topic != Topic::kExec)
+    entry.abort_exec(topic);
   std::string unused;
   losses.intercept(entry, unused);
   // intercept() may have reported a lost write by disconnecting the client. There is then nothing
@@ -86,16 +80,15 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
     // invalid RESP. Azimuth must relay that reply unparsed, and cannot withhold it until replicas
     // confirm the writes. So a transaction that writes with `quorum` durability is aborted
     // (invariant I3).
-    if (client.session.multi_writes && worker.backend().wants_quorum(client)) {
+    if (client.transaction.writes() && worker.backend().wants_quorum(client)) {
       client.dedicated->send(own_entry(), {}, kPoisonRequest);
     }
     if (!client.extra().login_in_multi.empty()) client.nameless = true;
     forward_opaque(worker, client, request, row);
-    client.session.in_multi = client.session.watching = false;
+    client.transaction = {};
     return Step::kDone;
   }
-  client.session.in_multi = client.session.watching = false;
-  ++client.ending;
+  client.transaction.on_sent(Handling::kExec);
   if (entry.topic == Topic::kExec) {
     if (confirms) client.dedicated->expect_confirmations();
     forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kExec);
@@ -121,52 +114,31 @@ void note_queued_pubsub(Client& client, const Request& request, const CommandRow
 
 Step handle_transaction(Worker& worker, Client& client, const Request& request,
                         const CommandRow& row) {
-  Session& session = client.session;
-  switch (row.handling) {
-    case Handling::kMulti:
-      if (const auto step = share_transaction(worker, client, request, row)) return *step;
-      [[fallthrough]];
-    case Handling::kWatch:
-      if (session.in_multi) return forward_plain(worker, client, request, &row);
-      if (!own_connection(worker, client)) return Step::kWait;
-      if (row.handling == Handling::kMulti) {
-        // Verify that the client has forged no reply on this connection, because a permission check
-        // inside the transaction may rely on a +QUEUED reply. This must happen before MULTI, since
-        // Redis would only queue the verifying command afterwards.
-        if (!in_step_or_wait(client)) return Step::kWait;
-        session.in_multi = true;
-        session.multi_commands = 0;
-        session.multi_writes = false;
-        if (client.extra_) client.extra_->subscribes = client.extra_->unsubscribes = false;
-      } else {
-        session.watching = true;
-        client.dedicated->begin_watch(client.ending);
-      }
-      return forward_dedicated(worker, client, request, row, EntryKind::kReply, Topic::kBegin);
-    case Handling::kUnwatch:
-      if (session.in_multi) break;
-      if (client.extra_) client.extra_->lost = LostState::kNothing;
-      if (!session.watching) break;
-      if (!own_connection(worker, client)) return Step::kWait;
-      session.watching = false;
-      ++client.ending;
-      return forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kUnwatch);
-    case Handling::kExec:
-      if (!session.in_multi) break;
-      return exec_transaction(worker, client, request, row);
-    default:  // DISCARD
-      if (!session.in_multi) break;
-      take_lost(client);
-      if (client.extra_) client.extra_->login_in_multi.clear();
-      session.in_multi = session.watching = false;
-      ++client.ending;
-      forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kDiscard);
-      // Hold the client's next request until the reply arrives. An ACL may refuse DISCARD, and the
-      // transaction then stays open.
-      drained_or_wait(client);
-      return Step::kDone;
+  const Handling command = row.handling;
+  if (command == Handling::kMulti) {
+    if (const auto step = share_transaction(worker, client, request, row)) return *step;
   }
-  return forward_plain(worker, client, request, &row);
+  const Topic topic = client.transaction.topic_of(command);
+  if (topic == Topic::kNone) return forward_plain(worker, client, request, &row);
+  if (command == Handling::kExec) return exec_transaction(worker, client, request, row);
+  if (!client.transaction.open() && !own_connection(worker, client)) return Step::kWait;
+  if (command == Handling::kMulti) {
+    // Verify that the client has forged no reply on this connection, because a permission check
+    // inside the transaction may rely on a +QUEUED reply. This must happen before MULTI, since
+    // Redis would only queue the verifying command afterwards.
+    if (!in_step_or_wait(client)) return Step::kWait;
+    if (client.extra_) client.extra_->subscribes = client.extra_->unsubscribes = false;
+  }
+  client.transaction.on_sent(command);
+  const EntryKind kind = topic == Topic::kBegin ? EntryKind::kReply : EntryKind::kNotify;
+  forward_dedicated(worker, client, request, row, kind, topic);
+  if (command == Handling::kDiscard) {
+    if (client.extra_) client.extra_->login_in_multi.clear();
+    // Hold the client's next request until the reply arrives. An ACL may refuse DISCARD, and the
+    // transaction then stays open.
+    drained_or_wait(client);
+  }
+  return Step::kDone;
 }
 
 }  // namespace azimuth

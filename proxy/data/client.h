@@ -23,6 +23,7 @@
 #include "proxy/net/wire.h"
 #include "proxy/redis/blocked_command.h"
 #include "proxy/redis/entry.h"
+#include "proxy/redis/transaction_state.h"
 #include "session/pubsub.h"
 #include "session/request_framer.h"
 #include "session/sentinel.h"
@@ -149,16 +150,6 @@ struct Refused {
   BlockedCommand blocked;
 };
 
-// What a change of primary has cost the client's transaction.
-enum class LostState : uint8_t {
-  kNothing,
-  kWatched,      // its watched keys may have changed: EXEC answers nil
-  kTransaction,  // it began at the old primary: EXEC answers an error
-};
-inline Topic abort_topic(LostState lost) {
-  return lost == LostState::kWatched ? Topic::kExecLost : Topic::kExecBroken;
-}
-
 // The rest of a command, which runs when the answer to its question has come. If Redis is lost,
 // `reply` is an error of azimuth's.
 using Continuation = std::function<void(const std::string& reply)>;
@@ -184,7 +175,6 @@ struct ClientExtra {
   bool subscribes = false;      // it has a SUBSCRIBE or one of its kin, other than the following
   bool unsubscribes = false;    // it has an UNSUBSCRIBE that has one confirmation and no effect
   bool changes_users = false;   // it, or an earlier one, may change who can log in
-  LostState lost = LostState::kNothing;
 
   SentinelOpening sentinel_opening = SentinelOpening::kNone;
   Subscriptions subscriptions;
@@ -207,7 +197,7 @@ struct Client {
   ClientRef self;
   [[no_unique_address]] OwedReplies owed;  // the next member lies in its padding
   uint32_t span_size = 0;
-  uint32_t ending = 0;  // EXEC, DISCARD and UNWATCH that are sent and not answered
+  TransactionState transaction;
   uint32_t created_s = 0;
   uint32_t active_s = 0;
   uint32_t paced_bytes = 0;  // of writes that may go now, because their delay is over
@@ -244,7 +234,6 @@ struct Client {
   bool opaque : 1 = false;          // SYNC, a transaction that subscribes: replies pass unread
   bool keep_dedicated : 1 = false;  // has state that azimuth does not track
   bool redirected_to : 1 = false;   // a CLIENT TRACKING has named it as its target
-  bool no_multi : 1 = false;        // Redis has refused the last MULTI
   bool nameless : 1 = false;        // may be logged in as another user than `identity` says
   bool undecided : 1 = false;       // it is not known yet whether AUTH is needed (login_rule.h)
   // Its floor (floors.h).
@@ -267,11 +256,11 @@ struct Client {
   }
   // Its own connection has state in Redis that must last from one command to the next.
   bool holds_state() const {
-    return session.in_multi || session.watching || session.subscribed || session.monitoring ||
-           session.tracking || opaque || keep_dedicated || redirected_to;
+    return transaction.active() || session.subscribed || session.monitoring || session.tracking ||
+           opaque || keep_dedicated || redirected_to;
   }
   // It must keep its own connection: that has state, or may until a reply says otherwise.
-  bool pinned() const { return holds_state() || ending != 0; }
+  bool pinned() const { return holds_state() || transaction.ending(); }
   bool last_was(CommandId command) const { return last_command == static_cast<uint16_t>(command); }
   // Its present command goes on when an answer has come.
   bool awaits_answer() const { return wait == Wait::kAnswer || wait == Wait::kBlocked; }

@@ -14,34 +14,6 @@ namespace {
 
 constexpr std::string_view kCachingRequest = "*3\r\n$6\r\nclienT\r\n$7\r\nCACHING\r\n$3\r\nYES\r\n";
 
-Handling handling_of(const Salvaged& request) {
-  // An EXEC without MULTI is not `bound`, and so does not count as the end of a transaction.
-  const bool counts = request.entry.bound && !request.entry.answered();
-  const CommandRow* const row = counts ? request.entry.row() : nullptr;
-  return row != nullptr ? row->handling : Handling::kForward;
-}
-
-bool is_watch(const Salvaged& request) {
-  return handling_of(request) == Handling::kWatch && request.entry.topic == Topic::kBegin;
-}
-
-// Whether this request is part of a transaction and cannot be resent. The rest of the transaction
-// must then not run, because it would lack one of its commands or its WATCH.
-bool is_gap(const Salvaged& request) { return request.lost && request.entry.bound; }
-
-bool ends_transaction(Handling handling) {
-  return handling == Handling::kExec || handling == Handling::kDiscard;
-}
-
-// Whether a transaction's MULTI was answered on the lost connection, and its end was not.
-bool transaction_is_open(const Session& session, std::span<const Salvaged> requests) {
-  for (const Salvaged& each : requests) {
-    if (!each.entry.answered() && each.entry.opens_transaction()) return false;
-    if (ends_transaction(handling_of(each))) return true;
-  }
-  return session.in_multi;
-}
-
 // Recognizes a Celery worker by its control channel, so that its subscription is not restored. A
 // worker ignores a failed acknowledgement, and keeps the job's prefetch slot until it reconnects.
 // With all slots taken, the worker reads only the control channel, and takes no more jobs until
@@ -56,7 +28,7 @@ bool is_celery_worker(const Subscriptions& subscriptions) {
 // failed. So the WATCH is resent even without a cluster.
 bool awaits_only_watch(const Client& client, RequestQueue& queue) {
   return client.owed.count() == 1 && !queue.empty() && queue.back().is(CommandId::kWatch) &&
-         !client.session.in_multi && !client.session.subscribed;
+         !client.transaction.open() && !client.session.subscribed;
 }
 
 // Whether the client's state can be restored on a new connection. A Celery worker qualifies only
@@ -158,11 +130,12 @@ void DedicatedUpstream::end_replies() {
   const bool torn = frame == ReplyIntake::Frame::kMessage ||
                     (frame == ReplyIntake::Frame::kConfirmation && own_confirmations_ == 0);
   if (torn) worker_.clients().cut(owner_, CutReason::kUpstream);
-  transaction_.clear();
+  transaction_log_.clear();
   for (size_t i = 0; i < queue_.size() && !blocked_.knows_start(); ++i) {
     if (queue_[i].topic == Topic::kBlocking) queue_[i].repeatable = false;
   }
   Upstream::end_replies();
+  if (Client* const client = owner()) client->transaction.on_lost();
   if (const auto counting = wait_.drop()) worker_.clients().cut(*counting, CutReason::kUpstream);
   own_confirmations_ = 0;
 }
@@ -242,7 +215,7 @@ void DedicatedUpstream::end_with_owner() {
   Client* const client = owner();
   if (client == nullptr) return;
   client->stream.reset();
-  client->ending = 0;
+  client->transaction.write_off();
   // The target of a REDIRECT may be owed replies by another connection.
   if (client->owed.upstream() == this) client->owed.write_off();
   worker_.clients().close_when_flushed(*client);
@@ -261,9 +234,8 @@ void DedicatedUpstream::on_given_up() {
   if (client->session.subscribed && client->extra().subscriptions.any()) {
     return clients.cut(*client, CutReason::kUpstream);
   }
-  // Keep `ending` if Redis has temporarily refused requests of this client, because an EXEC among
-  // them is still to be answered on another connection.
-  if (!backend_.refusals().holds(client->self)) client->ending = 0;
+  // An EXEC that Redis has temporarily refused is still to be answered on another connection.
+  if (!backend_.refusals().holds(client->self)) client->transaction.write_off();
   if (client->holds_state() || client->stream) {
     client->stream.reset();
     clients.close_when_flushed(*client);
@@ -277,38 +249,26 @@ void DedicatedUpstream::on_given_up() {
 void DedicatedUpstream::carry_over(Client& client) {
   // An EVALSHA may be waiting for a SCRIPT LOAD on another connection, whose reply comes first.
   const bool loads = client.last_was(CommandId::kEvalsha) || client.last_was(CommandId::kEvalshaRo);
-  if (loads && transaction_.complete() && !client.owed.allows(this) && !client.redirected_to) {
-    TransactionLog log = std::exchange(transaction_, {});
+  if (loads && transaction_log_.complete() && !client.owed.allows(this) && !client.redirected_to) {
+    TransactionLog log = std::exchange(transaction_log_, {});
     salvage_outstanding(true);
-    transaction_ = std::move(log);
+    transaction_log_ = std::move(log);
     carries_later_ = true;
     return;
   }
-  uint64_t watches = std::exchange(watches_, 0);
-  std::vector<Reply> begun = transaction_.take();
+  std::vector<Reply> begun = transaction_log_.take();
   std::vector<Salvaged> rest = salvage_outstanding(true);
   const auto unanswered = std::ranges::find_if_not(rest, &Entry::answered, &Salvaged::entry);
   if (std::any_of(rest.begin(), unanswered, is_gap) || !client.owed.allows(this)) begun.clear();
-  // An EXEC ends its WATCH, even if the EXEC was lost with the connection.
-  for (auto each = rest.begin(); each != unanswered; ++each)
-    watches = each->entry.topic == Topic::kExec ? 0 : watches;
   reroute(backend_, Cause::kLost, *this, {rest.begin(), unanswered});
   rest.erase(rest.begin(), unanswered);
   deliver_canned();
   if (owner() == nullptr) return;
-  bool open = transaction_is_open(client.session, rest);
-  if (open && !begun.empty()) {
-    std::vector<Salvaged> again;
-    again.reserve(begun.size());
-    for (const Reply& each : begun) again.push_back({each.entry, each.request});
-    if (defective(Defect::kQueuedForgotten) && again.size() > 1) again.pop_back();
-    rest.insert(rest.begin(), again.begin(), again.end());
-    client.owed.add(this, static_cast<uint32_t>(again.size()));
-    open = false;
-  }
-  const bool has_gap = std::any_of(rest.begin(), rest.end(), is_gap);
   Losses& losses = backend_.losses();
-  if (has_gap || (open && !losses.hears_errors(client))) return losses.end(client);
+  std::optional<TransactionState::Recovery> recovery =
+      client.transaction.recover(client.self, begun, std::move(rest), losses.hears_errors(client));
+  if (!recovery) return losses.end(client);
+  if (recovery->replayed != 0) client.owed.add(this, recovery->replayed);
   const Session& session = client.session;
   restoring_ = move_.standby || session.tracking || client.redirected_to;
   drop_cache();
@@ -319,7 +279,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   // CACHING only makes Redis track one more key.
   if (session.tracking && client.session.extra().tracking.optin)
     send(own_entry(), {}, kCachingRequest);
-  requeue_transactions(client, std::move(rest), open, watches);
+  reroute(backend_, Cause::kLost, *this, std::move(recovery->requests));
   if (closed()) return;  // the client has lost a write, and was disconnected
   // With nothing to send or restore, reconnecting waits for the next request.
   if (queue_.empty() && !restoring_) return resume_waiting();
@@ -354,44 +314,6 @@ void DedicatedUpstream::repeat_subscriptions(bool subscribes) {
     begin_pubsub();
     send(entry, {}, request);
   }
-}
-
-// A transaction that had no reply yet is resent unchanged. EXEC is replaced by DISCARD if the
-// transaction is still `open` and cannot be replayed, or if its watched keys may have changed
-// unseen.
-void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvaged> requests,
-                                             bool open, uint64_t watches) {
-  LostState lost = client.extra().lost;
-  if (defective(Defect::kWatchForgotten)) watches = 0;
-  // If every WATCH is still to be resent, transactions before the first WATCH are not affected.
-  bool watch_to_come =
-      watches != 0 && std::cmp_equal(watches, std::ranges::count_if(requests, is_watch));
-  if (watches != 0 && !watch_to_come) lost = std::max(lost, LostState::kWatched);
-  if (open) lost = std::max(lost, LostState::kTransaction);
-  for (Salvaged& each : requests) {
-    const Handling handling = handling_of(each);
-    const bool tells = each.entry.topic == Topic::kExecAfterLoss;
-    if (lost != LostState::kNothing && handling == Handling::kExec && !tells) {
-      each.entry.abort_exec(abort_topic(lost));
-      each.bytes = kDiscardRequest;
-    }
-    if (ends_transaction(handling) || each.entry.topic == Topic::kUnwatch) {
-      lost = LostState::kNothing;
-    }
-    if (!is_watch(each)) continue;
-    ++watches_;
-    if (std::exchange(watch_to_come, false)) lost = std::max(lost, LostState::kWatched);
-  }
-  client.extra().lost = lost;
-  if (open) {
-    Entry multi = own_entry();
-    multi.client = client.self;
-    multi.command = static_cast<uint16_t>(CommandId::kMulti);
-    multi.topic = Topic::kBegin;
-    multi.must_pass = true;
-    requests.insert(requests.begin(), {multi, "*1\r\n$5\r\nMULTI\r\n"});
-  }
-  reroute(backend_, Cause::kLost, *this, std::move(requests));
 }
 
 // --- CLIENT TRACKING on a connection that is made anew -----------------------------------------

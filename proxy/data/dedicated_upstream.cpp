@@ -57,7 +57,7 @@ bool DedicatedUpstream::take_back() {
   idle_since_ms_ = worker_.now_ms();
   const bool done = ready() && serves_nobody();
   // An idle connection's memory is charged to no client, so it must stay small.
-  if (done && transaction_.bytes_held() > kIdleBytesMax) std::exchange(transaction_, {});
+  if (done && transaction_log_.bytes_held() > kIdleBytesMax) std::exchange(transaction_log_, {});
   const bool long_name = name_ && name_->capacity() > kIdleBytesMax;
   if (done && !tainted_ && !long_name && !is_old()) return true;
   // Stay open for azimuth's own pending requests, which may bring the offset of the last write.
@@ -67,7 +67,7 @@ bool DedicatedUpstream::take_back() {
 
 size_t DedicatedUpstream::bytes_held() const {
   return sizeof *this + queue_.bytes_held() + (name_ ? name_->capacity() : 0) +
-         transaction_.bytes_held() + positions_.stamps().kept_bytes();
+         transaction_log_.bytes_held() + positions_.stamps().kept_bytes();
 }
 
 // --- connecting and closing --------------------------------------------------------------------
@@ -181,9 +181,9 @@ Upstream::Unfinished DedicatedUpstream::unfinished() {
   const Client* const client = owner();
   if (client == nullptr) return {};
   return {.request = client->stream != nullptr,
-          .transaction = client->session.in_multi,
-          .portable =
-              queue_.empty() && transaction_.complete() && !watched() && !client->keep_dedicated};
+          .transaction = client->transaction.open(),
+          .portable = queue_.empty() && transaction_log_.complete() &&
+                      !client->transaction.watched() && !client->keep_dedicated};
 }
 
 bool DedicatedUpstream::stops_exec() {
@@ -213,7 +213,7 @@ void DedicatedUpstream::begin_login() {
 
 void DedicatedUpstream::wear_name() {
   const Session& session = owner()->session;
-  if (name_ == session.name() || session.in_multi) return;
+  if (name_ == session.name() || owner()->transaction.open()) return;
   name_ = session.name();
   // An ACL may forbid CLIENT SETNAME, but not HELLO.
   send(own_entry(), {}, own_request({"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME", *name_}));
@@ -229,8 +229,9 @@ void DedicatedUpstream::renew_login() {
       client->wait == Wait::kAnswer ||
       ((client->keep_dedicated || client->redirected_to) && client->owed.any());
   const bool other_user = client->identity->listener_login != listener_login() || client->nameless;
-  const bool midway = client->session.in_multi || client->ending != 0 || client->refused ||
-                      client->stream || client->last_was(CommandId::kClientCaching);
+  const bool midway = client->transaction.open() || client->transaction.ending() ||
+                      client->refused || client->stream ||
+                      client->last_was(CommandId::kClientCaching);
   if (may_change_user || other_user || midway || opaque_ || distrusted() || parked()) return;
   if (!subscribed_ || protocol_ == 3) return Upstream::renew_login();
   // A RESP2 subscriber may not send AUTH, so unsubscribe, log in and subscribe again. Redis runs
@@ -401,7 +402,7 @@ void DedicatedUpstream::on_multi_refused() {
   }
   const size_t end = dissolve_transaction(queue_);
   const bool has_exec = queue_[end - 1].topic == Topic::kExec;
-  if (!queue_[end - 1].ends_transaction()) client.session.in_multi = false;
+  if (!queue_[end - 1].ends_transaction()) client.transaction.on_not_opened();
   for (size_t i = 1; i < end; ++i) {
     Entry& each = queue_[i];
     if (each.injected) continue;
@@ -427,7 +428,7 @@ void DedicatedUpstream::finish_reply() {
       worker_.drain().takes_reply(*owner(), intake_.kept()))
     return;
   if (!entry.injected && !is_kept(intake_.fate())) {
-    transaction_.note(entry, intake_.type(), queue_.copy_of_front());
+    transaction_log_.note(entry, intake_.type(), queue_.copy_of_front());
   }
   if (entry.topic == Topic::kSubscribe) {
     // If a restored subscription is refused, the client would wait for messages that never come.
@@ -441,7 +442,7 @@ void DedicatedUpstream::finish_reply() {
 }
 
 void DedicatedUpstream::pass_on(const Reply& reply) {
-  transaction_.clear();
+  transaction_log_.clear();
   if (reply.entry.topic == Topic::kSessionChange) bound_epoch_ = 0;
   if (reply.entry.topic == Topic::kSessionChange && std::exchange(one_at_a_time_, false))
     mark_dirty();

@@ -68,23 +68,7 @@ class DedicatedUpstream final : public Upstream {
   // Call these when the owner has changed its name or protocol on this very connection.
   void on_named(std::string_view name) { name_ = name; }
   void set_protocol(uint8_t protocol) { protocol_ = protocol; }
-  // True from when WATCH is sent until the command that ends it is answered.
-  bool watched() const { return watches_ != 0; }
-  // Call when a WATCH is sent. `endings` is the number of earlier EXEC, DISCARD and UNWATCH
-  // commands that are still unanswered. Their replies must not end the new watch.
-  void begin_watch(uint32_t endings) {
-    ++watches_;
-    endings_before_watch_ = endings;
-  }
-  // Call when an EXEC, DISCARD or UNWATCH is answered. Returns true if that command was sent after
-  // the last WATCH, and so ends the watch.
-  bool count_ending() {
-    if (endings_before_watch_ == 0) return true;
-    --endings_before_watch_;
-    return false;
-  }
-  void end_watch() { watches_ = 0; }
-  TransactionLog& transaction() { return transaction_; }
+  TransactionLog& transaction_log() { return transaction_log_; }
   // Call before SUBSCRIBE is sent. From then on, a frame from Redis may be a pub/sub message.
   void begin_pubsub();
   // Call before the owner's SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE is queued. Later requests of its
@@ -228,8 +212,6 @@ class DedicatedUpstream final : public Upstream {
   std::vector<std::pair<std::string, uint32_t>> subscription_requests(bool subscribes);
   // Sends subscription_requests(). The owner sees no confirmation.
   void repeat_subscriptions(bool subscribes);
-  void requeue_transactions(Client& client, std::vector<Salvaged> requests, bool open,
-                            uint64_t watches);
   void track_again();
   void send_tracking(std::string_view target_id);
   void on_tracking(std::string_view reply);
@@ -259,10 +241,8 @@ class DedicatedUpstream final : public Upstream {
   bool drop_due_ = false;        // see drop_cache()
   uint32_t greetings_ = 0;       // counts handshakes, to tell one socket from the next
   uint32_t own_confirmations_ = 0;  // confirmations still due for restored subscriptions
-  uint64_t watches_ = 0;            // WATCH commands since watched() began
   uint64_t epoch_ = 0;              // the epoch of the last handshake
   uint64_t bound_epoch_ = 0;        // see bind_to_epoch(); 0: none
-  uint32_t endings_before_watch_ = 0;
   uint64_t idle_since_ms_ = 0;
   uint64_t parked_since_ms_ = 0;
   std::optional<std::string> name_ = "";  // the connection's name in Redis; unset if unknown
@@ -273,7 +253,7 @@ class DedicatedUpstream final : public Upstream {
   // PendingSubscriptions' numbers for the owner's SUBSCRIBEs, oldest first.
   std::list<uint64_t> unanswered_subscribes_;
   std::vector<uint64_t> unsent_subscribes_;
-  TransactionLog transaction_;
+  TransactionLog transaction_log_;
   ClientWait wait_{queue_};
   BlockedCommand blocked_;
   std::vector<std::pair<uint64_t, TellId>> awaiting_id_;

@@ -179,8 +179,8 @@ Scope::Sight Floors::shared_sight(const Client& client) {
 
 SessionView Floors::view_of(const Client& client, const Scope::Sight& shared) const {
   SessionView view;
-  view.in_multi = client.session.in_multi;
-  view.watching = client.session.watching;
+  view.in_multi = client.transaction.open();
+  view.watching = client.transaction.watching();
   view.consistency = client.session.consistency;
   view.floor = client.session.floor;
   view.untagged =

@@ -124,7 +124,7 @@ void disown_requests(Worker& worker, Client& client) {
   }
   if (Upstream* const upstream = client.owed.upstream()) upstream->pause_reading(false);
   client.owed.write_off();
-  client.ending = 0;
+  client.transaction.write_off();
   if (client.dedicated != nullptr) std::exchange(client.dedicated, nullptr)->close();
 }
 

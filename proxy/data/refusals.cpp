@@ -21,10 +21,7 @@ bool state_allows_retry(const Client& client, const Upstream& from, const Entry&
   // The client's last reply might not come before it has seen the earlier ones.
   const bool open_ended = client.stream || client.awaits_answer();
   if (&from != client.dedicated || other_state || open_ended) return false;
-  if (!entry.bound) return !session.in_multi && client.ending == 0;
-  // Redis forgets the watched keys when it aborts a transaction.
-  return !session.watching && !client.dedicated->watched() &&
-         client.dedicated->transaction().complete();
+  return client.transaction.allows_retry(entry, client.dedicated->transaction_log());
 }
 
 // The connection that refused may have closed. It need not have had the client's identity: SELECT
@@ -140,7 +137,7 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   client.refused->identity = from.identity() ? from.identity()->shared_from_this() : nullptr;
   if (&from == client.dedicated) client.refused->blocked = client.dedicated->blocked();
   if (entry.bound) {  // the answered part of the transaction is outstanding again
-    client.refused->replies = client.dedicated->transaction().take();
+    client.refused->replies = client.dedicated->transaction_log().take();
     client.owed.add(&from, static_cast<uint32_t>(client.refused->replies.size()));
   }
   clients_.push_back(client.self);
@@ -199,7 +196,7 @@ bool Refusals::send_again(Client& client) {
   for (Reply& each : std::exchange(client.refused->replies, {})) {
     requests.push_back({each.entry, std::move(each.request)});
   }
-  if (client.session.in_multi) to.send(own_entry(), {}, kDiscardRequest);
+  if (client.transaction.open()) to.send(own_entry(), {}, kDiscardRequest);
   reroute(backend_, Cause::kRefused, to, std::move(requests));
   return true;
 }

@@ -42,34 +42,16 @@ void count_reply(Worker& worker, Client& client, const Entry& entry, bool error)
     worker.metrics().command_latency[entry.command].record(worker.now_us() - entry.start_us);
   }
   count_off(client, 1);
+  client.transaction.on_reply(entry, error);
 }
 
-// EXEC, DISCARD or UNWATCH is answered. A WATCH that was sent behind it is still in force.
-// `ran`: Redis is known to have accepted the command.
-void end_transaction(Client& client, bool ran) {
-  AZIMUTH_CHECK(client.ending != 0);
-  const bool is_last = --client.ending == 0;
-  if (client.dedicated == nullptr) return;
-  const bool ends_watch = client.dedicated->count_ending() && ran;
-  if ((is_last || ends_watch) && !client.session.watching) client.dedicated->end_watch();
-}
-
-void change_session(Client& client, const Entry& entry, bool error) {
-  Session& session = client.session;
+void change_session(Client& client, const Entry& entry) {
   if (entry.topic == Topic::kBlocking) {
-    end_request(session);
+    end_request(client.session);
     park(client, Wait::kDrain);  // on_drained() ends it
-    return;
-  }
-  if (entry.topic == Topic::kExec && client.extra_ && client.extra_->changes_users) {
+  } else if (entry.topic == Topic::kExec && client.extra_ && client.extra_->changes_users) {
     LoginRule::on_change();
   }
-  // Redis has refused DISCARD or UNWATCH, so the state is still there.
-  if (error && !entry.answered() && client.dedicated != nullptr) {
-    session.in_multi = session.in_multi || entry.topic == Topic::kDiscard;
-    session.watching = session.watching || entry.topic == Topic::kUnwatch;
-  }
-  end_transaction(client, !error);
 }
 
 // --- replies that azimuth reads ----------------------------------------------------------------
@@ -124,7 +106,6 @@ std::string rewrite_info(Worker& worker, const Entry& entry, const std::string& 
 std::string end_aborted(Worker& worker, Client& client, Topic why, const std::string& text) {
   const bool failed = text.starts_with('-');
   if (failed && client.dedicated != nullptr) client.dedicated->taint();  // still inside MULTI
-  end_transaction(client, false);
   if (why == Topic::kExecLost)
     return failed ? text : client.session.protocol == 3 ? "_\r\n" : "*-1\r\n";
   if (why == Topic::kExecAfterLoss) return std::string(kLostFloorReply);
@@ -187,14 +168,13 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
   if (entry.opens_transaction()) {
     // The client had +OK the first time, and would take its next commands for queued.
     if (error && entry.must_pass && entry.silent) return worker.backend().losses().end(*client);
-    client->no_multi = error;
     // The error may mean that an earlier transaction is still open there.
     if (error && client->dedicated != nullptr) client->dedicated->taint();
   }
   const bool may_read = !entry.write || entry.topic == Topic::kTransaction;
   if (bytes > kLargeReplyBytes && may_read) client->large_credit = kLargeCredit;
   if (entry.topic == Topic::kBlocking) worker.drain().on_wait_answered(*client, error, bytes);
-  if (entry.kind == EntryKind::kNotify) change_session(*client, entry, error);
+  if (entry.kind == EntryKind::kNotify) change_session(*client, entry);
   if (!client->owed.any()) on_drained(worker, *client);
 }
 
@@ -230,8 +210,8 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
   // Libraries know how to go on from Redis's own refusal. After one of azimuth's they would go on
   // in a session that is not what they asked for.
   const Session& session = client->session;
-  const bool relied_on = entry.topic == Topic::kSessionChange ||
-                         (entry.topic == Topic::kBegin && (session.in_multi || session.watching));
+  const bool relied_on =
+      entry.topic == Topic::kSessionChange || (entry.begins() && client->transaction.active());
   if (relied_on && entry.canned != Canned::kHandshake) worker.clients().close_when_flushed(*client);
   on_whole_reply(worker, entry,
                  failing_with(entry, canned_text(entry.canned, worker.backend().topology(),
@@ -240,7 +220,7 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
 
 void on_drained(Worker& worker, Client& client) {
   if (client.dedicated != nullptr) {
-    if (client.no_multi) client.no_multi = client.session.in_multi = false;
+    client.transaction.on_drained();
     client.pinned() || client.stream ? client.dedicated->on_owner_drained()
                                      : worker.backend().pool().take_back(client);
   }

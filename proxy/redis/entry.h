@@ -43,6 +43,7 @@ enum class Topic : uint8_t {
   kSubscribe,  // SUBSCRIBE, UNSUBSCRIBE and their kin
   kBlocking,   // BLPOP, WAIT and their kin
   kBegin,      // MULTI, or a WATCH in front of it
+  kLateWatch,  // a WATCH that was resent, and counts as lost
   kExec,
   kDiscard,
   kUnwatch,
@@ -146,6 +147,7 @@ struct Entry {
   // For kScan, `replies` holds ScanRequest::state.
   uint32_t scan_state() const { return replies - 1; }
   void set_scan_state(uint32_t state) { replies = state + 1; }
+  bool begins() const { return topic == Topic::kBegin || topic == Topic::kLateWatch; }
   bool opens_transaction() const { return topic == Topic::kBegin && is(CommandId::kMulti); }
   bool is_aborted_exec() const {
     return bound && kind == EntryKind::kCollect && is(CommandId::kExec);

@@ -40,8 +40,7 @@ class HandOverHold {
       // of the last writes must still be sent.
       const bool places = entry.topic == Topic::kTag && queue_.followed();
       const bool continues = places || entry.topic == Topic::kQuorum ||
-                             (needs_question && question_ahead) ||
-                             (entry.bound && entry.topic != Topic::kBegin);
+                             (needs_question && question_ahead) || (entry.bound && !entry.begins());
       needs_question = needs_question || entry.quorum;
       question_ahead = question_ahead && entry.topic != Topic::kQuorum;
       return place >= queue_.sent() && !continues;

@@ -13,7 +13,6 @@ TEST_CASE("RESET leaves what a new connection has, but for NO-EVICT") {
   session.reply_off = true;
   session.set_name("worker");
   session.extra().tracking.on = true;
-  session.watching = session.in_multi = true;
   apply_reset(session);
   CHECK(session.protocol == 2);
   CHECK(session.db == 0);
@@ -22,8 +21,6 @@ TEST_CASE("RESET leaves what a new connection has, but for NO-EVICT") {
   CHECK(!session.subscribed);
   CHECK(!session.monitoring);
   CHECK(!session.tracking);
-  CHECK(!session.in_multi);
-  CHECK(!session.watching);
   CHECK(reply_wanted(session));
   CHECK(session.name().empty());
   CHECK(!session.extra().tracking.on);
