@@ -118,6 +118,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
   if (command == Handling::kMulti) {
     if (const auto step = share_transaction(worker, client, request, row)) return *step;
   }
+  if (client.transaction.must_wait(command) && !drained_or_wait(client)) return Step::kWait;
   const Topic topic = client.transaction.topic_of(command);
   if (topic == Topic::kNone) return forward_plain(worker, client, request, &row);
   if (command == Handling::kExec) return exec_transaction(worker, client, request, row);

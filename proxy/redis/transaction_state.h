@@ -35,6 +35,9 @@ class TransactionState {
   // Returns the topic of this command if it is sent now: kNone if it changes nothing, and that of a
   // DISCARD (Entry::abort_exec) for an EXEC that must not run.
   Topic topic_of(Handling command) const;
+  // Whether this command must wait for all earlier replies. Inside a transaction it changes
+  // nothing, but it would if Redis refused the MULTI.
+  bool must_wait(Handling command) const { return open() && topic_of(command) == Topic::kNone; }
 
   // --- what Redis may have at this moment
   // Whether an EXEC, DISCARD or UNWATCH is unanswered.

@@ -42,6 +42,11 @@ def an_exec_behind_a_refused_multi_ends_no_watch(stage: Stage) -> None:
     check_watch_beside_refused_multi(stage, [["WATCH", "k"], ["MULTI"], ["EXEC"]], ["OK", "NOPERM", "ERR"])
 
 
+@test
+def a_watch_behind_a_refused_multi_counts(stage: Stage) -> None:
+    check_watch_beside_refused_multi(stage, [["MULTI"], ["WATCH", "k"]], ["NOPERM", "OK"])
+
+
 @contextlib.contextmanager
 def watcher_without(stage: Stage, command: str) -> Iterator[tuple[Client, Callable[[], None]]]:
     """Yields a client that watches `k`, and a function that moves the primary and changes `k`."""
