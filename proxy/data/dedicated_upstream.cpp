@@ -415,9 +415,19 @@ void DedicatedUpstream::on_multi_refused() {
   if (!client.stream) ask_tag();
 }
 
+// Redis has refused the DISCARD that replaces an EXEC, so it would only queue further commands.
+// The owner is disconnected, unless its loan ends with this reply.
+void DedicatedUpstream::on_abort_refused() {
+  Client& client = *owner();
+  tainted_ = true;
+  if (client.owed.count() > 1 || client.holds_state()) backend_.losses().end(client);
+}
+
 void DedicatedUpstream::finish_reply() {
-  if (queue_.front().opens_transaction()) {
-    if (intake_.type() == '-' && owner() != nullptr) on_multi_refused();
+  if (const bool opens = queue_.front().opens_transaction();
+      opens || queue_.front().is_aborted_exec()) {
+    if (intake_.type() == '-' && owner() != nullptr)
+      opens ? on_multi_refused() : on_abort_refused();
     if (closed()) return;
     if (has_unsent()) mark_dirty();
   }

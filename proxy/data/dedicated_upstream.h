@@ -188,6 +188,7 @@ class DedicatedUpstream final : public Upstream {
   void pass_on_count(const std::optional<Reply>& reply);
   bool stops_exec();
   void on_multi_refused();
+  void on_abort_refused();
   void end_loan();
   void unblock();
   void ask_last_entries(std::string_view xread);

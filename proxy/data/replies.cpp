@@ -103,9 +103,8 @@ std::string rewrite_info(Worker& worker, const Entry& entry, const std::string& 
 }
 
 // The client's reply to an EXEC for which Redis got a DISCARD, and answered `text`.
-std::string end_aborted(Worker& worker, Client& client, Topic why, const std::string& text) {
+std::string end_aborted(Worker& worker, const Client& client, Topic why, const std::string& text) {
   const bool failed = text.starts_with('-');
-  if (failed && client.dedicated != nullptr) client.dedicated->taint();  // still inside MULTI
   if (why == Topic::kExecLost)
     return failed ? text : client.session.protocol == 3 ? "_\r\n" : "*-1\r\n";
   if (why == Topic::kExecAfterLoss) return std::string(kLostFloorReply);

@@ -23,7 +23,9 @@ bool judge_multi(RequestQueue& queue, size_t multi, const std::function<bool()>&
 
 uint64_t guard_multi(RequestQueue& queue, const std::function<bool()>& stops_exec) {
   for (size_t i = 0; i < queue.size(); ++i) {
-    if (queue[i].opens_transaction() && !queue[i].answered() && judge_multi(queue, i, stops_exec))
+    if (queue[i].answered()) continue;
+    if (queue[i].opens_transaction() ? judge_multi(queue, i, stops_exec)
+                                     : queue[i].is_aborted_exec())
       return queue.place_of(i + 1);
   }
   return RequestQueue::kNoFence;

@@ -17,7 +17,8 @@ namespace azimuth {
 // whether azimuth would stop an EXEC that the client sent now.
 bool judge_multi(RequestQueue& queue, size_t multi, const std::function<bool()>& stops_exec);
 // Returns the queue offset up to which requests may be sent: the end of the first MULTI whose
-// commands must wait for its reply. Returns kNoFence if there is no such MULTI.
+// commands must wait for its reply, or of the first DISCARD that replaces an EXEC. Returns
+// kNoFence if there is neither.
 uint64_t guard_multi(RequestQueue& queue, const std::function<bool()>& stops_exec);
 
 // Call when Redis has refused the MULTI at the queue's front. Turns the transaction's other

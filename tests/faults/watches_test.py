@@ -14,7 +14,8 @@ import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from followed import ask  # noqa: E402
 from harness import Stage, only_azimuth, test  # noqa: E402
-from resp import Client  # noqa: E402
+from load import DISCONNECTED, reply_or_disconnect  # noqa: E402
+from resp import Client, encode  # noqa: E402
 
 OVERWRITE = (["MULTI"], ["SET", "k", "overwritten"], ["EXEC"])
 
@@ -69,6 +70,14 @@ def a_refused_unwatch_ends_no_lost_watch(stage: Stage) -> None:
         move_and_change()
         assert client.cmd("UNWATCH").startswith("NOPERM")
         assert client.pipeline(*OVERWRITE) == ["OK", "QUEUED", None]
+
+
+@only_azimuth
+def no_command_is_queued_in_a_transaction_that_cannot_be_discarded(stage: Stage) -> None:
+    with watcher_without(stage, "discard") as (client, move_and_change):
+        move_and_change()
+        client.send_raw(b"".join(map(encode, (*OVERWRITE, ["INCR", "n"]))))
+        assert [reply_or_disconnect(client) for _ in range(4)] == ["OK", "QUEUED", DISCONNECTED, DISCONNECTED]
 
 
 if __name__ == "__main__":
