@@ -224,6 +224,15 @@ elseif(build STREQUAL "dev")
   azimuth_entry(restarts.part LABELS checks ${enumerate} [mixed] --section switchover)
 endif()
 
+# --- The enumeration of transactions ---
+
+if(build STREQUAL "release")
+  add_executable(transactions transactions/main.cpp)
+  target_link_libraries(transactions PRIVATE azimuth_proxy test_flags)
+  azimuth_build_entry(transactions 640)
+  azimuth_entry(transactions LABELS checks NEEDS transactions IDLE SECONDS 40 COMMAND $<TARGET_FILE:transactions>)
+endif()
+
 # --- The model of the protocol, which needs no build ---
 
 if(build STREQUAL "release")
