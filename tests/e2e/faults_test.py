@@ -38,6 +38,7 @@ def kill_9_under_load(stage):
             more = sum(len(client.uncertain) for client in load.clients) - uncertain
             in_flight = sum(client.depth for client in load.clients)
             assert more <= in_flight, f"kill {turn}: {more} uncertain, at most {in_flight} were in flight"
+            load.recover()
         load.progress(20)
         load.stop()
         load.audit()
@@ -59,6 +60,13 @@ def connections_are_cut_under_load(stage):
     redis = stage.redis()
     front = stage.azimuth(redis)
     with Load(stage, front, redis) as load, redis.connect() as admin:
+        for _ in range(40):
+            load.progress(stage.random.randint(1, 20))
+            admin.cmd("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
+            load.recover()
+        # Cuts may now follow each other at once. A read that meets two of them is not repeated again.
+        for client in load.clients:
+            client.repeats_reads = False
         for _ in range(40):
             load.progress(stage.random.randint(1, 20))
             admin.cmd("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Self
 
-from harness import Late, held, in_time
+from harness import Late, held, in_time, wait_until
 from resp import Client, Closed, RespError, encode
 
 APPEND = "redis.call('RPUSH', KEYS[1], ARGV[1]) return ARGV[1]"
@@ -169,6 +169,8 @@ class LoadClient(Loop):
             self.client.cmd("AZIMUTH", "ERRORS", "on")
         self.hears_errors = self.client.cmd("AZIMUTH", "ERRORS") == b"on"  # never at redis-server itself
         self.serial = 0
+        self.batches = 0  # that are answered or lost
+        self.repeats_reads = True  # False: azimuth may give a read up
         self.acknowledged = []  # tokens of writes in the order of their replies
         self.uncertain = []
         self.refused = []
@@ -184,6 +186,7 @@ class LoadClient(Loop):
         requests = [self.request() for _ in range(self.depth)]
         start = time.monotonic()
         self.play(requests)
+        self.batches += 1
         self.worst = max(self.worst, time.monotonic() - start)
 
     def request(self):
@@ -242,6 +245,8 @@ class LoadClient(Loop):
                 self.uncertain.append(token)
             elif prefix == "UNCERTAIN" and kind != "echo" and written_behind(token, self.batch):
                 pass  # sent again it would be shown what that write did
+            elif prefix == "UNCERTAIN" and not self.repeats_reads:
+                pass
             else:
                 raise AssertionError(f"client {self.number}: a {kind} was answered {value!r}")
             return
@@ -281,6 +286,13 @@ class Load(Loops):
             )
             for number in range(count)
         )
+
+    def recover(self) -> None:
+        """Waits until no request is left that has met an earlier fault. progress() does not show that, since it also
+        counts replies from before the fault. Of two batches that end, the second has begun after this call."""
+        goals = {client: client.batches + 2 for client in self.clients}
+        wait_until(lambda: all(client.trouble or client.batches >= goal for client, goal in goals.items()), 60,
+                   "all clients have recovered")
 
     def audit(self):
         with self.redis.connect() as admin:
