@@ -12,7 +12,7 @@ if(NOT DEFINED CMAKE_UNITY_BUILD)
   set(CMAKE_UNITY_BUILD ON)
 endif()
 
-option(AZIMUTH_DEV "warnings are errors, and the standard library checks its preconditions" OFF)
+option(AZIMUTH_DEV "warnings are errors, and the request path and the standard library check their invariants" OFF)
 option(AZIMUTH_FUZZ "build the libFuzzer targets (needs clang)" OFF)
 option(AZIMUTH_TESTS "build the tests" OFF)
 set(AZIMUTH_SANITIZE "" CACHE STRING "address,undefined | thread | empty")
@@ -114,6 +114,7 @@ endif()
 if(AZIMUTH_DEV)
   target_compile_options(azimuth_flags INTERFACE -Werror)
   target_compile_definitions(azimuth_flags INTERFACE _GLIBCXX_ASSERTIONS)  # ASan cannot see the use of an empty optional
+  target_compile_definitions(azimuth_flags INTERFACE AZIMUTH_INVARIANTS)
 endif()
 if(AZIMUTH_SANITIZE)
   target_compile_options(azimuth_flags INTERFACE -fsanitize=${AZIMUTH_SANITIZE}

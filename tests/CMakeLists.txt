@@ -165,7 +165,7 @@ if(build STREQUAL "release")
     set_property(SOURCE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/sim.dir/Unity/unity_${folder}_cxx.cxx
                  APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
   endforeach()
-  target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
+  target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS AZIMUTH_INVARIANTS)
   azimuth_entry(sim.defects LABELS checks ${simulate} --defects)
   foreach(mode single following shards)
     azimuth_entry(sim.seeds.${mode} LABELS checks ${simulate} --mode ${mode} --seeds 1 20)

@@ -5,6 +5,7 @@
 #include "health/base/numbers.h"
 #include "proxy/command/handlers.h"
 #include "proxy/data/front.h"
+#include "proxy/data/invariants.h"
 #include "proxy/data/judge.h"
 #include "router/emulated_mode.h"
 #include "session/reply_writer.h"
@@ -413,6 +414,7 @@ bool would_tear(const DedicatedUpstream& own, const CommandRow* row) {
 }  // namespace
 
 Step dispatch(Worker& worker, Client& client, const Request& request) {
+  check_invariants(client);
   const CommandRow* row = resolve(request.args(), worker.extra_commands());
   client.last_command = row != nullptr ? row->id : kExtraCommandId;
   if (client.opaque) [[unlikely]]

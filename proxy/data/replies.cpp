@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "proxy/data/invariants.h"
 #include "proxy/data/loss.h"
 #include "proxy/data/worker.h"
 #include "router/emulated_mode.h"
@@ -218,6 +219,7 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
 }
 
 void on_drained(Worker& worker, Client& client) {
+  check_invariants(client);
   if (client.dedicated != nullptr) {
     client.transaction.on_drained();
     client.pinned() || client.stream ? client.dedicated->on_owner_drained()

@@ -5,6 +5,7 @@
 
 #include "conf/defects.h"
 #include "proxy/base/log.h"
+#include "proxy/data/invariants.h"
 #include "proxy/data/worker.h"
 #include "session/own_command.h"
 
@@ -302,6 +303,7 @@ void Upstream::flush() {
   }
   if (!ready() || io_.full()) return queue_.settle();
   if (io_.stream() != nullptr && io_.stream()->gone()) return;  // on_stream_end() follows
+  check_invariants(queue_);
   if (queue_.sent() == io_.first_place()) {
     drop_abandoned();
     if (!ready()) return;
