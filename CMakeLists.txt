@@ -178,6 +178,7 @@ function(azimuth_by_folder target)
     # These folders share a unit, since each further one lengthens the build. tests/tidy reads these lines.
     string(REGEX REPLACE "^health/(base|gossip|redis|replication|leadership.*|operations|following|shards)$" health folder ${folder})
     string(REGEX REPLACE "^proxy/(control/.+|tools)$" proxy/control folder ${folder})
+    string(REGEX REPLACE "^proxy/data/.+$" proxy/data folder ${folder})
     string(REGEX REPLACE "^proxy/group/.+$" proxy/group folder ${folder})
     if(AZIMUTH_SANITIZE)  # larger units, so that each template is instantiated less often
       string(REGEX REPLACE "^health/.+$" health folder ${folder})

@@ -78,7 +78,7 @@ inline constexpr std::size_t kSpliceBytesMax = 512 * kKiB;
 inline constexpr std::size_t kSplicePipeBytes = 1 * kMiB;
 
 // Replies that a client has not taken yet: above the high mark its upstream is read no further,
-// unless the client has more to say (proxy/data/clients.h); below the low mark it goes
+// unless the client has more to say (proxy/data/clients/clients.h); below the low mark it goes
 // on. The client is cut at limits.client_output_bytes_max.
 inline constexpr std::size_t kClientOutputHighBytes = 1 * kMiB;
 inline constexpr std::size_t kClientOutputLowBytes = kClientOutputHighBytes / 2;

@@ -26,7 +26,7 @@
 // Invariants: a write is never routed to anyone but the primary; with a vacant group no route but
 // that of an eventual or bounded-staleness read names a member; the channel depends on the command
 // and the session only, never on the topology. What the gate lets pass here is proved once more
-// where it is read (proxy/data/replica.h). Pure.
+// where it is read (proxy/data/replicas/replica.h). Pure.
 #pragma once
 
 #include <cstddef>

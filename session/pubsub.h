@@ -52,8 +52,8 @@ struct PubsubFrame {
 // A complete frame.
 PubsubFrame classify_pubsub(std::string_view frame, int protocol) noexcept;
 
-// The pattern on which a Celery worker awaits orders. proxy/data/dedicated_loss.cpp says why such a
-// subscriber is disconnected when a primary is lost.
+// The pattern on which a Celery worker awaits orders. proxy/data/recovery/dedicated_loss.cpp says
+// why such a subscriber is disconnected when a primary is lost.
 inline bool is_celery_pattern(std::string_view pattern) { return pattern.ends_with(".pidbox"); }
 
 // What a std::set of strings takes for one of them, besides its text.

@@ -22,8 +22,8 @@ constexpr Duration kInFluxFor = seconds(2);
 constexpr std::size_t kOfferedMax = 4;
 // For this long after an election, `align` waits for the first comparison of each living member.
 constexpr Duration kFirstComparisonWithin = seconds(3);
-// Nodes without a Redis cache for a second whether clients need AUTH (proxy/data/login_rule.h).
-// After this time, every such cached answer has expired.
+// Nodes without a Redis cache for a second whether clients need AUTH
+// (proxy/data/clients/login_rule.h). After this time, every such cached answer has expired.
 constexpr Duration kLoginRuleExpires = milliseconds(1100);
 
 // Returns an error if `change` modifies a user that the primary's Redis has refused to take from

@@ -1,5 +1,5 @@
 // The SUBSCRIBE commands that this node has read and Redis has not confirmed yet, of all workers.
-// Later requests of the same session wait for them (data/pending_subscriptions.h).
+// Later requests of the same session wait for them (data/replicas/pending_subscriptions.h).
 //
 // Each SUBSCRIBE gets a number, in the order of arrival. Thread-safe.
 #pragma once

@@ -6,7 +6,7 @@
 #include "proxy/command/handlers.h"
 #include "proxy/data/front.h"
 #include "proxy/data/invariants.h"
-#include "proxy/data/judge.h"
+#include "proxy/data/replicas/judge.h"
 #include "router/emulated_mode.h"
 #include "session/reply_writer.h"
 #include "session/words.h"

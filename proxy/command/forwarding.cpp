@@ -2,8 +2,8 @@
 
 #include "proxy/command/dispatch.h"
 #include "proxy/command/handlers.h"
-#include "proxy/data/judge.h"
-#include "proxy/data/loss.h"
+#include "proxy/data/recovery/loss.h"
+#include "proxy/data/replicas/judge.h"
 
 namespace azimuth {
 namespace {

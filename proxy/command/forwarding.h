@@ -53,7 +53,7 @@ bool own_connection(Worker& worker, Client& client);
 // happened, Redis is first asked to echo a random word, which no client can predict.
 bool in_step_or_wait(Client& client);
 
-// --- back-pressure from a replica that does not keep up (data/write_pace.h)
+// --- back-pressure from a replica that does not keep up (data/clients/write_pace.h)
 // Returns true if back-pressure applies to the command, which is so if it may write. PFCOUNT is
 // exempt, although it may store its result.
 bool is_slowed(const CommandRow* row);

@@ -2,7 +2,7 @@
 #include "conf/defects.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
-#include "proxy/data/judge.h"
+#include "proxy/data/replicas/judge.h"
 #include "router/emulated_mode.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"

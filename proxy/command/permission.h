@@ -1,5 +1,5 @@
 // All permission checks that azimuth makes itself, except whether a client needs AUTH
-// (data/login_rule.h). Redis checks every forwarded command.
+// (data/clients/login_rule.h). Redis checks every forwarded command.
 //
 // Invariant: an action is allowed only if Redis has allowed exactly that action for this user. A
 // missing, old or unrecognised reply counts as a refusal. Called on the thread that owns the

@@ -1,6 +1,6 @@
 // EVAL, EVALSHA, SCRIPT LOAD and SCRIPT FLUSH. Azimuth remembers scripts, because a restarted Redis
-// or a new primary does not have them (data/scripts.h).
-#include "proxy/data/scripts.h"
+// or a new primary does not have them (data/recovery/scripts.h).
+#include "proxy/data/recovery/scripts.h"
 
 #include "proxy/base/script_name.h"
 #include "proxy/command/handlers.h"

@@ -9,7 +9,7 @@
 #include "health/following/followed_changes.h"
 #include "proxy/base/log.h"
 #include "proxy/command/handlers.h"
-#include "proxy/data/change_upstream.h"
+#include "proxy/data/connections/change_upstream.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -7,7 +7,7 @@
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/control.h"
 #include "proxy/control/system/listening.h"
-#include "proxy/data/login_rule.h"
+#include "proxy/data/clients/login_rule.h"
 #include "proxy/data/worker.h"
 #include "proxy/live/diagnosis.h"
 

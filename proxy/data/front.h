@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "proxy/base/metrics.h"
-#include "proxy/data/client.h"
+#include "proxy/data/clients/client.h"
 
 namespace azimuth {
 

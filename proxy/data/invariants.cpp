@@ -1,7 +1,7 @@
 #include "proxy/data/invariants.h"
 
-#include "proxy/data/client.h"
-#include "proxy/data/dedicated_upstream.h"
+#include "proxy/data/clients/client.h"
+#include "proxy/data/connections/dedicated_upstream.h"
 
 #ifdef AZIMUTH_INVARIANTS
 namespace azimuth {

@@ -7,8 +7,8 @@
 #include <optional>
 #include <vector>
 
+#include "proxy/data/replicas/token.h"
 #include "proxy/data/target.h"
-#include "proxy/data/token.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay.h"
 #include "proxy/peer/relay_pipe.h"

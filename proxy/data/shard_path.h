@@ -13,8 +13,8 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/data/client.h"
-#include "proxy/data/drain.h"
+#include "proxy/data/clients/client.h"
+#include "proxy/data/clients/drain.h"
 #include "router/topology.h"
 
 namespace azimuth {

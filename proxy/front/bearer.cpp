@@ -1,7 +1,7 @@
 #include "proxy/front/bearer.h"
 
 #include "proxy/command/handlers.h"
-#include "proxy/data/judge.h"
+#include "proxy/data/replicas/judge.h"
 #include "session/own_command.h"
 #include "session/reply_writer.h"
 

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/data/replies.h"
+#include "proxy/data/clients/replies.h"
 #include "session/own_command.h"
 
 namespace azimuth {

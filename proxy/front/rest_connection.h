@@ -16,7 +16,7 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/data/token.h"
+#include "proxy/data/replicas/token.h"
 #include "proxy/front/bearer.h"
 #include "proxy/front/resp.h"
 #include "proxy/front/spool.h"

@@ -14,7 +14,7 @@
 //     request for a sync is judged first (relay_sync.h), and its replica's acknowledgements reach
 //     Redis only while that copy counts for a quorum (I3).
 //   - A stream of reads is let through while this node's Redis is a replica in its epoch. The
-//     reader itself checks whether the answers can be trusted (proxy/data/replica.h).
+//     reader itself checks whether the answers can be trusted (proxy/data/replicas/replica.h).
 //   - A subscriber's stream to the successor logs in while this node's Redis is a replica. The rest
 //     waits until this node is elected, and is then a stream of that epoch.
 //   - Streams of single clients connect to Redis a few at a time, behind the shared ones.

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "conf/result.h"
-#include "proxy/data/scripts.h"
+#include "proxy/data/recovery/scripts.h"
 #include "proxy/shards/joins.h"
 #include "router/route.h"
 #include "router/slots.h"
@@ -106,7 +106,7 @@ struct CallProgress {
   // The call is likely to be refused again, so it is retried without the later calls for its slot.
   bool probing = false;
   bool refused = false;  // No server has accepted the call.
-  // `reply` is an error from azimuth, which has given up on the call (data/loss.h).
+  // `reply` is an error from azimuth, which has given up on the call (data/recovery/loss.h).
   bool lost = false;
   // The call was rerouted from a replica to the primary, where it may be queued behind later calls.
   bool second_choice = false;

@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "proxy/base/owned_list.h"
-#include "proxy/data/client.h"
-#include "proxy/data/identity.h"
+#include "proxy/data/clients/client.h"
+#include "proxy/data/connections/identity.h"
 #include "proxy/shards/copies.h"
 #include "proxy/shards/servers.h"
 #include "proxy/shards/shard_connection.h"

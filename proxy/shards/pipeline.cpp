@@ -4,7 +4,7 @@
 #include "proxy/shards/pipeline.h"
 
 #include "proxy/command/forwarding.h"
-#include "proxy/data/replies.h"
+#include "proxy/data/clients/replies.h"
 #include "proxy/shards/shards.h"
 #include "session/scan_cursor.h"
 

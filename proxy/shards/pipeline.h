@@ -18,8 +18,8 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/data/clients.h"
-#include "proxy/data/drain.h"
+#include "proxy/data/clients/clients.h"
+#include "proxy/data/clients/drain.h"
 #include "proxy/shards/call.h"
 #include "proxy/shards/connection_pool.h"
 #include "proxy/shards/read_router.h"

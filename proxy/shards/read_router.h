@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "proxy/data/client.h"
+#include "proxy/data/clients/client.h"
 #include "proxy/data/shard_path.h"
 #include "proxy/shards/call.h"
 #include "router/read_sample.h"

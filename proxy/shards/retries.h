@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/data/client.h"
-#include "proxy/data/loss.h"
+#include "proxy/data/clients/client.h"
+#include "proxy/data/recovery/loss.h"
 #include "proxy/shards/call.h"
 #include "router/transient.h"
 

@@ -18,7 +18,7 @@
 #include <string_view>
 #include <utility>
 
-#include "proxy/data/server_connection.h"
+#include "proxy/data/connections/server_connection.h"
 #include "proxy/shards/call.h"
 #include "proxy/shards/copies.h"
 
@@ -106,7 +106,7 @@ class ShardConnection final : public ServerConnection {
     uint64_t since_ns = 0;            // When `primary` was set.
     Proof proof;
     // Keeps alive a running check that the user has the same ACL rights at the replica as at the
-    // primary (data/judge.h).
+    // primary (data/replicas/judge.h).
     std::shared_ptr<void> comparison;
     uint64_t compare_at_ms = 0;
     // READONLY has succeeded, and the user has the same rights as at the primary.

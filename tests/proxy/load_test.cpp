@@ -1,6 +1,6 @@
 // Tests which bursts of a client's requests are large enough for a bulk connection. That is a
 // separate connection to Redis, on which they do not delay other clients' small commands.
-#include "proxy/data/load.h"
+#include "proxy/data/connections/load.h"
 
 #include "tests/catch.h"
 

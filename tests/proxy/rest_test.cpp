@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "proxy/base/script_name.h"
-#include "proxy/data/loss.h"
+#include "proxy/data/recovery/loss.h"
 #include "proxy/rest/logins.h"
 #include "proxy/rest/results.h"
 #include "session/request_framer.h"

@@ -1,4 +1,4 @@
-#include "proxy/data/token.h"
+#include "proxy/data/replicas/token.h"
 
 #include "tests/catch.h"
 

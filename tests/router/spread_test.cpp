@@ -94,7 +94,7 @@ TEST_CASE("a node reads at a few of the equal replicas, and nodes at different o
   }
   CHECK(homes == std::vector<int>{0, 100, 100, 100, 100});
   CHECK(chosen == std::vector<int>{0, 200, 200, 200, 200});
-  // By their names, as nodes do it (proxy/data/replica.cpp).
+  // By their names, as nodes do it (proxy/data/replicas/replica.cpp).
   homes.assign(5, 0);
   for (int i = 0; i < 400; ++i) {
     const std::size_t salt = std::hash<std::string>{}("app-" + std::to_string(i));

@@ -1,6 +1,6 @@
 #include "tests/sim/node.h"
 
-#include "proxy/data/token.h"
+#include "proxy/data/replicas/token.h"
 #include "proxy/data/worker.h"
 #include "proxy/group/data_dir/state_file.h"
 #include "proxy/redis/handshake.h"

@@ -39,10 +39,11 @@ OWN_IO = re.compile(r"\b(?:uv|UV)_\w+|<(?:uv|netinet/\w+|arpa/\w+|sys/(?:socket|
 
 # Operations that only one file may perform, as (code pattern, that file, advice for other files).
 ONE_PLACE = [
-    (r"\bwait(?:\.\w+_\b|\s*=(?!=))|\bexchange\([\w.>-]*\bwait,", "proxy/data/parking.h",
+    (r"\bwait(?:\.\w+_\b|\s*=(?!=))|\bexchange\([\w.>-]*\bwait,", "proxy/data/clients/parking.h",
      "changes a client's wait: call park() or unpark()"),
-    (r"\bresuming = true", "proxy/data/parking.cpp", "wakes a client: call Parking::wake()"),
-    (r"(?:\.|->)move_to\(|(?<!void )(?<!::)\brequeue\(", "proxy/data/reroute.cpp", "moves a request: call reroute()"),
+    (r"\bresuming = true", "proxy/data/clients/parking.cpp", "wakes a client: call Parking::wake()"),
+    (r"(?:\.|->)move_to\(|(?<!void )(?<!::)\brequeue\(", "proxy/data/recovery/reroute.cpp",
+     "moves a request: call reroute()"),
 ]
 
 FILE_LINES_MAX = 500

@@ -88,14 +88,14 @@ class Rules(unittest.TestCase):
         for code in ("client.wait = {};", "client->wait = other;", "std::exchange(client.wait, {});",
                      "client.wait.reason_ = reason;"):
             self.fails("call park()", code, "shards/a.cpp")
-            self.passes(code, "data/parking.h")
+            self.passes(code, "data/clients/parking.h")
         self.fails("call Parking::wake()", "client.resuming = true;")
         self.passes("if (client.wait == Wait::kNone) park(client, Wait::kDrain);  // wait = 1")
 
     def test_requests_are_moved_in_one_place(self):
         for code in ("client.owed.move_to(&other);", "requeue(each);", "to->requeue(each);"):
-            self.fails("call reroute()", code, "data/refusals.cpp")
-            self.passes(code, "data/reroute.cpp")
+            self.fails("call reroute()", code, "data/recovery/refusals.cpp")
+            self.passes(code, "data/recovery/reroute.cpp")
         self.passes("void Upstream::requeue(Salvaged request) { requeue_outstanding(); }")
 
     def test_sizes_fail_just_above_their_limits(self):
