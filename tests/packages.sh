@@ -43,7 +43,7 @@ AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES e2fsprogs"
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium fonts-inter"
 
 # What the checks use besides: clang for libFuzzer, the linters, spin for tests/model, and ccache.
-AZIMUTH_CHECK_PACKAGES="ccache clang libclang-rt-dev clang-tidy python3-flake8 mypy shellcheck spin"
+AZIMUTH_CHECK_PACKAGES="ccache clang libclang-rt-dev clang-format clang-tidy python3-flake8 mypy shellcheck spin"
 # For tests/packaging: manifests, a bare root file system, the image, the manual page, systemd-analyze.
 AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_CPACK_PACKAGES python3-yaml debootstrap buildah groff-base systemd"
 # To push a release to a registry on loopback, and to pull it back.

@@ -86,8 +86,8 @@ struct PackWork {
   explicit PackWork(std::size_t bytes_max) : memory(bytes_max), promised(bytes_max) {}
 
   PackMemory memory;
-  PackMemory promised;          // what it takes to read from all peers that pack, all at once
-  std::uint64_t zstd_ns = 0;    // that all compressors have taken
+  PackMemory promised;        // what it takes to read from all peers that pack, all at once
+  std::uint64_t zstd_ns = 0;  // that all compressors have taken
   PackBudget budget;
   std::vector<char> packed_in;  // scratch: bytes from a channel, before they are unpacked
   std::string packed_out;       // scratch: one turn, packed

@@ -81,6 +81,10 @@ def tsc(files: list[Path]) -> bool:
                   *{REPOSITORY / "proxy/live/web/types.d.ts", *files})
 
 
+def clang_format(files: list[Path]) -> bool:
+    return passes("clang-format", "--dry-run", "--Werror", *files)
+
+
 def unit_of(files: list[Path]) -> str:
     """Returns a translation unit that includes all the files. Duplicate entry points are renamed."""
     text, entries = "", set()
@@ -150,6 +154,7 @@ LINTERS: dict[str, tuple[Callable[[list[Path]], bool], Callable[[Path], bool]]] 
     "shellcheck": (shellcheck, is_shell),
     "eslint": (eslint, lambda path: path.suffix in (".js", ".mjs")),
     "tsc": (tsc, lambda path: path.suffix in (".js", ".ts")),
+    "clang-format": (clang_format, lambda path: path.suffix in (".h", ".cpp")),
     "clang-tidy": (clang_tidy, lambda path: path.suffix in (".h", ".cpp")),
 }
 

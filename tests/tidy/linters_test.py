@@ -53,6 +53,9 @@ class Linters(WithEmptyCache):
     def test_tsc(self) -> None:
         self.tells_apart("tsc", ".js", "/** @param {Card} card */ (card) => card.id;", "(card) => card.id;")
 
+    def test_clang_format(self) -> None:
+        self.tells_apart("clang-format", ".h", "int* none;", "int  * none;")
+
     def test_clang_tidy(self) -> None:
         self.tells_apart("clang-tidy", ".cpp", "int* none = nullptr;", "int* none = 0;")
         self.assertFalse(self.passes("clang-tidy", ".cpp", "no C++"))
