@@ -116,9 +116,6 @@ void DedicatedUpstream::tell_ids() {
 
 void DedicatedUpstream::disconnect() {
   Upstream::disconnect();
-  parked_since_ms_ = 0;
-  needs_lease_ = true;
-  reported_quiet_ = awaits_target_ = false;
   // A HELLO SETNAME may still be queued, so the next connection's name is unknown.
   if (name_ != "") name_.reset();
 }
@@ -163,7 +160,7 @@ WaitFound DedicatedUpstream::end_wait(EndWait how) {
 }
 
 void DedicatedUpstream::on_tick(uint64_t now_ms) {
-  if (parked() && now_ms - parked_since_ms_ > io_.deadline_ms(kHandOverMsMax)) {
+  if (parked() && now_ms - socket_.parked_since_ms > io_.deadline_ms(kHandOverMsMax)) {
     return lost("its redis is no longer the primary, and is silent", false);
   }
   if (ready() && owner() != nullptr) owner()->identity->watched = true;
@@ -324,7 +321,7 @@ void DedicatedUpstream::flush() {
   if (parked() && !blocks()) return moves() ? void() : lost("the primary has moved", true);
   if (bound_epoch_ != 0 && ready() && bound_epoch_ != backend_.target().epoch && !parked())
     return backend_.losses().end(*owner());
-  if (!awaits_target_) Upstream::flush();
+  if (!socket_.awaits_target) Upstream::flush();
   if (unsent_subscribes_.empty() || !ready() || has_unsent()) return;
   for (const uint64_t number : std::exchange(unsent_subscribes_, {}))
     backend_.subscriptions().pass(number, PendingSubscriptions::Step::kSent);

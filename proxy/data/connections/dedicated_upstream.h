@@ -108,7 +108,7 @@ class DedicatedUpstream final : public Upstream {
   BlockedCommand& blocked() { return blocked_; }
   // Whether the connection stays at a former primary to await that server's last reply, which ends
   // a blocked command or answers a subscriber's QUIT.
-  bool parked() const { return parked_since_ms_ != 0; }
+  bool parked() const { return socket_.parked_since_ms != 0; }
   // Calls `tell` with Redis's id for the connection once the connection is ready at the primary of
   // `epoch` or a later one. Passes "" if the connection closes first.
   using TellId = std::function<void(std::string_view id)>;
@@ -233,19 +233,16 @@ class DedicatedUpstream final : public Upstream {
   bool opaque_ = false;
   bool confirmations_due_ = false;
   bool amid_push_ = false;
-  bool floor_raised_ = false;    // raise_floor() has covered the pushes of the current read
-  bool wrote_untagged_ = false;  // no ROLE has asked for the offset of an owner's write
-  bool reported_quiet_ = false;  // the remote node that hands over knows that nothing more is sent
-  bool restoring_ = false;       // state in Redis was lost, and the owner waits for pushes
-  bool carries_later_ = false;   // see on_owner_drained()
-  bool awaits_target_ = false;   // nothing is sent until the REDIRECT target's id is known
-  bool drop_due_ = false;        // see drop_cache()
-  uint32_t greetings_ = 0;       // counts handshakes, to tell one socket from the next
+  bool floor_raised_ = false;       // raise_floor() has covered the pushes of the current read
+  bool wrote_untagged_ = false;     // no ROLE has asked for the offset of an owner's write
+  bool restoring_ = false;          // state in Redis was lost, and the owner waits for pushes
+  bool carries_later_ = false;      // see on_owner_drained()
+  bool drop_due_ = false;           // see drop_cache()
+  uint32_t greetings_ = 0;          // counts handshakes, to tell one socket from the next
   uint32_t own_confirmations_ = 0;  // confirmations still due for restored subscriptions
   uint64_t epoch_ = 0;              // the epoch of the last handshake
   uint64_t bound_epoch_ = 0;        // see bind_to_epoch(); 0: none
   uint64_t idle_since_ms_ = 0;
-  uint64_t parked_since_ms_ = 0;
   std::optional<std::string> name_ = "";  // the connection's name in Redis; unset if unknown
   std::string held_reply_;
   std::string secret_word_;  // the word that prove_in_step() expects Redis to echo

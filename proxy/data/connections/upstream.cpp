@@ -92,9 +92,9 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
 
 void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::string_view bytes) {
   const bool streams = bytes.empty();
-  const bool accompanied = entry.runs_evalsha() || entry.topic != Topic::kNone || may_load_;
+  const bool accompanied = entry.runs_evalsha() || entry.topic != Topic::kNone || socket_.may_load;
   if (accompanied && !streams) [[unlikely]] {
-    if (entry.topic == Topic::kTransaction) exec_check_.on_queued();
+    if (entry.topic == Topic::kTransaction) socket_.exec_check.on_queued();
     send_preamble(entry, bytes);
     entry.topic == Topic::kScan ? send_scan(entry, block, bytes) : send(entry, block, bytes);
     if (entry.dry_run) send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
@@ -141,7 +141,7 @@ void Upstream::queue_answer(const Entry& entry) {
 void Upstream::send_preamble(const Entry& entry, std::string_view request) {
   if (entry.dry_run) send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
   // Only this tells a refusal from a script that has run, and returns -LOADING itself.
-  if (may_load_ && entry.write && entry.runs_script() && !entry.pinned) {
+  if (socket_.may_load && entry.write && entry.runs_script() && !entry.pinned) {
     send(own_entry(Topic::kLoaded, worker_.now_us()), {},
          identity_->denies_ping ? without_script(request) : std::string(kOwnPing));
   }
@@ -286,7 +286,7 @@ void Upstream::release_withheld(bool enough) {
 
 // At the far end of a stream, that node's relay checks its own lease.
 bool Upstream::may_use_redis() {
-  if (io_.stream() != nullptr || !needs_lease_ || backend_.leads()) return true;
+  if (io_.stream() != nullptr || !needs_lease() || backend_.leads()) return true;
   io_.await_lease(true);
   return false;
 }
@@ -310,10 +310,11 @@ void Upstream::flush() {
   }
   if (quorum_.due() && !ask_quorum()) return;
   if (hand_over_.held()) hand_over_.find_fence(quorum_, unfinished().any());
-  uint64_t limit = std::min({queue_.fence(), quorum_.send_limit(), stopped_at_, multi_limit()});
+  uint64_t limit =
+      std::min({queue_.fence(), quorum_.send_limit(), socket_.stopped_at, multi_limit()});
   if (one_at_a_time_ && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
-  if (exec_check_.pending() && !defective(Defect::kSentBehindFirstTransaction))
-    limit = std::min(limit, exec_check_.send_limit(queue_));
+  if (socket_.exec_check.pending() && !defective(Defect::kSentBehindFirstTransaction))
+    limit = std::min(limit, socket_.exec_check.send_limit(queue_));
   while (queue_.unsent_bytes() != 0 && queue_.sent() < limit && may_use_redis()) {
     hand_over_.on_sending();
     iovec pieces[kIovecsMax];

@@ -30,6 +30,7 @@
 #include "proxy/base/open_work.h"
 #include "proxy/data/clients/parking.h"
 #include "proxy/data/connections/server_connection.h"
+#include "proxy/data/connections/socket_state.h"
 #include "proxy/data/connections/voters.h"
 #include "proxy/data/recovery/reroute.h"
 #include "proxy/data/replicas/position_tracker.h"
@@ -166,9 +167,9 @@ class Upstream : public ServerConnection, protected StreamUser {
   // The connection begins to wait for the lease if its end would disconnect a client.
   void on_lapse();
   // It stays as it is, and must not be given retarget().
-  bool waits_for_lease() const { return waits_for_lease_; }
+  bool waits_for_lease() const { return socket_.waits_for_lease; }
   // True if it has waited.
-  bool stop_waiting() { return std::exchange(waits_for_lease_, false); }
+  bool stop_waiting() { return std::exchange(socket_.waits_for_lease, false); }
   void on_lease_back();
 
   // With a listener's login: presents its new secret. May retire or close one that is_old().
@@ -199,6 +200,7 @@ class Upstream : public ServerConnection, protected StreamUser {
 
   // --- upstream.cpp
   // False while the lease is missing: nothing is written to Redis or read from it then (I2).
+  bool needs_lease() const { return traits_.leased && socket_.parked_since_ms == 0; }
   bool may_use_redis();
   void choose_copies();
   virtual Unfinished unfinished() { return {}; }
@@ -303,7 +305,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   Role role_;
   RoleTraits traits_;
   const uint8_t seat_;
-  bool needs_lease_ = traits_.leased;
+  SocketState socket_;
   bool one_at_a_time_ = traits_.one_at_a_time;
   uint64_t read_by_ms_ = 0;  // at a replica: whatever it has answered ran before this
 
@@ -316,7 +318,7 @@ class Upstream : public ServerConnection, protected StreamUser {
  private:
   // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
   bool keeps_copy(const Entry& entry, size_t size, bool clustered) const {
-    const bool wanted = entry.repeatable || entry.bound || traits_.at_replica || may_load_ ||
+    const bool wanted = entry.repeatable || entry.bound || traits_.at_replica || socket_.may_load ||
                         (entry.write && clustered) || entry.topic == Topic::kTransaction;
     return wanted && queue_.has_room_for_copy(size);
   }
@@ -376,19 +378,9 @@ class Upstream : public ServerConnection, protected StreamUser {
   uint64_t spared_since_ms_ = 0;
   // Since when a request that cannot be moved has been stuck behind a slow reader; 0: none is.
   uint64_t stuck_since_ms_ = 0;
-  // The far relay has no lease, and gives Redis nothing behind this place until it is told to.
-  uint64_t stopped_at_ = RequestQueue::kNoFence;
-  uint64_t ends_at_ms_ = UINT64_MAX;  // so that what waits there does not run
-  bool waits_for_lease_ = false;
   bool retired_ = false;
   bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
-  bool limit_noted_ = false;  // the far node has announced that it has no connection left
-  // The primary has moved, and the stream to the former one is kept only for its END.
-  bool awaits_end_ = false;
-  bool may_load_ = true;  // no command on this socket has touched data: Redis may be loading
-  bool loading_ = false;  // it has said so on this socket, in a reply that no script has made up
-  bool bulky_ = false;    // a large body has just passed, so the next reply may be large, too
-  ExecCheck exec_check_;
+  bool bulky_ = false;        // a large body has just passed, so the next reply may be large, too
   WaitList waiting_;                                   // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1
   // Of the process at this socket. Nothing: it was not asked. 0: it has not told.

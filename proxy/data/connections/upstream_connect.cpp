@@ -137,18 +137,18 @@ void Upstream::on_stream_note(std::string_view payload) {
   if (payload == kSuccessorNote && !backend_.holding()) release();  // the switchover is given up
   if (payload == kSwitchoverNote) backend_.succession().on_far_hold();
   if (payload.starts_with(kStoppedNote))
-    stopped_at_ = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
-  if (payload == kLeaseBackNote && first_abandoned(stopped_at_) != queue_.size()) {
+    socket_.stopped_at = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
+  if (payload == kLeaseBackNote && first_abandoned(socket_.stopped_at) != queue_.size()) {
     // What waits at the relay can only be taken back as a whole. The replies that it has kept back
     // are right behind this note.
-    ends_at_ms_ = worker_.now_ms() + kStragglersMsMax;
+    socket_.ends_at_ms = worker_.now_ms() + kStragglersMsMax;
     backend_.retry_in(kStragglersMsMax);
   } else if (payload == kLeaseBackNote) {
-    stopped_at_ = RequestQueue::kNoFence;
+    socket_.stopped_at = RequestQueue::kNoFence;
     io_.stream()->note(kAwaitsLeaseNote);
     mark_dirty();
   }
-  limit_noted_ = payload == kTooManyNote;
+  socket_.limit_noted = payload == kTooManyNote;
   if (!payload.starts_with(kRedisSaysNote)) return;
   connector_.set_refusal(error_line("-" + blame_own_login(payload.substr(kRedisSaysNote.size()))));
 }
@@ -159,7 +159,7 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   if (defective(Defect::kLostLinkRepeats)) queue_.sent_only_to(io_.place_after(0));
   if (ready() && !positions_.release(true)) return;
   const bool refused = end == StreamEnd::kRefused;
-  connector_.set_over_limit(limit_noted_ && refused);
+  connector_.set_over_limit(socket_.limit_noted && refused);
   io_.on_stream_end();
   std::string_view why = kClosedByRedis;
   if (end == StreamEnd::kLost) {
@@ -269,7 +269,7 @@ void Upstream::become_ready() {
   connector_.on_ready();
   if (traits_.leased && io_.stream() != nullptr) io_.stream()->note(kAwaitsLeaseNote);
   worker_.metrics().upstream_connects.add();
-  may_load_ = !traits_.at_replica;  // the primary answers for a replica that is loading
+  socket_.may_load = !traits_.at_replica;  // the primary answers for a replica that is loading
   positions_.tags().set_epoch(backend_.target().epoch);
   // The time spent waiting for a connection is not Redis's latency.
   for (size_t i = 0; i < queue_.size(); ++i) queue_[i].start_us = worker_.now_us();
@@ -313,7 +313,7 @@ void Upstream::hold() {
 }
 
 void Upstream::release() {
-  if (!hand_over_.held() || awaits_end_) return;
+  if (!hand_over_.held() || socket_.awaits_end) return;
   // The time for a quorum begins only now if the hold has kept the question back.
   const auto [index, place] =
       queue_.find([](const Entry& each, uint64_t) { return each.topic == Topic::kQuorum; });
@@ -399,9 +399,9 @@ void Upstream::leave_far_node() {
 void Upstream::on_lapse() {
   if (!ready() || !traits_.leased || hand_over_.held()) return;
   Client* const client = owner();
-  waits_for_lease_ =
+  socket_.waits_for_lease =
       client != nullptr || has_uncertain() || !quorum_.empty() || intake_.partly_delivered();
-  if (waits_for_lease_) client != nullptr ? client->dedicated->await_lease() : retire();
+  if (socket_.waits_for_lease) client != nullptr ? client->dedicated->await_lease() : retire();
 }
 
 void Upstream::on_lease_back() {
@@ -411,7 +411,7 @@ void Upstream::on_lease_back() {
 }
 
 void Upstream::on_primary_leaves() {
-  if (waits_for_lease_) return;
+  if (socket_.waits_for_lease) return;
   // Messages that wait for a stamp would be dropped with the connection.
   if (positions_.stamps().wanted_for_messages() && !positions_.release(true)) return;
   if (!traits_.at_replica) positions_.on_primary_leaves(may_stay(), hand_over_.stopped_sending());
@@ -435,8 +435,8 @@ void Upstream::follow_primary(bool has_state, bool eager) {
   // Gossip may bring the news of a hand-over before the stream brings its END, which alone says
   // what has not run. The link's timeouts bound the wait, as does that of the hold in on_tick().
   const bool held_far = traits_.shared && io_.stream() != nullptr && ready() && hand_over_.held();
-  awaits_end_ = held_far && quorum_.empty() && has_uncertain();
-  if (awaits_end_) return;
+  socket_.awaits_end = held_far && quorum_.empty() && has_uncertain();
+  if (socket_.awaits_end) return;
   hand_over_.release();
   const bool was_ready = ready();
   if (!connector_.idle()) lost("the primary has moved", true);
@@ -479,7 +479,7 @@ void Upstream::discount_far_hold() {
 }
 
 void Upstream::on_tick(uint64_t now_ms) {
-  if (now_ms >= ends_at_ms_) lost("writes were abandoned", true);
+  if (now_ms >= socket_.ends_at_ms) lost("writes were abandoned", true);
   if (closed()) return;
   if (traits_.shares_primary()) tend_shared(now_ms);
   if (io_.awaits_lease() && backend_.leads()) {
@@ -513,7 +513,7 @@ void Upstream::on_tick(uint64_t now_ms) {
 
 bool Upstream::blocks() {
   return ready() && queue_.front_is(Topic::kBlocking) &&
-         queue_.place_of(1) <= std::min(queue_.sent(), stopped_at_) && !io_.backlogged();
+         queue_.place_of(1) <= std::min(queue_.sent(), socket_.stopped_at) && !io_.backlogged();
 }
 
 // --- ending ------------------------------------------------------------------------------------
@@ -549,13 +549,10 @@ void Upstream::disconnect() {
   end_turn();
   if (paused()) heard_ms_ = worker_.now_ms();  // Redis was not silent: nobody read its replies
   io_.close();
-  queue_.sent_only_to(std::exchange(stopped_at_, RequestQueue::kNoFence));
+  queue_.sent_only_to(socket_.stopped_at);
   connector_.on_disconnected();
   positions_.end_stamps();
-  ends_at_ms_ = UINT64_MAX;
-  may_load_ = true;
-  exec_check_ = {};
-  loading_ = awaits_end_ = limit_noted_ = waits_for_lease_ = false;
+  socket_ = {};
 }
 
 void Upstream::close() {

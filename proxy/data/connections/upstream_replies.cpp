@@ -80,7 +80,7 @@ void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
 void Upstream::receive(const BlockRef& block, std::string_view bytes) {
   // A late reply from the former primary must not be delivered (I4). The sessions' records of what
   // they have seen already refer to the new primary, and would not cover that reply.
-  if (awaits_end_) [[unlikely]]
+  if (socket_.awaits_end) [[unlikely]]
     return lost("the primary has moved", true);
   worker_.metrics().upstream_bytes_in.add(bytes.size());
   if (role() == Role::kReplica) {
@@ -131,7 +131,7 @@ const char* Upstream::consume_run(const BlockRef& block, const char* p, const ch
                                                       replies - std::exchange(recorded, replies));
   };
   const ReplyRun run = take_run(queue_, first, p, end, [&](const Entry& entry, uint32_t index) {
-    if (may_load_) [[unlikely]]
+    if (socket_.may_load) [[unlikely]]
       note_served(entry);
     if (entry.command == command) [[likely]]
       return;
@@ -203,7 +203,7 @@ void Upstream::plan_front(char type, bool inspected) {
   } else {
     now = {.withholding = !quorum_.empty(),
            .withheld_error = quorum_.has_error(),
-           .may_refuse = may_load_ || backend_.clustered(),
+           .may_refuse = socket_.may_load || backend_.clustered(),
            .inspects_all = inspected || backend_.refusals().holds(entry.client)};
   }
   intake_.begin_reply(type, plan_reply(entry, type, now));
@@ -228,9 +228,9 @@ bool Upstream::begin_transaction_reply(std::string_view bytes) {
     lost("it has refused EXEC and not ended the transaction", false);
     return false;
   }
-  if (exec_check_.pending()) mark_dirty();
+  if (socket_.exec_check.pending()) mark_dirty();
   const bool passed = head.outcome != kNotBegun && connector_.aborts_refused_exec();
-  passed ? exec_check_.on_passed() : identity_->share_transactions(false);
+  passed ? socket_.exec_check.on_passed() : identity_->share_transactions(false);
   // Logs and metrics name the command that was refused, if there is one.
   entry.command = head.error.empty() ? static_cast<uint16_t>(CommandId::kExec)
                                      : command_in_transaction(queue_.copy_of_front(), head.refused);
@@ -318,13 +318,13 @@ void Upstream::finish_reply() {
   auto [plan, type, size, text] = intake_.finish();
   if (plan.fate == Fate::kJudge) judge_error(text);
   const Entry entry = queue_.front();
-  if (may_load_ && type != '-') note_served(entry);
+  if (socket_.may_load && type != '-') note_served(entry);
   if (size > kStreamThresholdBytes && !entry.injected) [[unlikely]]
     worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
   // A script may return an error that looks like a refusal by Redis, such as -LOADING. So the
   // script counts as having run, unless Redis is known to be loading.
   const bool ran = entry.write && !entry.bound && entry.runs_script() &&
-                   !(may_load_ && (loading_ || backend_.refusals().loading()));
+                   !(socket_.may_load && (socket_.loading || backend_.refusals().loading()));
   const bool keeps = plan.keeps_request && !ran;
   std::string request(keeps ? queue_.copy_of_front() : std::string_view());
   using Verdict = PositionStamps::Verdict;
@@ -359,13 +359,13 @@ void Upstream::note_served(const Entry& entry) {
       row != nullptr && ((row->flags & (kReadonly | kWrite)) != 0 || is_script(*row));
   const bool executed = entry.topic == Topic::kTransaction && entry.is(CommandId::kExec);
   if (!touches_data && !executed && entry.topic != Topic::kLoaded) return;
-  may_load_ = false;
+  socket_.may_load = false;
   backend_.refusals().on_loaded();
 }
 
 void Upstream::after_replies() {
   deliver_canned();
-  if (hand_over_.held() || one_at_a_time_ || exec_check_.pending()) mark_dirty();
+  if (hand_over_.held() || one_at_a_time_ || socket_.exec_check.pending()) mark_dirty();
   check_room();
 }
 
@@ -418,7 +418,7 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
   }
   if (question.topic == Topic::kCheckpoint) take_checkpoint_answer(text);
   if (question.topic == Topic::kLoaded) {
-    loading_ = transient_of(text, false) == Transient::kLoading;
+    socket_.loading = transient_of(text, false) == Transient::kLoading;
     if (text.starts_with("-NOPERM")) identity_->denies_ping = true;
   }
   if (question.topic != Topic::kScriptAgain) return;
@@ -508,7 +508,7 @@ std::string Upstream::mark_cursor(const ScanHead& head) {
   // A connection may outlast its primary's lease, or stay open at a former primary. If the
   // connection has not learned its server's cursor tag by then, it uses a tag that no later server
   // has.
-  if (is_named(backend_) && !topology.process.empty() && needs_lease_)
+  if (is_named(backend_) && !topology.process.empty() && needs_lease())
     server_mark_ = mark_of_primary(topology.process, topology.epoch);
   CursorMark server = server_mark_.value_or(is_named(backend_) ? kFormerPrimaryMark : 0);
   // When Redis's host name resolves to a new address, the topology describes the new server before

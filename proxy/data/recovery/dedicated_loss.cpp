@@ -95,15 +95,13 @@ void DedicatedUpstream::retarget() {
 }
 
 void DedicatedUpstream::park() {
-  parked_since_ms_ = worker_.now_ms();
+  socket_.parked_since_ms = worker_.now_ms();
   tainted_ = true;
-  needs_lease_ = false;
   io_.await_lease(false);
 }
 
 void DedicatedUpstream::unpark() {
-  parked_since_ms_ = 0;
-  needs_lease_ = true;
+  socket_.parked_since_ms = 0;
   positions_.on_primary_stays();
   mark_dirty();
 }
@@ -327,7 +325,7 @@ void DedicatedUpstream::repeat_subscriptions(bool subscribes) {
 void DedicatedUpstream::track_again() {
   const uint64_t target = owner()->session.extra().tracking.redirect;
   if (target == 0) return send_tracking({});
-  awaits_target_ = true;
+  socket_.awaits_target = true;
   const uint64_t epoch = backend_.target().epoch;
   const auto ask = [target, epoch](Worker& each, const Tell& tell) {
     DedicatedUpstream* const found = redirect_target(each, target);
@@ -336,7 +334,7 @@ void DedicatedUpstream::track_again() {
   const auto then = [&worker = worker_, ref = owner_, number = greetings_](const std::string& id) {
     Client* const client = worker.client(ref);
     DedicatedUpstream* const own = client != nullptr ? client->dedicated : nullptr;
-    if (own == nullptr || !own->awaits_target_ || own->greetings_ != number) return;
+    if (own == nullptr || !own->socket_.awaits_target || own->greetings_ != number) return;
     id.empty() ? worker.backend().losses().end(*client) : own->send_tracking(id);
   };
   gather_from_workers(worker_, ask, then);
@@ -353,7 +351,7 @@ void DedicatedUpstream::send_tracking(std::string_view target_id) {
   }
   for (const std::string& prefix : state.prefixes) args.insert(args.end(), {"PREFIX", prefix});
   queue_.insert(0, own_entry(Topic::kTracking, worker_.now_us()), own_request(args));
-  awaits_target_ = false;
+  socket_.awaits_target = false;
   mark_dirty();
 }
 

@@ -56,7 +56,7 @@ void DedicatedUpstream::stay() {
   if (parked() && backend_.target().epoch > move_.epoch) return;
   move_ = {};
   unpark();
-  if (std::exchange(reported_quiet_, false)) io_.stream()->note(kGoesOnNote);
+  if (std::exchange(socket_.reported_quiet, false)) io_.stream()->note(kGoesOnNote);
   if (!backend_.holding()) release();
 }
 
@@ -112,7 +112,7 @@ void DedicatedUpstream::leave_far_node() {
   if (owner() == nullptr) return Upstream::leave_far_node();
   if (moves() && stops_inside_request(queue_, hand_over_, unfinished().request))
     return lost("its node begins a switchover", true);
-  if (!std::exchange(reported_quiet_, true)) io_.stream()->hold();
+  if (!std::exchange(socket_.reported_quiet, true)) io_.stream()->hold();
 }
 
 void DedicatedUpstream::quit(const std::function<bool()>& in_time) {

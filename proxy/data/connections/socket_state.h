@@ -1,0 +1,32 @@
+// What an upstream knows only of its present socket or peer stream. Upstream::disconnect() replaces
+// it whole, so no field needs a reset of its own. Pure.
+#pragma once
+
+#include <cstdint>
+
+#include "proxy/redis/request_queue.h"
+#include "proxy/redis/whole_transaction.h"
+
+namespace azimuth {
+
+struct SocketState {
+  // --- the Redis at the other end
+  bool may_load = true;  // no command has touched data yet, so Redis may be loading
+  bool loading = false;  // Redis has said so, in a reply that no script has made up
+  ExecCheck exec_check;
+
+  // --- the node that relays the stream
+  // That node has no lease, and gives Redis nothing behind this place until it is told to.
+  uint64_t stopped_at = RequestQueue::kNoFence;
+  uint64_t ends_at_ms = UINT64_MAX;  // when to close, so that abandoned writes there do not run
+  bool limit_noted = false;          // it has announced that it has no connection left
+  bool reported_quiet = false;       // it hands over, and knows that nothing more is sent
+
+  // --- a change of primary
+  bool waits_for_lease = false;  // see Upstream::on_lapse()
+  bool awaits_end = false;       // the stream to the former primary is kept only for its END
+  bool awaits_target = false;    // nothing is sent until the REDIRECT target's id is known
+  uint64_t parked_since_ms = 0;  // see DedicatedUpstream::parked(); 0: it is not parked
+};
+
+}  // namespace azimuth
