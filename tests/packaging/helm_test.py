@@ -506,6 +506,19 @@ def services_keep_a_client_at_one_pod_unless_that_is_turned_off(_: Any) -> None:
 
 
 @test
+def a_load_balancer_gets_affinity_only_on_request(_: Any) -> None:
+    for kind, given, wanted in (("LoadBalancer", {}, None), ("NodePort", {}, "ClientIP"),
+                                ("LoadBalancer", {"sessionAffinity": None}, None),  # as with --reuse-values
+                                ("LoadBalancer", {"sessionAffinity": "ClientIP"}, "ClientIP")):
+        values = {"service": {"type": kind, **given}, "auth": {"enabled": False}, "sentinel": {"enabled": True}}
+        manifests = render(values)
+        for objects in (manifests, render_upgrade(manifests, values)):
+            spec = objects["Service/jobs-redis"]["spec"]
+            assert (spec.get("sessionAffinity"), "sessionAffinityConfig" in spec) == (wanted, bool(wanted)), values
+            assert objects["Service/jobs-sentinel"]["spec"]["sessionAffinity"] == "ClientIP"
+
+
+@test
 def manifests_remove_no_password_and_expose_no_open_redis_by_accident(stage: Any) -> None:
     for kind in ("LoadBalancer", "NodePort"):
         assert "auth.enabled=false" in helm_template({"service": {"type": kind}}).stderr

@@ -67,7 +67,7 @@ ipv6: false                             # set it if the pods' primary addresses 
 service:
   type: ClusterIP                       # LoadBalancer and NodePort need a password, or auth.enabled=false
   port: 6379
-  sessionAffinity: ClientIP             # keeps a client at one pod. None: for a load balancer that rejects it
+  sessionAffinity: ""                   # ClientIP keeps a client at one pod, None does not. Empty: ClientIP, except for a LoadBalancer
   nodePort: 0                           # 0: Kubernetes chooses
   loadBalancerSourceRanges: []          # such as [10.0.0.0/8]. Empty: any address
   annotations: {}

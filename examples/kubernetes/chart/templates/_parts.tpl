@@ -278,9 +278,12 @@ would refuse env:ZONE. The same holds for REGION.
 {{- end }}
 {{- end }}
 
-{{/* Keeps a client's connections at one pod. Kubernetes counts the timeout from its last new connection, and allows a day. */}}
+{{/*
+Keeps a client's connections at one pod. Kubernetes counts the timeout from its last new connection, and allows a day.
+Argument: the value service.sessionAffinity.
+*/}}
 {{- define "azimuth.affinity" -}}
-{{- $affinity := (.Values.service).sessionAffinity | default "ClientIP" -}}
+{{- $affinity := . | default "ClientIP" -}}
 sessionAffinity: {{ $affinity }}
 {{- if eq $affinity "ClientIP" }}
 sessionAffinityConfig: {clientIP: {timeoutSeconds: 86400}}

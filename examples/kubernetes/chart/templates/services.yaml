@@ -23,7 +23,10 @@ spec:
   {{- if $near }}
   trafficDistribution: PreferClose
   {{- end }}
-  {{- include "azimuth.affinity" . | nindent 2 }}
+  {{- /* Some load balancers reject affinity. The field is omitted, so that one which was set by hand stays. */}}
+  {{- if or $service.sessionAffinity (ne ($service.type | default "") "LoadBalancer") }}
+  {{- include "azimuth.affinity" $service.sessionAffinity | nindent 2 }}
+  {{- end }}
   selector: {{ $pods }}
   ports:
     - {name: redis, port: {{ $service.port | default 6379 }}, targetPort: clients{{ with $service.nodePort }}, nodePort: {{ . }}{{ end }}}
@@ -37,7 +40,7 @@ spec:
   {{- if $near }}
   trafficDistribution: PreferClose
   {{- end }}
-  {{- include "azimuth.affinity" . | nindent 2 }}
+  {{- include "azimuth.affinity" $service.sessionAffinity | nindent 2 }}
   selector: {{ $pods }}
   ports:
     - {name: sentinel, port: {{ .Values.sentinel.port | default 26379 }}, targetPort: sentinel}
