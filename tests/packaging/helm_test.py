@@ -51,16 +51,18 @@ def render(values: object, *options: str, release: str = "jobs") -> dict[str, An
     objects = [each for each in yaml.safe_load_all(done.stdout) if each]
     faults = [fault for each in objects if each["kind"] not in CUSTOM_KINDS for fault in SCHEMA.faults(each)]
     assert not faults, faults
-    return {f"{each['kind']}/{each['metadata']['name']}": each for each in objects}
+    # Hooks come last, and one that deletes the StatefulSet has its name.
+    return {f"{each['kind']}/{each['metadata']['name']}": each for each in reversed(objects)}
 
 
-def render_upgrade(before: dict[str, Any], values: object) -> dict[str, Any]:
+def render_upgrade(before: dict[str, Any], values: object, ready: int = 3) -> dict[str, Any]:
     """Renders the chart as for an upgrade. A mock Kubernetes API serves `before` as the objects that already exist."""
     usual = render(values).values()
     kinds = {"PersistentVolumeClaim", "Pod", "Secret", *(each["kind"] for each in usual)}
     groups = [{"name": name.split("/")[0], "versions": [{"groupVersion": name, "version": "v1"}]}
               for name in {each["apiVersion"] for each in usual} - {"v1"}]
-    pages = {name.lower().replace("/", "s/"): each | {"status": {"readyReplicas": 3}} for name, each in before.items()}
+    pages = {name.lower().replace("/", "s/"): each | {"status": {"readyReplicas": ready}}
+             for name, each in before.items()}
     pages["v1"] = {"resources": [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True} for kind in kinds]}
     pages["services"] = {"kind": "ServiceList", "apiVersion": "v1", "items": []}
     pages["api"], pages["apis"] = {"versions": ["v1"]}, {"groups": groups}
@@ -406,6 +408,22 @@ def redis_keeps_an_aof_unless_the_values_decline_it_or_it_might_fill_the_volume(
     assert keeps_aof(installed) and keeps_aof(render_upgrade(installed, small))
     assert not keeps_aof(render_upgrade(render(small), {}))
     assert keeps_aof(render_upgrade(render({"redis": {"appendonly": False}}), {}))
+
+
+@test
+def a_release_without_a_ready_pod_gets_its_first_aof_only_in_the_next_upgrade(_: Any) -> None:
+    on, off = render({}), render({"redis": {"appendonly": False}})
+    mended = render_upgrade(off, {}, ready=0)
+    assert not keeps_aof(mended) and keeps_aof(render_upgrade(mended, {}))
+    assert keeps_aof(render_upgrade(off, {"redis": {"appendonly": True}}, ready=0))
+
+    def pod_of(objects: dict[str, Any]) -> dict[str, Any]:
+        return {"Pod/jobs-0": objects["StatefulSet/jobs"]["spec"]["template"] | {"apiVersion": "v1", "kind": "Pod"}}
+
+    deleted = {"ConfigMap/jobs-cluster": off["ConfigMap/jobs-cluster"]}
+    for before, wanted in ((on, True), (off | pod_of(on), True), (off | pod_of(off), False),
+                           (deleted, False), (deleted | pod_of(off), True)):
+        assert keeps_aof(render_upgrade(before, {}, ready=0)) == wanted, list(before)
 
 
 @test

@@ -138,6 +138,13 @@ the StatefulSet's template.
 */}}
 {{- $redisClaim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "redis-data-%s-0" $name) }}
 {{- $volume := ((($redisClaim.spec).resources).requests).storage | default (get $claims "redis-data").size }}
+{{- /*
+An AOF that is made from a snapshot has no replication offset, so its pod needs a running primary to copy from. Pods may run
+without their StatefulSet while volumes are enlarged. After a rollback, pod 0 is the last to keep its AOF.
+*/}}
+{{- $firstPod := lookup "v1" "Pod" .Release.Namespace (print $name "-0") }}
+{{- $isDown := and $before (not ($live.status).readyReplicas) (or $live (not $firstPod)) }}
+{{- $hadAof := list $live.spec $firstPod.spec | toJson | regexMatch "(?i)--appendonly[\", ]+yes" }}
 {{- $aof := true }}
 {{- if hasKey $options "appendonly" }}{{ $aof = eq (lower $options.appendonly) "yes" }}
 {{- else if kindIs "bool" .Values.redis.appendonly }}{{ $aof = .Values.redis.appendonly }}
@@ -149,6 +156,8 @@ whyNoAof: redis.args has --dir or --include, so the chart cannot tell where Redi
 whyNoAof: Redis has no memory limit, so an AOF might fill its volumes
 {{- else if lt (include "azimuth.bytes" $volume | int64) $withAof }}{{ $aof = false }}
 whyNoAof: the volumes redis-data have {{ $volume }}, and a full Redis with an AOF needs {{ include "azimuth.gibibytes" $withAof }}
+{{- else if and $isDown (not $hadAof) }}{{ $aof = false }}
+whyNoAof: no pod was ready, and only the snapshots show which pod has the newest data. The next upgrade of ready pods adds it
 {{- end }}
 appendonly: {{ $aof }}
 {{- range $claim, $bytes := dict "azimuth-data" $azimuth "redis-data" ($aof | ternary $withAof (mul 2 $data)) }}
