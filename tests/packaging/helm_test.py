@@ -397,6 +397,8 @@ def redis_keeps_an_aof_unless_the_values_decline_it_or_it_might_fill_the_volume(
         ({"args": ["--save", ""]}, False), ({"args": ['--save ""', "--hz", 20]}, False),
         ({"args": ["--save", "", "--save", 9, 1]}, True), ({"args": ["--save", ""], "appendonly": True}, True),
         ({"args": ["--include", "/extra/redis.conf"]}, False), ({"resources": None}, False),
+        ({"args": ["--aclfile", "/extra/users"]}, False), ({"args": ["--user", "app", "on"]}, True),
+        ({"args": ["--auto-aof-rewrite-percentage", 0]}, False), ({"args": ["--auto-aof-rewrite-min-size 8gb"]}, False),
         ({"storage": "1Gi"}, False), ({"storage": "1Gi", "args": ["--maxmemory", "200mb"]}, True),
         ({"storage": "2Gi", "args": ["--maxmemory", "0"]}, False), (large, False), (large | {"storage": "8Gi"}, True),
         (large | {"appendonly": True}, True), (large | {"args": ["--appendonly yes"]}, True)]
@@ -479,6 +481,19 @@ def a_crashed_redis_does_not_start_from_an_older_or_empty_snapshot(stage: Any) -
         pod.stop()
         pod.start(outgrown)
         assert pod.ask("INCR", "n") == 3
+
+
+@test
+def transactions_survive_a_restart_although_the_default_user_may_not_write(stage: Any) -> None:
+    """Redis 7.0 checks the transactions in an AOF against the default user's rights, and drops those that fail."""
+    objects = render({"redis": {"args": "--user default on nopass +@all -@write --user app on >pw ~* +@all".split()}})
+    with Pod(stage) as pod:
+        for count in (1, 2):
+            pod.start(objects)
+            with pod.redis.connect() as client:
+                replies = client.pipeline(("AUTH", "app", "pw"), ("MULTI",), ("INCR", "a"), ("INCR", "b"), ("EXEC",))
+            assert replies[-1] == [count, count], replies
+            pod.stop()
 
 
 @test

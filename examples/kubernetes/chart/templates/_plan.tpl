@@ -151,7 +151,11 @@ without their StatefulSet while volumes are enlarged. After a rollback, pod 0 is
 {{- else if and (hasKey $options "save") (not $options.save) }}{{ $aof = false }}
 {{- else if or $options.dir $options.include }}{{ $aof = false }}
 whyNoAof: redis.args has --dir or --include, so the chart cannot tell where Redis's files are
+{{- else if or $options.aclfile (regexMatch "(?i)--user +default( |$)" (join " " .Values.redis.args)) }}{{ $aof = false }}
+whyNoAof: redis.args has --aclfile or --user default, and some servers load only those transactions of an AOF that the default user may run
 {{- else if or (and $new (not $redisClaim)) (hasKey $noted "azimuth/appendonly") }}
+{{- else if pick $options "auto-aof-rewrite-percentage" "auto-aof-rewrite-min-size" "aof-use-rdb-preamble" }}{{ $aof = false }}
+whyNoAof: redis.args sets how an AOF is rewritten, so it might fill the volumes
 {{- else if not $data }}{{ $aof = false }}
 whyNoAof: Redis has no memory limit, so an AOF might fill its volumes
 {{- else if lt (include "azimuth.bytes" $volume | int64) $withAof }}{{ $aof = false }}
