@@ -497,6 +497,20 @@ def transactions_survive_a_restart_although_the_default_user_may_not_write(stage
 
 
 @test
+def the_unfinished_snapshot_of_a_crash_takes_no_room_from_the_aof(stage: Any) -> None:
+    with Pod(stage) as pod:
+        pod.start(render({"redis": {"appendonly": False}}), init=False)
+        assert pod.ask("INCR", "n") == 1 and pod.ask("SAVE") == "OK"
+        assert pod.ask("CONFIG", "SET", "rdb-key-save-delay", 60_000_000) == "OK"
+        with pod.redis.connect() as client:
+            client.send("SAVE")
+            harness.wait_until(lambda: list(pod.data.glob("temp-*")))
+            pod.redis.kill()
+        pod.start(render({}))
+        assert pod.ask("INCR", "n") == 2 and not list(pod.data.glob("temp-*"))
+
+
+@test
 def an_aof_that_config_set_began_is_loaded_under_its_own_name(stage: Any) -> None:
     names = ["--dbfilename", "my.rdb", "--appendfilename", "my.aof", "--appenddirname", "parts"]
     on, off = (render({"redis": {"args": names, "appendonly": each}}) for each in (True, False))

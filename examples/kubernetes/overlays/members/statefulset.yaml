@@ -283,6 +283,9 @@ spec:
                   fi
                 done
               }
+              # A Redis that is killed while it saves, copies or rewrites leaves its unfinished file behind, and never deletes it.
+              # The volume's size does not allow for such files beside an AOF.
+              rm -f temp-[0-9]*.rdb temp-rewriteaof-*.aof
               # The margin covers the rounding to seconds, and the time from Redis's fork to the header.
               if [ -s "$$snapshot" ] && [ "$$(began)" -gt $$(($$(appended) + 1)) ]; then
                 echo "starting the AOF from $$snapshot"
