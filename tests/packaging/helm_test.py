@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Renders the Helm chart without a cluster. Checks the effect of its values, that it rejects bad values, and that the
 checked-in manifests match the chart. Runs the chart's init container on the files of real servers."""
-# load: 40 s, 70 % of a core
+# load: 55 s, 70 % of a core
 # checks: release
 import json
 import os
