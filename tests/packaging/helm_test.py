@@ -554,10 +554,11 @@ def services_keep_a_client_at_one_pod_unless_that_is_turned_off(_: Any) -> None:
 
 @test
 def a_load_balancer_gets_affinity_only_on_request(_: Any) -> None:
-    for kind, given, wanted in (("LoadBalancer", {}, None), ("NodePort", {}, "ClientIP"),
-                                ("LoadBalancer", {"sessionAffinity": None}, None),  # as with --reuse-values
-                                ("LoadBalancer", {"sessionAffinity": "ClientIP"}, "ClientIP")):
-        values = {"service": {"type": kind, **given}, "auth": {"enabled": False}, "sentinel": {"enabled": True}}
+    for kind, given, wanted in (("LoadBalancer", "", None), ("NodePort", "", "ClientIP"),
+                                ("LoadBalancer", None, None),  # as with --reuse-values
+                                ("LoadBalancer", "ClientIP", "ClientIP")):
+        service = {"type": kind} | ({} if given == "" else {"sessionAffinity": given})
+        values = {"service": service, "auth": {"enabled": False}, "sentinel": {"enabled": True}}
         manifests = render(values)
         for objects in (manifests, render_upgrade(manifests, values)):
             spec = objects["Service/jobs-redis"]["spec"]
