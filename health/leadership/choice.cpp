@@ -1,572 +1,482 @@
-// Chooses the winner of an election: the member whose Redis becomes the primary.
-//
-// Terms:
-// - A member is a node with a Redis. A witness is a voter without one.
-// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
-// - A position is an epoch plus a replication offset.
-// - A checkpoint is a position that the primary writes into the data, so that it survives a
-//   restart.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
-// - A Redis is intact if it has lost no write that it acknowledged.
+// Chooses the winner of an election in three steps: narrow the bounds on what each member holds,
+// rank the members, and look for an objection to the best one.
 #include "health/leadership/choice.h"
 
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <functional>
 #include <tuple>
+#include <utility>
 
 #include "conf/defects.h"
 #include "conf/limits.h"
-#include "health/redis/server_release.h"
 
 namespace azimuth {
 namespace {
 
 using Names = std::vector<std::string>;
+using Entrants = std::vector<const Entrant*>;
 
-template <class Predicate>
-Names voters_where(const Question& q, Predicate predicate) {
+// The lower bound of data that is taken to be complete. Only kNoLimit is higher.
+constexpr Position kEveryWrite{UINT64_MAX, UINT64_MAX - 1};
+
+// A question, and what follows from all of its answers together. weigh() fills it in.
+struct Contest : Question {
+  // The latest epoch that any promise has accepted. If a majority has promised, no later epoch can
+  // have had a lease.
+  std::uint64_t last_epoch = 1;
+  Position leader_at = {};          // the last position that a leader has reported
+  const Entrant* rested = nullptr;  // the last leader, if it stopped in order and has its data
+  Position most = {};               // the highest lower bound among the voters that may win
+  bool whole = false;               // some voter is known to hold every `quorum` write
+  const Entrant* best = nullptr;    // the top-ranked voter, if any Redis answers
+  Entrants ahead = {};  // the non-voters that are known to hold more than `best`, fullest last
+};
+
+Entrants entrants_where(const Question& q, bool votes, const auto& predicate) {
+  Entrants found;
+  for (const Entrant& one : q.entrants)
+    if (one.votes == votes && std::invoke(predicate, one)) found.push_back(&one);
+  return found;
+}
+
+Entrants voters_where(const Question& q, const auto& predicate) {
+  return entrants_where(q, true, predicate);
+}
+
+Entrants non_voters_where(const Question& q, const auto& predicate) {
+  return entrants_where(q, false, predicate);
+}
+
+Names entrant_names(const Entrants& entrants) {
   Names names;
-  for (const std::string& voter : q.electorate.voters) {
-    const auto found = q.promises.find(voter);
-    if (predicate(found == q.promises.end() ? nullptr : &found->second)) names.push_back(voter);
-  }
+  for (const Entrant* one : entrants) names.push_back(one->node);
   return names;
 }
 
-Names silent(const Question& q) {
-  return voters_where(q, [](const Promise* promise) { return promise == nullptr; });
+bool gave_no_promise(const Entrant& one) { return one.promise == nullptr; }
+
+bool may_hold_data(const Entrant& one) { return one.kind != Holding::Kind::kWitness; }
+
+bool obeys(const Entrant& voter) { return voter.answers() && voter.promise->trouble.empty(); }
+
+bool disobeys(const Entrant& voter) {
+  return voter.kind >= Holding::Kind::kDown && !voter.promise->trouble.empty();
 }
 
-bool is_witness(const Question& q, const std::string& voter) {
-  const auto found = q.promises.find(voter);
-  if (found != q.promises.end()) return !found->second.has_redis;
-  return std::find(q.witnesses.begin(), q.witnesses.end(), voter) != q.witnesses.end();
+// Whether the voter's Redis can be controlled, and has applied every write that it has received.
+bool is_fit_to_lead(const Entrant& voter) {
+  return obeys(voter) && voter.promise->diverged_at == Position{};
 }
 
-bool answers(const Promise* promise) {
-  return promise != nullptr && promise->has_redis && promise->alive;
-}
-
-bool obeys(const Promise* promise) { return answers(promise) && promise->trouble.empty(); }
-
-bool disobeys(const Promise* promise) {
-  return promise != nullptr && promise->has_redis && !promise->trouble.empty();
-}
-
-// Whether the voter's Redis has data without a known offset, as after a restart from an AOF.
-bool is_unplaced(const Promise* promise) {
-  return answers(promise) && !promise->known && !promise->empty;
-}
-
-bool is_whole(const Promise* promise) {
-  return answers(promise) && (promise->intact || defective(Defect::kIntactIgnored));
-}
-
-const Promise& promise_of(const Question& q, std::string_view voter) {
-  return q.promises.find(voter)->second;
-}
-
-// Counts the voters whose Redis is new enough to load a full copy from `voter`.
-std::size_t copied_by(const Question& q, const std::string& voter) {
-  const auto release_of = [&](const std::string& node) {
-    const auto found = q.releases.find(node);
-    return with_format(found == q.releases.end() ? ServerRelease() : found->second,
-                       promise_of(q, node).copy_format);
-  };
-  const auto has_redis = [](const Promise* other) { return other != nullptr && other->has_redis; };
-  const ServerRelease own = release_of(voter);
-  const auto can_load = [&](const std::string& other) { return can_copy(own, release_of(other)); };
-  return static_cast<std::size_t>(std::ranges::count_if(voters_where(q, has_redis), can_load));
-}
-
-// Scores `voter` by cluster.prefer. Higher is better.
-std::size_t liking(const Question& q, const std::string& voter) {
-  const auto found = q.places.find(voter);
-  return found == q.places.end() ? 0 : SIZE_MAX - found->second;
-}
-
-// Scores `voter` by how many nodes can reach it by TCP. Higher is better.
-std::size_t reachability(const Question& q, const std::string& voter) {
-  const auto found = q.unreached.find(voter);
-  return SIZE_MAX - (found == q.unreached.end() ? 0 : found->second);
-}
-
-// Lists the voters with their troubles, as in "n1 (Redis refuses ...) and n2 (...)".
-std::string with_troubles(const Question& q, Names names) {
-  for (std::string& name : names) {
-    const Promise& promise = promise_of(q, name);
-    name += " (" + promise.trouble + ")";
-  }
-  return listed(names);
-}
-
-std::size_t members_of(const Question& q) {
-  const auto is_member = [&](const std::string& voter) { return !is_witness(q, voter); };
-  return static_cast<std::size_t>(std::ranges::count_if(q.electorate.voters, is_member));
+bool led_last(const Contest& c, const Entrant& one) {
+  return one.promise != nullptr && one.promise->led == c.last_epoch;
 }
 
 bool majority_promised(const Question& q) {
-  return q.electorate.voters.size() - silent(q).size() >= q.electorate.majority();
+  return voters_where(q, &Entrant::promise).size() >= q.electorate.majority();
 }
 
-// --- what the promises show about the data -------------------------------------------------------
+// --- the bounds on what each member holds --------------------------------------------------------
 
-bool has_data(const Promise& promise) { return promise.known || !promise.empty; }
-
-bool has_no_key(const Holding& other) { return other.position == Position{} && !other.unplaced; }
-
-// Returns a lower bound on the position of a Redis that answers.
-Position holds(const Promise& promise) {
-  if (promise.known) return promise.position;
-  return promise.empty ? Position{} : promise.checkpoint;
+// Lowers `counted_to` of the voters that the last leader has stopped counting.
+void apply_behind(Contest& c, const std::vector<Behind>& records) {
+  for (const Behind& record : records) {
+    for (Entrant& one : c.entrants) {
+      if (one.node == record.node && record.counted_to.epoch == c.last_epoch)
+        one.counted_to = std::min(one.counted_to, record.counted_to);
+    }
+  }
 }
 
-Position holds(const Holding& other) { return std::max(other.position, other.at_least); }
-
-// Returns the latest epoch that a promising voter has accepted. If a majority has promised, no
-// later epoch can have had a lease.
-std::uint64_t last_epoch(const Question& q) {
-  std::uint64_t last = 1;
-  for (const auto& [voter, promise] : q.promises) last = std::max(last, promise.accepted);
-  return last;
+// Whether `one` is the last leader, has stopped in order, and is back with its data. It has
+// evidently lost data if its Redis no longer reaches a position that it saved in Promise::behind.
+bool has_rested(const Contest& c, const Entrant& one) {
+  if (!one.votes || !one.has_data() || !led_last(c, one)) return false;
+  const auto is_lost = [&](const Behind& record) { return record.counted_to > one.at_least; };
+  const bool is_short =
+      one.checkpoints_from != kNoLimit && std::ranges::any_of(one.promise->behind, is_lost);
+  return (one.promise->rested && !is_short) || defective(Defect::kAnyLeaderAofWins);
 }
 
-bool led_last(const Question& q, const Promise& promise) {
-  return promise.has_redis && promise.led == last_epoch(q);
-}
-
-// Returns the last leader if it shut down cleanly ("rested") and is back with its data; otherwise
-// "". The leader does not qualify if it has evidently lost data since. The evidence is a position
-// that the leader saved in Promise::behind, and that its Redis no longer reaches.
-std::string rested_leader(const Question& q) {
-  const Names found = voters_where(q, [&](const Promise* promise) {
-    if (!answers(promise) || !has_data(*promise) || !led_last(q, *promise)) return false;
-    const bool is_short = promise->checkpoints_from != kNoLimit &&
-                          std::ranges::any_of(promise->behind, [&](const Behind& one) {
-                            return one.counted_to > holds(*promise);
-                          });
-    return (promise->rested && !is_short) || defective(Defect::kAnyLeaderAofWins);
+// Whether the file of the `rested` leader is taken to hold every write, because neither an offset
+// nor checkpoints can say. The file may have been truncated since the stop, so it is not trusted
+// against an intact Redis or a later checkpoint.
+bool is_taken_on_trust(const Contest& c, const Entrant& rested) {
+  const Position least =
+      rested.checkpoint != Position{} ? rested.checkpoint : Position{c.last_epoch, 0};
+  const Entrants better = voters_where(c, [&](const Entrant& other) {
+    return other.intact || (other.ends_at_checkpoint() && other.checkpoint > least);
   });
-  return found.empty() ? "" : found.front();
-}
-
-// Whether the voter's data can be compared by position. That needs either a known offset, or a
-// checkpoint from a time when every `quorum` write was covered by one (`checkpoints_from`).
-bool has_position(const Promise& promise) {
-  return promise.known || promise.checkpoint >= promise.checkpoints_from;
-}
-
-// Handles a last leader that shut down cleanly, wrote no checkpoints, and has no known offset now.
-// Its position cannot be compared, but its data file should hold every write. So this function
-// returns that leader as the winner. In all other cases it returns "".
-//
-// The result is also "" if another voter has an intact Redis or a later checkpoint, because the
-// leader's file may have been truncated since the shutdown.
-std::string rested_without_checkpoints(const Question& q) {
-  std::string leader = rested_leader(q);
-  if (leader.empty() || promise_of(q, leader).known) return {};
-  const Promise& its = promise_of(q, leader);
-  const Position least = its.checkpoint != Position{} ? its.checkpoint : Position{its.led, 0};
-  const Names better = voters_where(q, [&](const Promise* other) {
-    return is_whole(other) ||
-           (is_unplaced(other) && has_position(*other) && other->checkpoint > least);
-  });
-  const bool wins = its.checkpoints_from == kNoLimit && better.empty();
-  return wins || defective(Defect::kAnyLeaderAofWins) ? leader : "";
+  const bool is_unrivalled = rested.checkpoints_from == kNoLimit && better.empty();
+  return rested.is_unplaced() && (is_unrivalled || defective(Defect::kAnyLeaderAofWins));
 }
 
 // Returns how many bytes a Redis at `position` lags behind the last offset that a leader reported.
-std::uint64_t behind(const Question& q, Position position) {
-  Position known;
-  for (const auto& [voter, promise] : q.promises) known = std::max(known, promise.leader_at);
-  if (known.epoch < position.epoch) return 0;
+std::uint64_t behind(const Contest& c, Position position) {
+  if (c.leader_at.epoch < position.epoch) return 0;
   std::uint64_t common = position.offset;
-  for (const Fork& fork : q.forks) {
-    if (fork.epoch > position.epoch && fork.epoch <= known.epoch)
+  for (const Fork& fork : c.forks) {
+    if (fork.epoch > position.epoch && fork.epoch <= c.leader_at.epoch)
       common = std::min(common, fork.begin);
   }
-  return known.offset > common ? known.offset - common : 0;
+  return c.leader_at.offset > common ? c.leader_at.offset - common : 0;
 }
 
 // Whether the voter must be passed over because its Redis has failed to apply a write (I15). That
 // happens only if another, healthy Redis can be elected instead. The healthy Redis must have the
 // failed write, and lag by at most kElectionLagBytesMax.
-bool is_outdone(const Question& q, const Promise& diverged) {
-  const auto has_the_data = [&](const Promise* other) {
-    return obeys(other) && other->diverged_at == Position{} && has_data(*other) &&
-           holds(*other) >= std::min(diverged.diverged_at, holds(diverged)) &&
-           behind(q, holds(*other)) <= kElectionLagBytesMax;
+bool is_outdone(const Contest& c, const Entrant& voter) {
+  const Position failed = voter.promise->diverged_at;
+  const auto can_replace = [&](const Entrant& other) {
+    return is_fit_to_lead(other) && other.has_data() &&
+           other.at_least >= std::min(failed, voter.at_least) &&
+           behind(c, other.at_least) <= kElectionLagBytesMax;
   };
-  return diverged.diverged_at != Position{} && !voters_where(q, has_the_data).empty();
+  return failed != Position{} && voter.at_least != kEveryWrite &&
+         !voters_where(c, can_replace).empty();
 }
 
-// Returns the voters that may win: their Redis answers, and is not ruled out by is_outdone().
-Names contenders(const Question& q) {
-  return voters_where(
-      q, [&](const Promise* promise) { return answers(promise) && !is_outdone(q, *promise); });
-}
-
-// Returns the position beyond which no `quorum` write relies on the voter's copy, or kNoLimit.
-Position counted_to(const Question& q, const std::string& voter) {
-  Position limit = kNoLimit;
-  for (const auto& [node, promise] : q.promises) {
-    if (node == voter && is_whole(&promise))
-      return is_outdone(q, promise) ? std::min(promise.position, promise.diverged_at)
-                                    : promise.position;
-    if (node == voter && promise.counted_to != Position{})
-      limit = std::min(limit, promise.counted_to);
-    for (const Behind& behind : promise.behind) {
-      if (behind.node == voter && behind.counted_to.epoch == last_epoch(q))
-        limit = std::min(limit, behind.counted_to);
-    }
-  }
-  return limit;
-}
-
-// Returns the "uncertain" members. They may have acknowledged a `quorum` write that no candidate is
-// known to hold.
-Names uncertain_members(const Question& q) {
-  Position most;
-  if (!rested_without_checkpoints(q).empty()) most = {last_epoch(q), UINT64_MAX};
-  for (const std::string& voter : contenders(q)) most = std::max(most, holds(promise_of(q, voter)));
-  Names members = q.electorate.voters;
-  std::erase_if(members, [&](const std::string& voter) {
-    return is_witness(q, voter) || counted_to(q, voter) <= most;
-  });
-  return members;
+// Whether the voter may have acknowledged a `quorum` write that no candidate is known to hold.
+bool is_uncertain(const Contest& c, const Entrant& voter) {
+  return may_hold_data(voter) && !voter.intact && voter.counted_to > c.most;
 }
 
 // Whether some voter that has promised is known to hold every `quorum` write (I3). Each `quorum`
 // write is on the last leader, and on copies_for() members in total. So either of two conditions is
-// enough. The last leader's Redis is intact, which means that it has lost no write. Or the
-// `uncertain` members are too few to hold all copies of a write.
+// enough. The last leader's Redis is intact. Or the uncertain members are too few to hold all
+// copies of a write.
 //
 // This also holds across a change of voters. Older writes reach enough new voters before the change
 // (copies_are_there()). Once only the new voters count, every majority knows of the change.
 // Mistaking a witness for a member only makes the test stricter.
-bool has_all(const Question& q, const Names& uncertain) {
-  const auto leader_is_whole = [&](const auto& entry) {
-    return q.electorate.has(entry.first) && led_last(q, entry.second) && is_whole(&entry.second);
-  };
-  if (!majority_promised(q)) return false;
-  if (std::ranges::any_of(q.promises, leader_is_whole)) return true;
-  const std::size_t members = members_of(q), whole = voters_where(q, is_whole).size();
-  return whole > 0 && uncertain.size() < copies_for(q.electorate, members);
+bool has_all(const Contest& c) {
+  const Entrants intact = voters_where(c, &Holding::intact);
+  if (!majority_promised(c) || intact.empty()) return false;
+  const Entrants uncertain = voters_where(c, [&](auto& one) { return is_uncertain(c, one); });
+  return std::ranges::any_of(intact, [&](auto* one) { return led_last(c, *one); }) ||
+         uncertain.size() < copies_for(c.electorate, voters_where(c, may_hold_data).size());
 }
 
-// --- which voter holds the most data -------------------------------------------------------------
+// --- who holds the most data ---------------------------------------------------------------------
+
+// Counts the voters whose Redis is new enough to load a full copy from `voter`.
+std::size_t copied_by(const Question& q, const Entrant& voter) {
+  const auto release_of = [](const Entrant& one) {
+    return with_format(one.release, one.promise->copy_format);
+  };
+  const ServerRelease own = release_of(voter);
+  return static_cast<std::size_t>(std::ranges::count_if(q.entrants, [&](const Entrant& other) {
+    return other.votes && other.kind >= Holding::Kind::kDown && can_copy(own, release_of(other));
+  }));
+}
 
 // Returns the voter's sort key; the highest key wins.
 //
-// `whole` is true if some voter is known to hold every `quorum` write. It breaks the following tie.
-// Redis A has a known offset. Redis B was loaded from an AOF, and has the same position, but only
-// as a lower bound. Normally B wins, since it may hold more. If `whole` is true, B's extra data
-// includes no `quorum` write. A then wins, which spares the other members a full resync.
-auto rank(const Question& q, const std::string& voter, bool whole) {
-  const Promise& promise = promise_of(q, voter);
-  Position at = holds(promise);
-  if (defective(Defect::kCheckpointsIgnored) && !promise.known) at = {};
+// `c.whole` breaks the following tie. Redis A has a known offset. Redis B was loaded from an AOF,
+// and has the same position, but only as a lower bound. Normally B wins, since it may hold more. If
+// `c.whole` is true, B's extra data includes no `quorum` write. A then wins, which spares the other
+// members a full resync.
+auto rank(const Contest& c, const Entrant& voter) {
+  const Promise& promise = *voter.promise;
+  const bool unplaced = voter.is_unplaced(), preferred = voter.node == c.preferred;
+  Position at = voter.at_least;
+  if (defective(Defect::kCheckpointsIgnored) && at == voter.checkpoint) at = {};
   if (defective(Defect::kLineagesCompared)) at.epoch = 0;
-  if (defective(Defect::kHandOverWithoutTarget) && voter == q.preferred) at.epoch = UINT64_MAX;
-  if (defective(Defect::kRestedSnapshotWins) && promise.rested && promise.known) at = kNoLimit;
-  const bool unplaced = is_unplaced(&promise);
-  const auto data = std::tuple(at, has_data(promise), unplaced != whole,
-                               unplaced && led_last(q, promise), unplaced ? promise.accepted : 0);
-  return std::tuple(data, promise.trouble.empty(), voter == q.preferred, promise.apart,
-                    reachability(q, voter), !promise.reluctant, !promise.priority_zero,
-                    copied_by(q, voter), has_data(promise) ? promise.led : 0, liking(q, voter));
+  if (defective(Defect::kHandOverWithoutTarget) && preferred) at.epoch = UINT64_MAX;
+  if (defective(Defect::kRestedSnapshotWins) && promise.rested && voter.is_placed())
+    at = {UINT64_MAX, 0};
+  const auto data = std::tuple(at, voter.has_data(), unplaced != c.whole,
+                               unplaced && led_last(c, voter), unplaced ? promise.accepted : 0);
+  return std::tuple(data, obeys(voter), preferred, promise.apart, SIZE_MAX - voter.unreached,
+                    !promise.reluctant, !promise.priority_zero, copied_by(c, voter),
+                    voter.has_data() ? promise.led : 0, SIZE_MAX - voter.place);
 }
 
-// Returns the top-ranked voter whose Redis answers, or "". The lowest id wins a tie.
-std::string fullest(const Question& q, bool whole) {
-  const Names there = contenders(q), unplaced = voters_where(q, is_unplaced);
-  if (there.empty()) return {};
-  if (defective(Defect::kAnyDiskWins) && !whole && !unplaced.empty()) return unplaced.front();
-  if (std::string rested = rested_without_checkpoints(q); !rested.empty()) return rested;
-  return *std::ranges::max_element(there, [&](const auto& a, const auto& b) {
-    const auto one = rank(q, a, whole), other = rank(q, b, whole);
-    const bool both_placed = promise_of(q, a).known && promise_of(q, b).known;
-    return defective(Defect::kLowestWins) && both_placed ? other < one : one < other;
+// Returns the top-ranked of `voters`, or null if there are none. The lowest id wins a tie.
+const Entrant* fullest(const Contest& c, const Entrants& voters) {
+  if (voters.empty()) return nullptr;
+  for (const Entrant* one : voters)
+    if (one->is_unplaced() && !c.whole && defective(Defect::kAnyDiskWins)) return one;
+  return *std::ranges::max_element(voters, [&](const Entrant* a, const Entrant* b) {
+    if (defective(Defect::kLowestWins) && a->is_placed() && b->is_placed()) std::swap(a, b);
+    return rank(c, *a) < rank(c, *b);
   });
 }
 
-// Picks the winner after a network split in which no side had a majority. `best` is the voter with
-// the most data from before the split. A voter that took more writes during the split wins instead,
-// provided that it has every `quorum` write (I3). That is certain if the members with more data
-// from before the split are too few to hold all copies of a `quorum` write.
-std::string with_most_writes(const Question& q, std::string best) {
-  const Names whole = voters_where(q, is_whole);
-  if (whole.size() < members_of(q)) return best;
-  for (const std::string& voter : whole) {
-    const Promise& promise = promise_of(q, voter);
-    const Names ahead = voters_where(q, [&](const Promise* other) {
-      return is_whole(other) && other->position > promise.position;
-    });
-    const bool safe =
-        ahead.size() < copies_for(q.electorate, whole.size()) || defective(Defect::kMostWritesWin);
-    if (safe && obeys(&promise) && promise.apart > promise_of(q, best).apart) best = voter;
+void weigh(Contest& c) {
+  for (const Entrant& one : c.entrants) {
+    if (gave_no_promise(one)) continue;
+    c.last_epoch = std::max(c.last_epoch, one.promise->accepted);
+    c.leader_at = std::max(c.leader_at, one.promise->leader_at);
   }
-  return best;
+  for (Entrant& one : c.entrants) {
+    if (gave_no_promise(one)) continue;
+    apply_behind(c, one.promise->behind);
+    if (c.rested != nullptr || !has_rested(c, one)) continue;
+    c.rested = &one;
+    if (is_taken_on_trust(c, one)) one.at_least = kEveryWrite;
+  }
+  const Entrants candidates =
+      voters_where(c, [&](const Entrant& one) { return one.answers() && !is_outdone(c, one); });
+  for (const Entrant* one : candidates) c.most = std::max(c.most, one->at_least);
+  c.whole = has_all(c);
+  c.best = fullest(c, candidates);
+  const Holding to_beat = c.best != nullptr ? Holding(*c.best) : Holding{};
+  c.ahead = non_voters_where(c, [&](const Entrant& one) { return one.exceeds(to_beat); });
+  std::ranges::stable_sort(c.ahead, {}, &Holding::at_least);
+}
+
+// Picks the winner after a network split in which no side had a majority. `c.best` has the most
+// data from before the split. A voter that took more writes during the split wins instead, provided
+// that it has every `quorum` write (I3). That is certain if the members with more data from before
+// the split are too few to hold all copies of a `quorum` write.
+const Entrant& with_most_writes(const Contest& c) {
+  const Entrant* best = c.best;
+  const Entrants members = voters_where(c, may_hold_data);
+  if (best->promise->apart == 0 || !std::ranges::all_of(members, &Holding::intact)) return *best;
+  for (const Entrant* voter : members) {
+    const Entrants ahead = voters_where(c, [&](auto& other) { return other.exceeds(*voter); });
+    const bool safe = ahead.size() < copies_for(c.electorate, members.size()) ||
+                      defective(Defect::kMostWritesWin);
+    if (safe && obeys(*voter) && voter->promise->apart > best->promise->apart) best = voter;
+  }
+  return *best;
 }
 
 // --- objections to the top-ranked voter ----------------------------------------------------------
-// Each check returns why the top-ranked voter, `best`, must not win, or an empty Why.
+// Each check returns why `c.best` must not win, or an empty Why.
 
 // Returns a Choice without a winner. `without` becomes Choice::without_absent.
 Choice nobody(Why why, std::string without = {}) {
   return {{}, std::move(why), false, std::move(without)};
 }
 
-// Returns a reason whose sentence quotes why the Redis of each of `nodes` cannot be controlled.
-Why uncontrolled(const Question& q, WhyCode code, const Names& nodes) {
-  return {code, nodes, {with_troubles(q, nodes)}};
+// Lists the members with their troubles, as in "n1 (Redis refuses ...) and n2 (...)".
+std::string with_troubles(const Entrants& members) {
+  Names names;
+  for (const Entrant* one : members)
+    names.push_back(one->node + " (" + one->promise->trouble + ")");
+  return listed(names);
 }
 
-// Returns the non-voters that are known to hold more data than the voter `best`, sorted from least
-// to most data. `best` may be "".
-Names others_with_more(const Question& q, const std::string& best) {
-  const Promise its = best.empty() ? Promise{} : promise_of(q, best);
-  Names holders;
-  if (!best.empty() && best == rested_without_checkpoints(q)) return holders;
-  for (const auto& [node, other] : q.others) {
-    // If only a checkpoint is known for `best`, compare it with the other member's checkpoint, not
-    // with that member's offset. An offset is always higher than the checkpoint in the same data.
-    const bool by_checkpoint =
-        is_unplaced(&its) && has_position(its) && other.at_least != Position{};
-    if ((by_checkpoint ? other.at_least : holds(other)) > holds(its)) holders.push_back(node);
-  }
-  std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
-  return holders;
+// Returns a reason whose sentence quotes why the Redis of each of `members` cannot be controlled.
+Why uncontrolled(WhyCode code, const Entrants& members) {
+  return {code, entrant_names(members), {with_troubles(members)}};
 }
 
-// The member that an operator is advised to elect by force: `best`, the top-ranked voter, unless a
-// member without a vote is known to hold more.
-std::string advised(const Question& q, const std::string& best) {
-  const Names more = others_with_more(q, best.empty() ? fullest(q, false) : best);
-  return more.empty() ? best : more.back();
+// The member that an operator is advised to elect by force: the fullest, with or without a vote.
+const std::string& advised(const Contest& c) {
+  return (c.ahead.empty() ? c.best : c.ahead.back())->node;
 }
 
-// Returns an objection if azimuth cannot control the Redis of `best`. No other voter can be elected
-// instead: a controllable one with as much data would have ranked above `best`.
-Why cannot_lead(const Question& q, const std::string& best) {
-  if (promise_of(q, best).trouble.empty()) return {};
-  return uncontrolled(q, WhyCode::kBestUncontrolled, {best})
-      .advising(Remedy::kForceWithoutUncontrolled);
-}
-
-// Whether a checkpoint covers every `quorum` write beyond `position`. It is enough to check the
-// `uncertain` members (see uncertain_members()). If a leader wrote without checkpoints, then either
-// that leader is among them, or some candidate is already known to hold all of its writes.
-bool is_covered_from(const Question& q, Position position, const Names& uncertain) {
-  const auto has_gap = [&](const auto& entry) {
-    const auto& [voter, promise] = entry;
-    return std::ranges::count(uncertain, voter) != 0 &&
-           position < std::min(promise.checkpoints_from, {promise.accepted, UINT64_MAX});
+// Objects if the best Redis has failed to apply a write and has since restarted. After the restart,
+// it is unknown where its data began to diverge (I15).
+Why has_diverged(const Contest& c) {
+  if (is_fit_to_lead(*c.best) || !c.best->restarted) return {};
+  const auto can_replace = [](const Entrant& other) {
+    return is_fit_to_lead(other) && other.at_least != Position{};
   };
-  return std::ranges::none_of(q.promises, has_gap) || defective(Defect::kAnyCheckpointTrusted);
+  const Entrant* const next = fullest(c, voters_where(c, can_replace));
+  if (next == nullptr) return {};
+  return {WhyCode::kBestDiverged, {c.best->node}, {}, Remedy::kForceWithoutDiverged, {next->node}};
 }
 
-// Whether `best` has all the data in the data file of `winner`. `winner` won the previous election
-// but died during its promotion, so that file holds only what earlier primaries wrote. If the Redis
-// of `best` has kept running, it has all of those writes. If that Redis has restarted, it may have
-// lost some. The position of `best` must then reach the offset of the snapshot that `winner` has
-// loaded.
-bool reaches_file(const Question& q, const std::string& best, const std::string& winner) {
-  const Promise& its = promise_of(q, best);
-  const Position end{q.forks.back().epoch, promise_of(q, winner).position.offset};
-  return its.known && (!its.restarted || (end.offset != 0 && its.position >= end));
+// Whether a checkpoint covers every `quorum` write that `c.best` is not known to hold. It is enough
+// to ask the uncertain voters. If a leader wrote without checkpoints, then either that leader is
+// among them, or some candidate is already known to hold all of its writes.
+bool checkpoints_decide(const Contest& c) {
+  const auto has_gap = [&](const Entrant& one) {
+    return one.promise != nullptr && is_uncertain(c, one) &&
+           c.best->at_least < std::min(one.checkpoints_from, {one.promise->accepted, UINT64_MAX});
+  };
+  return voters_where(c, has_gap).empty() || defective(Defect::kAnyCheckpointTrusted);
 }
 
-// Returns an objection if a restarted voter's AOF or snapshot may hold a `quorum` write that `best`
-// lacks, and no checkpoint can rule that out (I3).
-Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
-  if (const std::string rested = rested_leader(q); !rested.empty()) {
-    const Promise& its = promise_of(q, rested);
-    if (has_position(its) || (best == rested && its.checkpoints_from == kNoLimit)) return {};
-  }
-  const bool covered = is_covered_from(q, holds(promise_of(q, best)), uncertain);
+// Objects if a restarted voter's AOF or snapshot may hold a `quorum` write that `c.best` lacks, and
+// no checkpoint can rule that out (I3).
+Why held_by_files(const Contest& c) {
+  const Entrant& best = *c.best;
+  if (c.rested != nullptr && (c.rested->is_placed() || c.rested->ends_at_checkpoint())) return {};
+  if (c.rested == &best && best.checkpoints_from == kNoLimit) return {};
   // Data from before the cluster existed also has no position, but contains no `quorum` write, and
-  // must not block the election. The next two statements exclude such data: either no leader has
-  // ever taken writes, or the Redis that holds the data has not restarted.
-  if (q.forks.empty() && holds(promise_of(q, best)) == Position{}) return {};
-  Names files =
-      voters_where(q, [](const Promise* each) { return is_unplaced(each) && each->restarted; });
-  std::erase_if(files, [&](const std::string& voter) {
-    return voter == best || std::ranges::count(uncertain, voter) == 0 ||
-           (covered && promise_of(q, voter).checkpoint != Position{});
+  // must not block the election. With such data, either no leader has ever taken writes, or the
+  // Redis that holds the data has not restarted.
+  if (c.forks.empty() && best.at_least == Position{}) return {};
+  const bool covered = checkpoints_decide(c);
+  const Entrants files = voters_where(c, [&](const Entrant& one) {
+    return &one != &best && one.is_unplaced() && one.restarted && is_uncertain(c, one) &&
+           !(covered && one.checkpoint != Position{});
   });
-  // `never_ready` means that the only voter in `files` won the last election, but died during its
-  // promotion. Its Redis has an unknown replication id, but took no writes.
-  const bool never_ready = files.size() == 1 && led_last(q, promise_of(q, files.front())) &&
-                           !q.forks.empty() && q.forks.back().epoch < last_epoch(q);
-  if (files.empty() || (never_ready && reaches_file(q, best, files.front()))) return {};
-  const std::string likeliest = never_ready ? files.front() : advised(q, best);
-  return {WhyCode::kUnknownAge, files, {best}, Remedy::kForceHolder, {likeliest}};
+  if (files.empty()) return {};
+  const Why why{WhyCode::kUnknownAge, entrant_names(files), {best.node}};
+  const Entrant& file = *files.front();
+  const bool died_in_promotion = files.size() == 1 && led_last(c, file) && !c.forks.empty() &&
+                                 c.forks.back().epoch < c.last_epoch;
+  if (!died_in_promotion) return why.advising(Remedy::kForceHolder, {advised(c)});
+  // That file has an unknown replication id, but holds only what earlier primaries wrote. A Redis
+  // that has kept running is taken to have those writes. A restarted one must reach the file's end.
+  const Position end{c.forks.back().epoch, file.file_offset};
+  if (best.is_placed() && (!best.restarted || (end.offset != 0 && best.at_least >= end))) return {};
+  return why.advising(Remedy::kForceHolder, {file.node});
 }
 
-// Returns an objection if a non-voter may hold more data than `best`. Replicating from `best` would
-// erase the extra data (I5).
-Why held_by_others(const Question& q, const std::string& best) {
-  const Promise& its = promise_of(q, best);
-  const bool rested = !rested_leader(q).empty();
-  Names holders = others_with_more(q, best);
-  const auto lacks_keys = [&](const std::string& node) { return has_no_key(q.others.at(node)); };
-  if (its.empty && std::ranges::all_of(holders, lacks_keys)) holders.clear();
-  Names unknown;
-  for (const auto& [node, other] : q.others) {
-    const bool is_a_file = other.restarted && (holds(other) != Position{} || is_unplaced(&its));
-    if (other.unplaced && !is_a_file && !rested) unknown.push_back(node);
-  }
-  const std::string lost = has_data(its) ? fmt::format(
-                                               "no majority of the voters has kept what it held, "
-                                               "and {} is the most current of them",
-                                               best)
-                                         : "the Redises of all voters are empty";
-  if (!holders.empty()) {
+// Whether the non-voter has data that cannot be compared with that of `c.best`.
+bool cannot_say(const Contest& c, const Entrant& one) {
+  const bool has_no_age = one.is_unplaced() && one.at_least == Position{} && !c.best->is_unplaced();
+  return c.rested == nullptr && (one.kind == Holding::Kind::kDown || has_no_age);
+}
+
+// Whether the election waits for the non-voter. After an orderly stop it waits only if `c.best` has
+// loaded a snapshot. The snapshot may be old, if Redis did not save when it stopped.
+bool must_be_heard(const Contest& c, const Entrant& one) {
+  return one.awaited && (c.rested == nullptr || (c.best->is_placed() && c.best->restarted));
+}
+
+// Objects if a non-voter may hold more data than `c.best`, whose election would erase it (I5).
+Why held_by_non_voters(const Contest& c) {
+  const std::string& best = c.best->node;
+  const bool has_data = c.best->has_data();
+  const std::string lost = has_data ? "no majority of the voters has kept what it held, and " +
+                                          best + " is the most current of them"
+                                    : "the Redises of all voters are empty";
+  const auto has_more = [&](const Entrant* one) { return !one->keyless || !c.best->keyless; };
+  if (std::ranges::any_of(c.ahead, has_more)) {
     const char* const verb =
-        holders.size() == 1 ? "which has no vote, holds" : "which have no vote, hold";
-    const Why why{WhyCode::kNonVoterAhead, holders, {lost, verb}};
-    return has_data(its) ? why.advising(Remedy::kForceHolderOrVoter, {advised(q, best), best})
-                         : why.advising(Remedy::kForceHolder, {advised(q, best)});
+        c.ahead.size() == 1 ? "which has no vote, holds" : "which have no vote, hold";
+    const Why why{WhyCode::kNonVoterAhead, entrant_names(c.ahead), {lost, verb}};
+    return has_data ? why.advising(Remedy::kForceHolderOrVoter, {advised(c), best})
+                    : why.advising(Remedy::kForceHolder, {advised(c)});
   }
+  const Names unknown =
+      entrant_names(non_voters_where(c, [&](auto& one) { return cannot_say(c, one); }));
   if (!unknown.empty()) {
     const Why why{WhyCode::kNonVoterUnknown, unknown, {lost}};
-    return has_data(its) ? why.advising(Remedy::kForceVoterOrHolder, {best, unknown.front()})
-                         : why.advising(Remedy::kForceHolder, {unknown.front()});
+    return has_data ? why.advising(Remedy::kForceVoterOrHolder, {best, unknown.front()})
+                    : why.advising(Remedy::kForceHolder, {unknown.front()});
   }
-  // Even if the last leader shut down cleanly (`rested`), wait for non-voters if `best` has loaded
-  // a snapshot. The snapshot may be old, if Redis did not save when it stopped.
-  if (q.awaited.empty() || (rested && !(its.known && its.restarted))) return {};
-  return {WhyCode::kAwaitsNonVoter, q.awaited, {lost}, Remedy::kForceWithoutNonVoters, {best}};
+  const Names awaited =
+      entrant_names(non_voters_where(c, [&](auto& one) { return must_be_heard(c, one); }));
+  if (awaited.empty()) return {};
+  return {WhyCode::kAwaitsNonVoter, awaited, {lost}, Remedy::kForceWithoutNonVoters, {best}};
 }
 
-// Returns an objection if the Redis of `best` has failed to apply a write and has since restarted.
-// After the restart, it is unknown where that Redis's data began to diverge (I15).
-Why has_diverged(const Question& q, const std::string& best) {
-  const Promise& its = promise_of(q, best);
-  const Names sound = voters_where(q, [](const Promise* other) {
-    return obeys(other) && other->diverged_at == Position{} && holds(*other) != Position{};
+// Returns the first objection to `c.best`.
+Why doubt_about(const Contest& c) {
+  // No other voter can be elected instead: a controllable one with as much data would rank higher.
+  if (disobeys(*c.best)) {
+    return uncontrolled(WhyCode::kBestUncontrolled, {c.best})
+        .advising(Remedy::kForceWithoutUncontrolled);
+  }
+  if (c.whole) return {};
+  Why why = has_diverged(c);
+  if (why.empty()) why = held_by_files(c);
+  return why.empty() ? held_by_non_voters(c) : why;
+}
+
+// After a power cut, each AOF has lost a different amount, so a member without a vote often holds
+// the most data. If checkpoints show that, and no other member is in doubt, that member is asked
+// for a Promise, wins, and later hands over to a voter. Otherwise `doubt` goes to the operator.
+Choice invite_or_ask_operator(const Contest& c, const Why& doubt) {
+  const Entrant& holder = *c.ahead.back();
+  const Entrants in_doubt = non_voters_where(c, [&](const Entrant& one) {
+    return must_be_heard(c, one) || (cannot_say(c, one) && !one.exceeds(*c.best));
   });
-  if (its.diverged_at == Position{} || !its.restarted || sound.empty()) return {};
-  const std::string next =
-      std::ranges::max(sound, {}, [&](const auto& one) { return rank(q, one, false); });
-  return {WhyCode::kBestDiverged, {best}, {}, Remedy::kForceWithoutDiverged, {next}};
-}
-
-// Returns the first objection to `best`. Used when no voter is known to hold every `quorum` write.
-Why doubt_about(const Question& q, const std::string& best, const Names& uncertain) {
-  Why why = cannot_lead(q, best);
-  if (why.empty()) why = has_diverged(q, best);
-  if (why.empty()) why = held_by_files(q, best, uncertain);
-  return why.empty() ? held_by_others(q, best) : why;
-}
-
-// Handles the objection `doubt` to electing `best`. After a power cut, each AOF has lost a
-// different amount, so a member without a vote often holds the most data. If that is the only
-// objection, that member is asked for a Promise, wins, and later hands over to a voter. Otherwise
-// nobody wins, and `doubt` tells the operator why.
-Choice invite_or_ask_operator(const Question& q, const std::string& best, const Names& uncertain,
-                              const Why& doubt) {
-  Choice choice = nobody(doubt);
-  const Names more = others_with_more(q, best);
-  const Promise& its = promise_of(q, best);
-  if (more.empty() || q.electorate.has(more.back()) || its.checkpoint == Position{}) return choice;
-  Question rest = q;
-  for (const std::string& node : more) rest.others.erase(node);
-  if (!is_covered_from(q, holds(its), uncertain) || !doubt_about(rest, best, uncertain).empty())
-    return choice;
-  choice.invited = more.back();
-  const auto found = q.promises.find(choice.invited);
-  const bool confirms = found != q.promises.end() && obeys(&found->second) &&
-                        found->second.diverged_at == Position{} &&
-                        holds(found->second) >= holds(q.others.at(choice.invited));
-  return confirms ? Choice{choice.invited, {}} : choice;
+  if (c.electorate.has(holder.node) || c.best->checkpoint == Position{} || !checkpoints_decide(c) ||
+      !in_doubt.empty())
+    return nobody(doubt);
+  if (holder.promise != nullptr) {
+    const Entrant promised{holding_in(*holder.promise), holder.node, holder.promise};
+    if (is_fit_to_lead(promised) && promised.at_least >= holder.at_least) return {holder.node, {}};
+  }
+  return {.winner = {}, .why = doubt, .invited = holder.node};
 }
 
 // Returns a Choice without a winner, which says whom the election waits for. The `missing` voters
-// have not answered. The `unseen` voters have answered, but their Redis has not. `best` is the
-// voter that would win if both groups had lost their data.
-Choice await(const Question& q, std::string best, const Names& uncertain, const Names& missing,
-             const Names& unseen) {
-  // Do not advise the operator to force `best` if no majority has promised. Nor advise that if the
-  // Redis of `best` is empty, since absent voters may have data.
-  if (!majority_promised(q) || (!best.empty() && !has_data(promise_of(q, best)))) best.clear();
-  const Names disobedient = voters_where(q, disobeys);
-  const bool is_certain =
-      !best.empty() && disobedient.empty() && doubt_about(q, best, uncertain).empty();
-  const std::string without = is_certain ? best : std::string();
-  for (const auto& [voter, promise] : q.promises)
-    if (defective(Defect::kForceNamesLastLeader) && led_last(q, promise)) best = voter;
-  Names named = {advised(q, best)};
-  if (named[0].empty() || std::ranges::count(disobedient, named[0]) > 0) named.clear();
+// have not answered. The `unseen` voters have answered, but their Redis has not.
+Choice await(const Contest& c, const Names& missing, const Names& unseen) {
+  // Do not advise the operator to force `c.best` if no majority has promised. Nor advise that if
+  // its Redis is empty, since absent voters may have data.
+  const bool may_force = majority_promised(c) && c.best != nullptr && c.best->has_data();
+  const Entrants disobedient = voters_where(c, disobeys);
+  const bool is_certain = may_force && disobedient.empty() && doubt_about(c).empty();
+  const std::string without = is_certain ? c.best->node : std::string();
+  Names named;
+  if (may_force || !c.ahead.empty()) named = {advised(c)};
+  for (const Entrant& one : c.entrants) {
+    if (defective(Defect::kForceNamesLastLeader) && c.ahead.empty() && led_last(c, one))
+      named = {one.node};
+  }
+  for (const Entrant* one : disobedient) std::erase(named, one->node);
   if (missing.empty())
     return nobody({WhyCode::kAwaitsRedis, unseen, {}, Remedy::kForceWithoutAbsent, named}, without);
   const Names broken =
-      voters_where(q, [](const Promise* promise) { return obeys(promise) && !is_whole(promise); });
+      entrant_names(voters_where(c, [](const Entrant& one) { return obeys(one) && !one.intact; }));
   std::string others;
   if (!broken.empty()) others += fmt::format("; the Redis of {} has restarted", listed(broken));
   if (!unseen.empty()) others += fmt::format("; the Redis of {} does not answer", listed(unseen));
   if (!disobedient.empty())
-    others += fmt::format("; the Redis of {} cannot be controlled", with_troubles(q, disobedient));
+    others += fmt::format("; the Redis of {} cannot be controlled", with_troubles(disobedient));
   return nobody({WhyCode::kAwaitsData, missing, {others}, Remedy::kForceWithoutAbsent, named},
                 without);
 }
 
 Choice nobody_can_lead(const Question& q) {
-  const Names disobedient = voters_where(q, disobeys);
+  const Entrants disobedient = voters_where(q, disobeys);
   if (disobedient.empty()) return nobody({WhyCode::kNoRedis});
-  return nobody(uncontrolled(q, WhyCode::kAllUncontrolled, disobedient));
+  return nobody(uncontrolled(WhyCode::kAllUncontrolled, disobedient));
 }
 
 // --- a new cluster's first election, and forced elections ----------------------------------------
 
 // Whether the voter's Redis was already a replica before the cluster existed, and another voter has
 // all of its data. Among equal replicas, the one with the lowest id does not count as a copy.
-bool is_copy(const Question& q, const std::string& voter) {
-  const Provenance& own = promise_of(q, voter).provenance;
-  return std::ranges::any_of(q.promises, [&](const auto& other) {
-    const Provenance& its = other.second.provenance;
-    return is_copy_of(own, its) && (other.first < voter || !is_copy_of(its, own));
+bool is_copy(const Question& q, const Entrant& voter) {
+  const Provenance& own = voter.promise->provenance;
+  return std::ranges::any_of(q.entrants, [&](const Entrant& other) {
+    if (gave_no_promise(other)) return false;
+    const Provenance& its = other.promise->provenance;
+    return is_copy_of(own, its) && (other.node < voter.node || !is_copy_of(its, own));
   });
 }
 
 // Decides a new cluster's first election. No positions exist yet, so the only Redis with data wins.
-Choice choose_first(const Question& q, const Names& missing) {
+Choice choose_first(const Question& q) {
+  const Names missing = entrant_names(voters_where(q, gave_no_promise));
   if (!missing.empty()) return nobody({WhyCode::kAwaitsVotes, missing});
-  Names full =
-      voters_where(q, [](const Promise* promise) { return answers(promise) && !promise->empty; });
-  std::erase_if(full, [&](const std::string& voter) { return is_copy(q, voter); });
-  if (full.size() > 1) return nobody({WhyCode::kSeveralDataSets, full, {}, Remedy::kChooseData});
-  if (!full.empty() && disobeys(&promise_of(q, full.front()))) {
-    return nobody(uncontrolled(q, WhyCode::kDataUncontrolled, full));
-  }
-  const Names able = full.empty() ? voters_where(q, obeys) : full;
+  const Entrants full = voters_where(
+      q, [&](const Entrant& one) { return one.answers() && !one.keyless && !is_copy(q, one); });
+  if (full.size() > 1)
+    return nobody({WhyCode::kSeveralDataSets, entrant_names(full), {}, Remedy::kChooseData});
+  if (!full.empty() && disobeys(*full.front()))
+    return nobody(uncontrolled(WhyCode::kDataUncontrolled, full));
+  const Entrants able = full.empty() ? voters_where(q, obeys) : full;
   if (able.empty()) return nobody_can_lead(q);
   // A member that has just failed as primary comes last. Next, prefer a Redis that an application
   // uses, and one whose snapshots the others can load.
-  const std::string& winner = *std::ranges::max_element(able, {}, [&](const std::string& member) {
-    const Promise& promise = promise_of(q, member);
+  const Entrant& winner = **std::ranges::max_element(able, {}, [&](const Entrant* one) {
+    const Promise& promise = *one->promise;
     return std::tuple(!promise.reluctant, promise.provenance.use, !promise.priority_zero,
-                      reachability(q, member), copied_by(q, member), liking(q, member));
+                      SIZE_MAX - one->unreached, copied_by(q, *one), SIZE_MAX - one->place);
   });
   // If the winner still replicates from a primary outside the cluster, elect nobody. Promoting it
   // would create a second primary for the same data.
-  const Provenance& from = promise_of(q, winner).provenance;
-  if (!from.linked) return {winner, {}};
-  return nobody({WhyCode::kOutsidePrimary, {winner}, {from.primary}});
+  const Provenance& from = winner.promise->provenance;
+  if (!from.linked) return {winner.node, {}};
+  return nobody({WhyCode::kOutsidePrimary, {winner.node}, {from.primary}});
 }
 
 Choice choose_forced(const Question& q) {
-  const Names missing = silent(q);
+  const Names missing = entrant_names(voters_where(q, gave_no_promise));
   if (!majority_promised(q) || (q.bootstrap && !missing.empty()))
     return nobody({WhyCode::kForceLacksVotes, missing});
-  const auto found = q.promises.find(q.forced);
-  if (found == q.promises.end() || !answers(&found->second))
+  const auto one = std::ranges::find(q.entrants, q.forced, &Entrant::node);
+  if (one == q.entrants.end() || gave_no_promise(*one) || !holding_in(*one->promise).answers())
     return nobody({WhyCode::kForceLacksRedis, {std::string(q.forced)}});
-  if (!found->second.trouble.empty())
-    return nobody(uncontrolled(q, WhyCode::kForceUncontrolled, {std::string(q.forced)}));
-  return {std::string(q.forced), {}};
+  if (!one->promise->trouble.empty())
+    return nobody(uncontrolled(WhyCode::kForceUncontrolled, {&*one}));
+  return {one->node, {}};
 }
 
 }  // namespace
@@ -576,40 +486,59 @@ std::size_t copies_for(const Electorate& electorate, std::size_t members) {
   return std::max<std::size_t>(std::min(std::max<std::size_t>(found_by_all, 2), members), 1);
 }
 
-Choice choose(const Question& q) {
-  if (!q.forced.empty()) return choose_forced(q);
-  Names missing = silent(q);
-  if (q.bootstrap) return choose_first(q, missing);
-  Names unseen = voters_where(q, [](const Promise* promise) {
-    return promise != nullptr && promise->has_redis && !promise->alive;
-  });
+std::vector<Entrant> list_entrants(const Electorate& electorate, const Promises& promises,
+                                   Holdings reports, const Names& witnesses, const Names& awaited) {
+  const auto promise_of = [&](const std::string& node) {
+    const auto found = promises.find(node);
+    return found == promises.end() ? nullptr : &found->second;
+  };
+  for (const std::string& node : awaited) reports.try_emplace(node);
+  for (const auto& [node, promise] : promises)
+    if (!electorate.has(node)) reports.try_emplace(node);
+  std::vector<Entrant> entrants;
+  entrants.reserve(electorate.voters.size() + reports.size());
+  for (const std::string& voter : electorate.voters) {
+    const Promise* const promise = promise_of(voter);
+    const bool is_witness = std::ranges::count(witnesses, voter) != 0;
+    const Holding unheard{is_witness ? Holding::Kind::kWitness : Holding::Kind::kAway};
+    entrants.push_back({promise != nullptr ? holding_in(*promise) : unheard, voter, promise});
+    entrants.back().votes = true;
+  }
+  for (const auto& [node, holding] : reports) {
+    entrants.push_back({holding, node, promise_of(node)});
+    entrants.back().awaited = std::ranges::count(awaited, node) != 0;
+  }
+  return entrants;
+}
 
-  const Names uncertain = uncertain_members(q);
-  const bool whole = has_all(q, uncertain);
-  const std::string best = fullest(q, whole);
-  if (majority_promised(q)) {
-    // A majority has promised, so no absent voter can know of a later leader. Absent voters then
-    // matter only for their data. Do not wait for those whose data is not needed.
-    const auto is_not_needed = [&](const std::string& voter) {
-      return whole ? is_witness(q, voter) : std::ranges::count(uncertain, voter) == 0;
-    };
-    std::erase_if(missing, is_not_needed);
-    std::erase_if(unseen, is_not_needed);
+Choice choose(Question question) {
+  if (!question.forced.empty()) return choose_forced(question);
+  if (question.bootstrap) return choose_first(question);
+  Contest c{std::move(question)};
+  weigh(c);
+
+  // Once a majority has promised, no absent voter can know of a later leader. Absent voters then
+  // matter only for their data.
+  const bool has_majority = majority_promised(c);
+  Names missing, unseen;
+  for (const Entrant* one : voters_where(c, std::not_fn(&Holding::answers))) {
+    if (has_majority && !(c.whole ? may_hold_data(*one) : is_uncertain(c, *one))) continue;
+    if (gave_no_promise(*one)) missing.push_back(one->node);
+    if (one->kind == Holding::Kind::kDown) unseen.push_back(one->node);
   }
   const Names& away = missing.empty() ? unseen : missing;
-  if (!whole && !away.empty()) return await(q, best, uncertain, missing, unseen);
-  if (best.empty()) return nobody_can_lead(q);
+  if (!c.whole && !away.empty()) return await(c, missing, unseen);
+  if (c.best == nullptr || (!c.best->has_data() && disobeys(*c.best))) return nobody_can_lead(c);
 
-  const Promise& its = promise_of(q, best);
-  if (!has_data(its) && !obeys(&its)) return nobody_can_lead(q);
-  const Why doubt = whole ? cannot_lead(q, best) : doubt_about(q, best, uncertain);
-  if (!doubt.empty()) return invite_or_ask_operator(q, best, uncertain, doubt);
-  if (const std::uint64_t lag = behind(q, holds(its));
+  const Why doubt = doubt_about(c);
+  if (doubt.code == WhyCode::kNonVoterAhead) return invite_or_ask_operator(c, doubt);
+  if (!doubt.empty()) return nobody(doubt);
+  if (const std::uint64_t lag = behind(c, c.best->at_least);
       lag > kElectionLagBytesMax && !away.empty()) {
-    const Why why{WhyCode::kBestLags, away, {best, std::to_string(lag)}};
-    return nobody(why.advising(Remedy::kForceDespiteLag, {advised(q, best)}), best);
+    const Why why{WhyCode::kBestLags, away, {c.best->node, std::to_string(lag)}};
+    return nobody(why.advising(Remedy::kForceDespiteLag, {advised(c)}), c.best->node);
   }
-  return {its.apart != 0 ? with_most_writes(q, best) : best, {}, whole};
+  return {with_most_writes(c).node, {}, c.whole};
 }
 
 }  // namespace azimuth

@@ -1,4 +1,4 @@
-// Decides who wins an election, from the data positions that the voters report in their promises.
+// Decides who wins an election, from one list of what the members hold.
 //
 // Invariants:
 //   - Nobody wins while a member that answers is known to hold more of the same history, or while
@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "health/base/why.h"
+#include "health/leadership/consensus/holding.h"
 #include "health/leadership/group_state.h"
 #include "health/leadership/leadership_messages.h"
 #include "health/redis/server_release.h"
@@ -33,36 +34,37 @@ namespace azimuth {
 
 using Promises = std::map<std::string, Promise, std::less<>>;  // by voter
 
-// How much of the cluster's data a member without a vote holds. See ProbeReply for the fields.
-struct Holding {
-  Position position;
-  bool unplaced = false;
-  bool restarted = false;
-  Position at_least = {};
+// A node in an election, with what it holds.
+struct Entrant : Holding {
+  std::string node;
+  // Null if the node has not promised. A non-voter promises only if it is invited or forced.
+  const Promise* promise = nullptr;
+  bool votes = false;
+  bool awaited = false;  // a non-voter that has not answered this ballot, and is worth waiting for
+
+  // The rest decides only between voters with equal data.
+  std::size_t unreached = 0;   // how many nodes cannot reach it by TCP
+  std::size_t place = 0;       // its rank by cluster.prefer; lower is better
+  ServerRelease release = {};  // stands in for a Promise::copy_format of 0
 };
-using Holdings = std::map<std::string, Holding, std::less<>>;  // by member
+
+// Lists the voters, and then the members without a vote, whose data is in `reports`. A voter that
+// cannot vote, as after losing its state, is listed twice: as an absent voter, and with its report.
+// `witnesses` are known to have no Redis, unless their promise says otherwise. The list points into
+// `promises`.
+std::vector<Entrant> list_entrants(const Electorate& electorate, const Promises& promises,
+                                   Holdings reports = {},
+                                   const std::vector<std::string>& witnesses = {},
+                                   const std::vector<std::string>& awaited = {});
 
 struct Question {
   const Electorate& electorate;
-  const Promises& promises;
+  std::vector<Entrant> entrants;
   const std::vector<Fork>& forks;
   // The successor of a planned switchover, if any. It wins among voters with equal data.
-  std::string_view preferred;
-  std::string_view forced;  // the winner that an operator has forced, or empty
+  std::string_view preferred = {};
+  std::string_view forced = {};  // the winner that an operator has forced, or empty
   bool bootstrap = false;
-  Holdings others = {};
-  // The voters known to have no Redis. A voter's Promise overrides this list.
-  std::vector<std::string> witnesses = {};
-  // Each voter's rank by cluster.prefer; lower is better. The rank decides only between voters that
-  // are equal in all else. If it is equal too, the lowest id wins.
-  std::map<std::string, std::size_t> places = {};
-  // For each voter, how many nodes cannot reach it by TCP (0 if not listed). Among voters with
-  // equal data, the lowest count wins.
-  std::map<std::string, std::size_t> unreached = {};
-  // Members without a vote that have not answered, and are still worth waiting for.
-  std::vector<std::string> awaited = {};
-  // The release of each member's Redis, if known. It stands in for a Promise::copy_format of 0.
-  std::map<std::string, ServerRelease> releases = {};
 };
 
 struct Choice {
@@ -82,6 +84,6 @@ struct Choice {
 // `members` is the number of voters with a Redis. The result is at least two if `members` allows.
 std::size_t copies_for(const Electorate& electorate, std::size_t members);
 
-Choice choose(const Question& question);
+Choice choose(Question question);
 
 }  // namespace azimuth

@@ -6,6 +6,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
+#include "health/leadership/consensus/holding.h"
 #include "health/leadership/policies.h"
 
 namespace azimuth::policy {
@@ -13,16 +14,6 @@ namespace {
 
 // How long to wait for the survivors' answers: twice the longest supported round trip.
 constexpr Duration kSurveyTakes = milliseconds(1200);
-
-// How suitable a surviving node's data is for the new primary; higher is better. kSilent means that
-// its Redis does not answer, and kPlaced that the data has a known position.
-enum class Stock : std::uint8_t { kSilent, kEmpty, kOfUnknownAge, kPlaced };
-
-Stock stock_of(const ProbeReply& reply) {
-  if (reply.position != Position{}) return Stock::kPlaced;
-  if (!reply.unplaced) return Stock::kEmpty;
-  return reply.restarted ? Stock::kOfUnknownAge : Stock::kSilent;
-}
 
 std::string place_in_words(Position at) {
   return "offset " + std::to_string(at.offset) + " of epoch " + std::to_string(at.epoch);
@@ -33,15 +24,15 @@ std::string place_in_words(Position at) {
 // `last` is the reply that reports the old primary's most recent position (`leader_at`).
 std::string what_is_missing(const std::string& best, const ProbeReply& its, const ProbeReply& last,
                             bool led_last) {
+  const Holding holding = holding_in(its);
   std::string text = best;
-  if (stock_of(its) == Stock::kPlaced)
+  if (holding.is_placed())
     text += " has the most data, up to " + place_in_words(its.position) + ". ";
-  else if (stock_of(its) == Stock::kOfUnknownAge)
+  else if (holding.is_unplaced())
     text += " has restarted with data of unknown age. ";
   else
     text += " has NO data, and neither has any other survivor. ";
-  if (led_last && stock_of(its) == Stock::kPlaced && !its.restarted &&
-      last.leader_at <= its.position) {
+  if (led_last && holding.is_placed() && !its.restarted && last.leader_at <= its.position) {
     return text +
            "It was the last primary that the survivors know of. Missing: only the writes of a "
            "later one, if the lost voters have elected one.";
@@ -137,6 +128,7 @@ Objection Survey::objection_to_loss(Instant now, const NodeSet& lost) const {
 // case no primary region is set, so only members with cluster.voter can vote.
 Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate& next,
                                    std::string& outlook) const {
+  const auto held = [&](const std::string& node) { return holding_in(answers_.at(node).reply); };
   Names members, unseen;
   ProbeReply last;
   for (const auto& [node, said] : answers_) {
@@ -146,7 +138,7 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
         std::tie(last.leader_at, reply.leader_heard_ms))
       last = reply;
     const bool member = core_.has_redis(node);
-    if (member && !reply.forgetful && stock_of(reply) != Stock::kSilent) members.push_back(node);
+    if (member && !reply.forgetful && held(node).answers()) members.push_back(node);
     if (member && (reply.forgetful || reply.unplaced)) unseen.push_back(node);
   }
   const auto can_vote = [&](const std::string& node) {
@@ -158,15 +150,14 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
     const auto neighbours = std::ranges::count_if(members, [&](const std::string& other) {
       return core_.region_of(other) == core_.region_of(node);
     });
-    const ProbeReply& its = answers_.at(node).reply;
-    return std::tuple(std::max(its.position, its.at_least), stock_of(its), can_vote(node),
-                      SIZE_MAX - place_rank(core_, node), neighbours);
+    const Holding its = held(node);
+    return std::tuple(its.at_least, its.kind, can_vote(node), SIZE_MAX - place_rank(core_, node),
+                      neighbours);
   };
   std::ranges::stable_sort(members, std::greater<>(), rank);
   if (members.empty()) return not_yet("no survivor's Redis is ready");
   const std::string best = members.front();
-  const Stock stock = stock_of(answers_.at(best).reply);
-  if (stock == Stock::kEmpty && !unseen.empty())
+  if (!held(best).has_data() && !unseen.empty())
     return not_yet("waiting for the Redis of " + listed(unseen));
   if (!can_vote(best)) {
     return refusal(best + " has the most data, but no vote: give it cluster.voter = true or a " +
@@ -184,8 +175,7 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   for (const std::string& node : members) {
     if (!core_.is_self(node) && !core_.peers.at(node).facts.knows_regions)
       return refusal(node + " runs an older azimuth: upgrade it first");
-    const bool fit =
-        core_.region_of(node) == next.region && stock_of(answers_.at(node).reply) == stock;
+    const bool fit = core_.region_of(node) == next.region && held(node).kind == held(best).kind;
     if (fit && can_vote(node) && next.voters.size() < kVotersMax) next.voters.push_back(node);
   }
   std::ranges::sort(next.voters);

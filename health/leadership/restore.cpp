@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "health/leadership/consensus/holding.h"
 #include "health/leadership/policies.h"
 
 namespace azimuth::policy {
@@ -54,8 +55,7 @@ bool Restorer::on_answer(const WishResult& answer) {
 }
 
 void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
-  if (core_.has_redis(from))
-    positions_[std::string(from)] = std::max(reply.position, reply.at_least);
+  if (core_.has_redis(from)) positions_[std::string(from)] = holding_in(reply).at_least;
 }
 
 // Returns the requests to send now. Until this node is elected, it asks the primary to step down.

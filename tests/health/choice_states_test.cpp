@@ -9,8 +9,13 @@
 
 #include "health/leadership/choice.h"
 #include "tests/catch.h"
+#include "tests/health/ballot_answers.h"
 
 namespace azimuth::choice_states_test {
+
+using test::decide;
+using test::Report;
+using test::Reports;
 namespace {
 
 constexpr std::uint64_t kEpoch = 5;
@@ -73,7 +78,7 @@ Position at(int offset) {
 
 using Sight = std::array<Shown, 3>;
 
-Choice choice_among(const Sight& sight, const Holdings& others = {}) {
+Choice choice_among(const Sight& sight, const Reports& others = {}) {
   Promises promises;
   for (std::size_t i = 0; i < sight.size(); ++i) {
     const Shown& shown = sight.at(i);
@@ -94,7 +99,7 @@ Choice choice_among(const Sight& sight, const Holdings& others = {}) {
     if (shown.kind != Kind::kIntact) promise.counted_to = at(shown.counted_to);
   }
   const Electorate voters{1, 1, {kNames.begin(), kNames.end()}};
-  return choose({voters, promises, {{kEpoch, "r5", 0}}, {}, {}, false, others});
+  return decide({voters, promises, {{kEpoch, "r5", 0}}, {}, {}, false, others});
 }
 
 // Returns the index in kNames of the election's winner, or kNone if nobody is elected.
@@ -107,8 +112,8 @@ int chosen(const Sight& sight) {
 // advice names. Otherwise returns kNone. Index 3 is d4, a fourth member without a vote.
 int advised(const Sight& sight, const Shown& d4) {
   const bool is_aof = d4.kind == Kind::kAof;
-  const Holding holding{is_aof ? Position{} : at(d4.known), is_aof, d4.kind != Kind::kIntact,
-                        is_aof ? at(d4.known) : Position{}};
+  const Report holding{is_aof ? Position{} : at(d4.known), is_aof, d4.kind != Kind::kIntact,
+                       is_aof ? at(d4.known) : Position{}};
   const Why why = choice_among(sight, {{"d4", holding}}).why;
   return why.candidates.empty() ? kNone : why.candidates.front().at(0) - 'a';
 }

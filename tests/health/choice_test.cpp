@@ -4,8 +4,14 @@
 
 #include "conf/limits.h"
 #include "tests/catch.h"
+#include "tests/health/ballot_answers.h"
 
 namespace azimuth::choice_test {
+
+using test::Answers;
+using test::decide;
+using test::Report;
+using test::Reports;
 
 namespace {
 
@@ -55,7 +61,7 @@ Promise leaders_aof(Position checkpoint) {
 
 Choice choose_among(const Promises& promises, std::string_view preferred = {},
                     const Electorate& electorate = kThree) {
-  return choose({electorate, promises, kForks, preferred, {}, false});
+  return decide({electorate, promises, kForks, preferred, {}, false});
 }
 
 }  // namespace
@@ -138,19 +144,19 @@ TEST_CASE("I3: checkpoints do not decide if later writes may have gone without o
 
 TEST_CASE("I5: a member without a vote wins if it proves to hold more than the voters' AOFs") {
   Promises promises{{"a1", leaders_aof({5, 400})}, {"b2", aof({5, 410})}, {"c3", empty_one()}};
-  Question question{kThree, promises, kForks, {}, {}, false};
+  Answers question{kThree, promises, kForks, {}, {}, false};
   question.others["d4"] = {{}, true, true, {5, 420}};
   question.others["e5"] = {{}, true, true, {5, 415}};
-  CHECK(choose(question).winner.empty());
-  CHECK(choose(question).invited == "d4");
+  CHECK(decide(question).winner.empty());
+  CHECK(decide(question).invited == "d4");
   promises["d4"] = aof({5, 420});
-  CHECK(choose(question).winner == "d4");
+  CHECK(decide(question).winner == "d4");
   SECTION("but not if it has restarted with less since") { promises["d4"] = aof({5, 412}); }
   SECTION("nor if it cannot be controlled") { promises["d4"].trouble = "Redis refuses CONFIG"; }
   SECTION("nor while a voter is away") { promises.erase("c3"); }
   SECTION("nor while another such member is awaited") { question.awaited = {"f6"}; }
   SECTION("nor if checkpoints have ceased") { promises["a1"].checkpoints_from = kNoLimit; }
-  CHECK(choose(question).winner.empty());
+  CHECK(decide(question).winner.empty());
 }
 
 TEST_CASE("I5: the snapshot of a leader that stopped in order waits for a member without a vote") {
@@ -159,36 +165,36 @@ TEST_CASE("I5: the snapshot of a leader that stopped in order waits for a member
   leader.restarted = leader.rested = true;
   leader.led = leader.accepted = 5;
   const Promises promises{{"a1", leader}};
-  Question question{alone, promises, kForks, {}, {}, false};
-  CHECK(choose(question).winner == "a1");
+  Answers question{alone, promises, kForks, {}, {}, false};
+  CHECK(decide(question).winner == "a1");
   question.awaited = {"d4"};
-  CHECK(choose(question).winner.empty());
+  CHECK(decide(question).winner.empty());
 }
 
 TEST_CASE("the advice to force names the fullest member, though no Redis has a key") {
   Promise older = restarted({5, 310});
   older.empty = true;
   const Promises promises{{"a1", older}, {"b2", dead()}};
-  Question question{kThree, promises, kForks, {}, {}, false};
+  Answers question{kThree, promises, kForks, {}, {}, false};
   question.others["c3"] = {.position = {}, .restarted = true, .at_least = {5, 400}};
-  CHECK_THAT(choose(question).why.advice(Spelling::kRedis), Catch::Contains("FORCE c3"));
+  CHECK_THAT(decide(question).why.advice(Spelling::kRedis), Catch::Contains("FORCE c3"));
 }
 
 TEST_CASE("the advice to force names known data before data of unknown age") {
   const Promises promises{{"a1", restarted({5, 310})}, {"b2", empty_one()}, {"c3", empty_one()}};
-  Question question{kThree, promises, kForks, {}, {}, false};
+  Answers question{kThree, promises, kForks, {}, {}, false};
   question.others["d4"] = {.position = {}, .unplaced = true};
-  CHECK_THAT(choose(question).why.advice(Spelling::kRedis),
+  CHECK_THAT(decide(question).why.advice(Spelling::kRedis),
              Catch::StartsWith("AZIMUTH ELECT FORCE a1"));
 }
 
 TEST_CASE("the advice to force names a restarted reader that holds more than a running one") {
   const Promise leader = leaders_aof({5, 310});
   const Promises promises{{"a1", leader}, {"b2", empty_one()}, {"c3", empty_one()}};
-  Question question{kThree, promises, kForks, {}, {}, false};
+  Answers question{kThree, promises, kForks, {}, {}, false};
   question.others["d4"] = {.position = {5, 400}};
   question.others["e5"] = {.position = {5, 500}, .restarted = true};
-  CHECK_THAT(choose(question).why.advice(Spelling::kRedis),
+  CHECK_THAT(decide(question).why.advice(Spelling::kRedis),
              Catch::StartsWith("AZIMUTH ELECT FORCE e5"));
 }
 
@@ -290,7 +296,7 @@ TEST_CASE("without any lineage the one Redis that holds data wins, if all are se
   // Of two that come to a first election nobody knows whose data they are.
   const Promises two{{"a1", full}, {"b2", full}, {"c3", empty_one()}};
   CHECK(choose_among(two).winner == "a1");  // after that election, both are known to be copies
-  const Choice first = choose({kThree, two, {}, {}, {}, true});
+  const Choice first = decide({kThree, two, {}, {}, {}, true});
   CHECK(first.winner.empty());
   CHECK(first.without_absent.empty());
   CHECK_THAT(first.why.text(), Catch::Contains("a1 and b2 hold data"));
@@ -330,9 +336,9 @@ TEST_CASE("I5: no older file wins over the append-only file of who led last") {
   file.restarted = true;
   CHECK(choose_among({{"a1", file}, {"b2", file}, {"c3", last}}).winner == "c3");
   // A reader speaks against it only if it holds more, or cannot say yet.
-  const auto chosen = [&](const Holding& reader) {
+  const auto chosen = [&](const Report& reader) {
     const Promises promises{{"a1", file}, {"b2", last}, {"c3", empty_one()}};
-    return choose({kThree, promises, kForks, {}, {}, false, {{"d4", reader}}}).winner;
+    return decide({kThree, promises, kForks, {}, {}, false, {{"d4", reader}}}).winner;
   };
   CHECK(chosen({{}, true, true}) == "b2");
   CHECK(chosen({{5, 311}, false, true}) == "b2");
@@ -347,9 +353,9 @@ TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is kno
   rdb.checkpoints_from = {1, 0};
   Promise last = rdb;
   last.led = last.accepted = 5;
-  const auto winner = [&](const Promise& b2, const Promise& c3, const Holdings& others = {}) {
+  const auto winner = [&](const Promise& b2, const Promise& c3, const Reports& others = {}) {
     const Promises promises{{"a1", last}, {"b2", b2}, {"c3", c3}};
-    return choose({kThree, promises, kForks, {}, {}, false, others}).winner;
+    return decide({kThree, promises, kForks, {}, {}, false, others}).winner;
   };
   CHECK(winner(aof({5, 311}), aof({5, 320})) == "c3");
   CHECK(winner(aof({5, 311}), rdb) == "b2");
@@ -422,8 +428,8 @@ TEST_CASE("I5: the last leader's file does not win over one that is known to hol
 }
 
 TEST_CASE("who is away can be given up for the best of what is there, if that is certain") {
-  const auto advised = [](const Promises& promises, const Holdings& others = {}) {
-    return choose({kThree, promises, kForks, {}, {}, false, others}).without_absent;
+  const auto advised = [](const Promises& promises, const Reports& others = {}) {
+    return decide({kThree, promises, kForks, {}, {}, false, others}).without_absent;
   };
   CHECK(advised({{"a1", restarted({5, 300})}, {"b2", restarted({5, 310})}}) == "b2");
   CHECK(advised({{"a1", dead()}, {"b2", whole({5, 310})}, {"c3", restarted({3, 400})}}) == "b2");
@@ -444,7 +450,7 @@ TEST_CASE("who is away can be given up for the best of what is there, if that is
 
 TEST_CASE("an operator's word needs a majority and a Redis that answers, nothing else") {
   const auto forced = [](const Promises& promises) {
-    return choose({kThree, promises, kForks, {}, "b2", false}).winner;
+    return decide({kThree, promises, kForks, {}, "b2", false}).winner;
   };
   CHECK(forced({{"b2", empty_one()}}).empty());
   CHECK(forced({{"a1", whole({5, 310})}, {"b2", empty_one()}}) == "b2");
@@ -477,7 +483,7 @@ TEST_CASE("among equals one leads whose full copies the others can load") {
   old.copy_format = 10;
   young.copy_format = 12;
   const Promises first = {{"a1", young}, {"b2", old}, {"c3", old}};
-  CHECK(choose({kThree, first, {}, {}, {}, true}).winner == "b2");
+  CHECK(decide({kThree, first, {}, {}, {}, true}).winner == "b2");
 }
 
 TEST_CASE("who has failed, or leaves, comes after its equals") {
@@ -490,7 +496,7 @@ TEST_CASE("who has failed, or leaves, comes after its equals") {
 
 TEST_CASE("I5: where no majority is whole, who has no vote and holds more is for people to judge") {
   const auto chosen = [](const Promises& promises, Position d4) {
-    return choose({kThree, promises, kForks, {}, {}, false, {{"d4", {d4}}}});
+    return decide({kThree, promises, kForks, {}, {}, false, {{"d4", {d4}}}});
   };
   const Promises empty{{"a1", empty_one()}, {"b2", empty_one()}, {"c3", empty_one()}};
   CHECK(choose_among(empty).winner == "a1");
@@ -518,7 +524,7 @@ TEST_CASE("I5: where no majority is whole, who has no vote and holds more is for
 
 TEST_CASE("I5: where no majority is whole, data that nobody can place are for people to judge") {
   const auto chosen = [](const Promises& promises) {
-    return choose({kThree, promises, kForks, {}, {}, false, {{"d4", {{}, true}}}});
+    return decide({kThree, promises, kForks, {}, {}, false, {{"d4", {{}, true}}}});
   };
   const Promises empty{{"a1", empty_one()}, {"b2", empty_one()}, {"c3", empty_one()}};
   CHECK(chosen(empty).winner.empty());
@@ -556,7 +562,7 @@ TEST_CASE("whoever is advised to elect by force is told what that may cost") {
 TEST_CASE("I3: of two members one that is whole has every quorum write") {
   const Electorate two{1, 1, {"a1", "b2"}};
   const auto chosen = [&](const Promises& promises) {
-    return choose({two, promises, kForks, {}, {}, false, {{"d4", {{5, 400}}}}});
+    return decide({two, promises, kForks, {}, {}, false, {{"d4", {{5, 400}}}}});
   };
   CHECK(chosen({{"a1", restarted({5, 300})}, {"b2", whole({5, 310})}}).winner == "b2");
   CHECK(chosen({{"a1", dead()}, {"b2", whole({5, 310})}}).winner == "b2");
@@ -567,7 +573,7 @@ TEST_CASE("I3: of two members one that is whole has every quorum write") {
 
 TEST_CASE("a witness that is away is not waited for, once it is known to be one") {
   const auto chosen = [](const Promises& promises, const std::vector<std::string>& witnesses) {
-    return choose({kThree, promises, kForks, {}, {}, false, {}, witnesses}).winner;
+    return decide({kThree, promises, kForks, {}, {}, false, {}, witnesses}).winner;
   };
   const Promises one{{"a1", restarted({5, 300})}, {"b2", whole({5, 310})}};
   CHECK(chosen(one, {"c3"}) == "b2");
@@ -607,7 +613,7 @@ TEST_CASE("I3: no electorate of up to five elects without a quorum write that so
         promises[names[i]] = promise;
       }
       const std::string winner =
-          choose({electorate, promises, kForks, {}, {}, false, {}, witnesses}).winner;
+          decide({electorate, promises, kForks, {}, {}, false, {}, witnesses}).winner;
       if (winner.empty()) continue;
       ++elected;
       wrong += left && promises.at(winner).position.offset != 310;

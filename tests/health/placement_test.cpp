@@ -3,6 +3,7 @@
 #include "health/leadership/choice.h"
 #include "health/leadership/policies.h"
 #include "tests/catch.h"
+#include "tests/health/ballot_answers.h"
 #include "tests/health/leadership_world.h"
 
 namespace azimuth::placement_test {
@@ -49,7 +50,8 @@ TEST_CASE("the preference comes after the data and the older server, and before 
     const Electorate three{1, 1, {"a1", "b2", "c3"}};
     const Promises promises{{"b2", equal}, {"c3", of_c3}};
     const std::vector<Fork> forks{{1, "r1", 0}};
-    return choose({three, promises, forks, {}, {}, false, {}, {}, {{"b2", 1}, {"c3", 0}}}).winner;
+    return test::decide({three, promises, forks, {}, {}, false, {}, {}, {{"b2", 1}, {"c3", 0}}})
+        .winner;
   };
   CHECK(winner(equal) == "c3");
   Promise behind = equal, newer = equal;

@@ -2,6 +2,7 @@
 #include "health/operations/direct_clients.h"
 #include "health/redis/local_redis.h"
 #include "tests/catch.h"
+#include "tests/health/ballot_answers.h"
 
 namespace azimuth::provenance_test {
 
@@ -29,7 +30,7 @@ Promise unused(const char* replid, Provenance::Use use = Provenance::Use::kNone)
 
 Choice first_ballot(const Promise& a1, const Promise& b1, const Promise& c1) {
   const Electorate three{0, 1, {"a1", "b1", "c1"}};
-  return choose({three, {{"a1", a1}, {"b1", b1}, {"c1", c1}}, {}, {}, {}, true});
+  return test::decide({three, {{"a1", a1}, {"b1", b1}, {"c1", c1}}, {}, {}, {}, true});
 }
 
 }  // namespace

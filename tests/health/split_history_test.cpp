@@ -8,6 +8,7 @@
 #include "health/leadership/choice.h"
 #include "health/leadership/group_state.h"
 #include "tests/catch.h"
+#include "tests/health/ballot_answers.h"
 
 namespace azimuth::split_history_test {
 
@@ -34,7 +35,7 @@ std::string winner_on_healing(const std::vector<Promise>& given, std::size_t abs
     electorate.voters.emplace_back(1, static_cast<char>('a' + i));
     if (i < given.size()) promises[electorate.voters.back()] = given[i];
   }
-  return choose({electorate, promises, {}, {}, {}}).winner;
+  return test::decide({electorate, promises, {}, {}, {}}).winner;
 }
 
 }  // namespace

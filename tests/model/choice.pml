@@ -248,13 +248,13 @@ inline fall_behind() {
 #endif
 #define HAS_POSITION(n) (at[n] != 0 || checkpoint[n] >= checkpoints_from[n])
 
-/* Models uncertain_members() and has_all(). Sets `uncertain` to the members that may hold more than any of `voters`
+/* Models is_uncertain() and has_all(). Sets `uncertain` to the members that may hold more than any of `voters`
  * reports, and `whole` to whether `voters` are known to have every acknowledged write. */
 inline survey(voters) {
   last = 0; leader = NOBODY; most = 0; uncertain = 0; intact_ones = 0;
   EACH(i) { last = MAX(last, IN(i, voters) * accepted[i]); most = MAX(most, IN(i, voters) * HOLDS(i)) }
   EACH(i) { leader = (IN(i, voters) && led[i] && accepted[i] == last -> i : leader) }
-  trusted = leader != NOBODY && at[leader] == 0; /* rested_without_checkpoints() */
+  trusted = leader != NOBODY && at[leader] == 0; /* is_taken_on_trust() */
 #ifndef ANY_LEADER_AOF_WINS
   trusted = trusted && rested[leader] && checkpoints_from[leader] == NO_LIMIT;
   EACH(i) { trusted = trusted && !(IN(i, voters) && (IS_WHOLE(i) || at[i] == 0 && HAS_POSITION(i) && HOLDS(i) > HOLDS(leader))) }

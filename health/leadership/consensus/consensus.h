@@ -213,12 +213,7 @@ class Consensus : private ConsensusState {
   // Until this time, this node asks not to be elected, for example because its promotion failed.
   Instant reluctant_until_ = kLongAgo;
   Instant awaits_since_ = started_;  // when the election began to wait for non-voting members
-  // What each node has last reported about its data, since this node last knew of a leader.
-  struct Reported {
-    Holding holding;
-    Instant at = kLongAgo;
-  };
-  std::map<std::string, Reported, std::less<>> reported_;
+  LastHoldings reported_;            // since this node last knew of a leader
   struct Search {
     Instant next{};
     std::map<std::string, Instant, std::less<>> free_at = {};
@@ -402,9 +397,7 @@ class Consensus : private ConsensusState {
   Instant decides_at(bool awaits_non_voters) const;
   void send_prepares(Instant now);
   std::vector<std::string> others_asked() const;  // the other nodes that are asked for a promise
-  Holding note_holding(Instant now, std::string_view node, Holding holding);
-  Holdings non_voter_holdings(Instant now) const;
-  Choice choose_winner(Instant now, std::vector<std::string> awaited) const;
+  Choice choose_winner(Instant now, const std::vector<std::string>& awaited) const;
   std::vector<std::string> others_to_hear(Instant now) const;
   bool may_show_more(const Promise& promise) const;
   bool all_heard() const;

@@ -25,16 +25,11 @@ constexpr unsigned kAttempts = 3;
 // A forced election skips this many epochs and electorate versions, so that no number is used
 // twice. The voters may have lost their disks, and with them the highest numbers used so far.
 constexpr std::uint64_t kForcedStep = 100;
-// How long an absent member without a vote may hold up an election.
-constexpr Duration kAwaitNonVoters = seconds(60);
+constexpr Holding kHoldsNothing{.kind = Holding::Kind::kEmpty, .keyless = true};
 
 // Converts a wait of `ms`, which another node has requested, to a Duration capped at `most`.
 Duration told_wait(std::uint64_t ms, Duration most) {
   return {static_cast<std::int64_t>(std::min(ms, static_cast<std::uint64_t>(most.ms)))};
-}
-
-Holding holding_in(const ProbeReply& reply) {
-  return {reply.position, reply.unplaced, reply.restarted, reply.at_least};
 }
 
 }  // namespace
@@ -71,7 +66,8 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   if (!is_stranger) see(std::max(reply.promised, reply.accepted));
   if (Peer* const known = peer(from)) known->forgetful = reply.forgetful;
   // A node of another cluster counts as holding no data, since its position means nothing here.
-  const Holding holding = note_holding(now, from, is_stranger ? Holding{} : holding_in(reply));
+  const Holding holding =
+      reported_.note(now, from, is_stranger ? kHoldsNothing : holding_in(reply));
   if (ballot_ && reply.epoch == ballot_->epoch && !ballot_->has_vote(from)) {
     ballot_->others.insert_or_assign(std::string(from), holding);
     return;
@@ -187,47 +183,23 @@ std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   return {members.begin(), members.end()};
 }
 
-// Records what `node` has reported about its data, and returns the record. A Redis that is down or
-// loading reports no position. Its files may still hold the data, so its earlier position is kept.
-Holding Consensus::note_holding(Instant now, std::string_view node, Holding holding) {
-  Reported& last = reported_[std::string(node)];
-  if (holding.unplaced && !holding.restarted) {
-    holding.position = std::max(holding.position, last.holding.position);
-    holding.at_least = std::max(holding.at_least, last.holding.at_least);
-  }
-  last = {holding, now};
-  return holding;
-}
-
-// Returns what the members without a vote in this ballot hold.
-Holdings Consensus::non_voter_holdings(Instant now) const {
-  Holdings holdings = ballot_->others;
-  const auto add = [&](const std::string& node, const Holding& holding) {
-    if (!ballot_->has_vote(node) && !ballot_->electorate.removes(node))
-      holdings.try_emplace(node, holding);
-  };
+Choice Consensus::choose_winner(Instant now, const std::vector<std::string>& awaited) const {
+  const Electorate& electorate = ballot_->electorate;
   // The coordinator itself may have no vote, for example as a leader that was elected by force.
-  add(settings.node, holding_in(reply_to(now, settings.node, {})));
-  // Ballots may fail for hours because one member holds more than the voters. If that member misses
-  // a ballot, its last report counts instead. Otherwise a voter would win, and erase its data.
-  for (const auto& [node, last] : reported_)
-    if (now < last.at + kAwaitNonVoters) add(node, last.holding);
-  return holdings;
-}
-
-Choice Consensus::choose_winner(Instant now, std::vector<std::string> awaited) const {
-  const Holdings others = non_voter_holdings(now);
-  Question question{
-      ballot_->electorate, ballot_->promises,  state.forks, ballot_->preferred,
-      ballot_->forced,     ballot_->bootstrap, others,      witnesses_of(ballot_->electorate)};
-  for (const std::string& voter : ballot_->electorate.voters) {
-    question.places[voter] = rank_of(voter);
-    question.unreached[voter] = unreached_by(voter).size();
+  const Holding own = holding_in(reply_to(now, settings.node, {}));
+  Holdings reports = ballot_->others;
+  for (const auto& [node, holding] : reported_.known_to(now, settings.node, own))
+    if (!ballot_->has_vote(node) && !electorate.removes(node)) reports.try_emplace(node, holding);
+  std::vector<Entrant> entrants = list_entrants(electorate, ballot_->promises, std::move(reports),
+                                                witnesses_of(electorate), awaited);
+  for (Entrant& one : entrants) {
+    if (!one.votes) continue;
+    one.unreached = unreached_by(one.node).size();
+    one.place = rank_of(one.node);
+    one.release = is_self(one.node) ? redis.release : known_of(one.node).facts.release;
   }
-  for (const auto& [node, promise] : ballot_->promises)
-    question.releases[node] = is_self(node) ? redis.release : known_of(node).facts.release;
-  question.awaited = std::move(awaited);
-  return choose(question);
+  return choose({electorate, std::move(entrants), state.forks, ballot_->preferred, ballot_->forced,
+                 ballot_->bootstrap});
 }
 
 // Returns the time at which a ballot that already has a winner stops waiting for further answers.
@@ -268,7 +240,7 @@ void Consensus::ballot_progress(Instant now) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
-  const Choice choice = choose_winner(now, std::move(unheard));
+  const Choice choice = choose_winner(now, unheard);
   // A non-voter that holds the most data is asked for a promise, so that it can win. That member
   // may be far away, so restart the ballot's timeout with a new round. No new round is started if
   // any node runs an older release, since that node's promise counts only in the first round.
@@ -396,7 +368,7 @@ void Consensus::on_promise(Instant now, std::string_view from, const Promise& pr
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
     // Record the sender as holding no data, so that the ballot does not wait for its position.
-    ballot_->others.insert_or_assign(std::string(from), Holding{});
+    ballot_->others.insert_or_assign(std::string(from), kHoldsNothing);
     return;
   }
   if (!ballot_->bootstrap && adopt(promise.electorate)) {

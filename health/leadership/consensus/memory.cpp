@@ -14,7 +14,7 @@ namespace azimuth {
 void Consensus::memory_progress(Instant now) {
   if (!view.leader.empty()) {
     awaits_since_ = now;
-    reported_.clear();
+    reported_ = {};
   }
   if (in_sync()) {
     in_sync_at_ = now;
@@ -55,7 +55,7 @@ void Consensus::remember(std::string_view node, bool has_redis) {
 void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
   std::erase_if(state.members.with_redis, is_gone);
   std::erase_if(state.members.witnesses, is_gone);
-  std::erase_if(reported_, [&](const auto& entry) { return is_gone(entry.first); });
+  reported_.forget(is_gone);
 }
 
 // --- checkpoints ---------------------------------------------------------------------------------
