@@ -1,21 +1,21 @@
-// Tests choose(), which picks an election's winner, over all states of three members. a1 was the
-// last leader. A state says which data each member really holds. An election sees only what the
-// members report in their answers (their "promises"). The three reports together are a Sight, and
-// many different states can produce the same Sight.
+// Tests choose(), which picks an election's winner, over all states of three voters and a sample of
+// five. a1 was the last leader. A state says which data each member really holds. An election sees
+// only what the members report. The reports together are a Sight, and many different states can
+// produce the same Sight. A choice must be right in all of them.
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <map>
+#include <random>
 #include <tuple>
 
 #include "health/leadership/choice.h"
 #include "tests/catch.h"
 #include "tests/health/ballot_answers.h"
+#include "tests/health/effort.h"
 
 namespace azimuth::choice_states_test {
-
-using test::decide;
-using test::Report;
-using test::Reports;
 namespace {
 
 constexpr std::uint64_t kEpoch = 5;
@@ -23,194 +23,452 @@ constexpr std::uint64_t kEpoch = 5;
 // higher.
 constexpr int kShownMax = 2;
 constexpr int kNone = -1;
-const std::array<std::string, 3> kNames{"a1", "b2", "c3"};
+const std::array<std::string, 5> kNames{"a1", "b2", "c3", "d4", "e5"};
+const std::string kReader = "r6";  // a member without a vote
+const std::vector<Fork> kForks{{kEpoch, "r5", 0}};
 
-enum class Kind : std::uint8_t { kAway, kRedisDown, kIntact, kLost, kSnapshot, kAof };
+Position at(int offset) {
+  return offset == kNone ? Position{} : Position{kEpoch, 100 + static_cast<std::uint64_t>(offset)};
+}
+
+// --- the states ----------------------------------------------------------------------------------
+
+// How a1's lead ended. With kPromotion, it had won the next epoch and died before its first write.
+enum class Ending : std::uint8_t { kCrash, kOrderly, kPromotion };
+// Which offsets have a checkpoint: all, all but 1, only 0, or none.
+enum class Checkpoints : std::uint8_t { kAll, kResumed, kCeased, kNever };
+
+struct Story {
+  Ending ending;
+  Checkpoints checkpoints;
+
+  bool ends_with_checkpoints() const { return checkpoints <= Checkpoints::kResumed; }
+  // Without checkpoints, the AOF of a leader that stopped in order is assumed to be complete.
+  bool trusts_aof() const { return ending == Ending::kOrderly && !ends_with_checkpoints(); }
+  int checkpoint_in(int offset) const {
+    if (checkpoints == Checkpoints::kNever) return kNone;
+    return at(offset) >= covered_from() ? offset : 0;
+  }
+  Position covered_from() const {
+    return ends_with_checkpoints() ? at(checkpoints == Checkpoints::kAll ? 0 : 2) : kNoLimit;
+  }
+};
+
+std::vector<Story> all_stories() {
+  std::vector<Story> stories;
+  for (const Ending ending : {Ending::kCrash, Ending::kOrderly, Ending::kPromotion}) {
+    for (const Checkpoints checkpoints :
+         {Checkpoints::kAll, Checkpoints::kResumed, Checkpoints::kCeased, Checkpoints::kNever})
+      stories.push_back({ending, checkpoints});
+  }
+  return stories;
+}
+
+enum class Kind : std::uint8_t {
+  kWitness,
+  kWitnessAway,
+  kAway,
+  kRedisDown,
+  kIntact,
+  kLost,
+  kSnapshot,
+  kAof
+};
 
 // What an election can see of a member.
 struct Shown {
   Kind kind = Kind::kAway;
-  // The offset that the member reports. After a restart from an AOF, this is the offset of the last
-  // checkpoint, a record of the position that azimuth writes into the data.
+  // The offset that the member reports. For a file without a position, this is its last checkpoint.
   int known = kNone;
-  // Set only for a lagging follower. The leader has recorded on disk that no `quorum` write beyond
-  // this offset relies on that follower's copy.
+  // The leader has recorded that no `quorum` write beyond this offset relies on this follower. At a
+  // leader that has stopped in order, it is the record for all other followers.
   int counted_to = kNone;
+  int file_offset = kNone;  // of a snapshot whose replication id is in no fork table
 
+  bool is_member() const { return kind >= Kind::kAway; }
+  bool promises() const { return kind != Kind::kAway && kind != Kind::kWitnessAway; }
   bool answers() const { return kind > Kind::kRedisDown; }
   friend bool operator<(const Shown& a, const Shown& b) {
-    return std::tie(a.kind, a.known, a.counted_to) < std::tie(b.kind, b.known, b.counted_to);
+    return std::tie(a.kind, a.known, a.counted_to, a.file_offset) <
+           std::tie(b.kind, b.known, b.counted_to, b.file_offset);
   }
 };
 
-struct Member {
+// A member's real offsets before and after the failure.
+struct Data {
+  int had = kNone, has = kNone;
+};
+
+struct Voter {
   Shown shown;
-  int had = 0;  // the member's offset before the failure
-  // The member's offset after the failure. For an AOF, this is the offset of its last checkpoint,
-  // because `quorum` writes are also acknowledged only up to a checkpoint.
-  int has = 0;
+  std::vector<Data> possible;  // all that can lie behind `shown`
 };
 
-std::vector<Member> states_of(bool leader) {
-  std::vector<Member> states;
-  for (int had = 0; had <= kShownMax + 1; ++had) {
-    states.push_back({{Kind::kAway}, had, had});
-    states.push_back({{Kind::kRedisDown}, had, had});
-    states.push_back({{Kind::kLost}, had, kNone});
-    if (had <= kShownMax) states.push_back({{Kind::kIntact, had}, had, had});
-    for (int known = 0; known <= std::min(had, kShownMax); ++known) {
-      states.push_back({{Kind::kSnapshot, known}, had, known});
-      states.push_back({{Kind::kAof, known}, had, known});
+std::vector<Voter> states_of(const Story& story, bool leader) {
+  std::map<Shown, std::vector<Data>> states;
+  const auto add = [&](Shown shown, Data data) {
+    const bool has_record =
+        leader && story.ending == Ending::kOrderly && !story.trusts_aof() && shown.promises();
+    const bool may_lag = !leader && story.ending != Ending::kPromotion && data.had <= kShownMax;
+    if (!has_record) states[shown].push_back(data);
+    shown.counted_to = data.had;
+    if (has_record || may_lag) states[shown].push_back(data);
+  };
+  const int least = leader && story.checkpoints == Checkpoints::kResumed ? 2 : 0;
+  for (int had = least; had <= kShownMax + 1; ++had) {
+    add({Kind::kAway}, {had, had});
+    add({Kind::kRedisDown}, {had, had});
+    add({Kind::kLost}, {had, kNone});
+    if (had <= kShownMax) add({Kind::kIntact, had}, {had, had});
+    for (int has = 0; has <= std::min(had, kShownMax); ++has) {
+      const int checkpoint = story.checkpoint_in(has);
+      add({Kind::kSnapshot, has}, {had, has});
+      add({Kind::kAof, checkpoint}, {had, leader && story.trusts_aof() ? had : has});
+      if (leader && story.ending == Ending::kPromotion)
+        add({Kind::kSnapshot, checkpoint, kNone, has}, {had, has});
     }
   }
-  for (std::size_t i = 0, count = leader ? 0 : states.size(); i < count; ++i) {
-    if (states[i].had > kShownMax) continue;
-    Member behind = states[i];
-    behind.shown.counted_to = behind.had;
-    states.push_back(behind);
-  }
-  return states;
+  std::vector<Voter> voters;
+  if (!leader) voters = {{{Kind::kWitness}, {Data{}}}, {{Kind::kWitnessAway}, {Data{}}}};
+  for (const auto& [shown, possible] : states) voters.push_back({shown, possible});
+  return voters;
 }
 
-Position at(int offset) {
-  return offset == kNone ? Position{} : Position{kEpoch, static_cast<std::uint64_t>(offset)};
-}
+// The voters' reports, and a summary of all the states that produce them.
+struct Sight {
+  Story story;
+  std::vector<Shown> voters = {};
+  bool is_possible = false;
+  bool absent_alone_holds = false;  // in some state, only absent voters hold a `quorum` write
+  // For each voter, whether in some state it lacks:
+  struct Lacks {
+    bool acknowledged = false;  // a `quorum` write
+    bool kept = false;          // a `quorum` write that some voter still holds
+    bool wanted = false;        // a write that is worth waiting for
+  };
+  std::array<Lacks, kNames.size()> lacks = {};
 
-using Sight = std::array<Shown, 3>;
-
-Choice choice_among(const Sight& sight, const Reports& others = {}) {
-  Promises promises;
-  for (std::size_t i = 0; i < sight.size(); ++i) {
-    const Shown& shown = sight.at(i);
-    if (shown.counted_to != kNone && promises.contains("a1"))
-      promises["a1"].behind.push_back({kNames.at(i), at(shown.counted_to)});
-    if (shown.kind == Kind::kAway) continue;
-    Promise& promise = promises[kNames.at(i)];
-    promise.has_redis = true;
-    promise.accepted = kEpoch;
-    promise.led = i == 0 ? kEpoch : 0;
-    promise.alive = shown.answers();
-    promise.empty = shown.kind == Kind::kLost;
-    promise.intact = shown.kind == Kind::kIntact;
-    promise.restarted = shown.kind > Kind::kIntact;
-    promise.known = promise.intact || shown.kind == Kind::kSnapshot;
-    (promise.known ? promise.position : promise.checkpoint) = at(shown.known);
-    promise.checkpoints_from = {};
-    if (shown.kind != Kind::kIntact) promise.counted_to = at(shown.counted_to);
-  }
-  const Electorate voters{1, 1, {kNames.begin(), kNames.end()}};
-  return decide({voters, promises, {{kEpoch, "r5", 0}}, {}, {}, false, others});
-}
-
-// Returns the index in kNames of the election's winner, or kNone if nobody is elected.
-int chosen(const Sight& sight) {
-  const std::string winner = choice_among(sight).winner;
-  return winner.empty() ? kNone : winner[0] - 'a';
-}
-
-// If the operator is advised to force an election, returns the index of the first member that the
-// advice names. Otherwise returns kNone. Index 3 is d4, a fourth member without a vote.
-int advised(const Sight& sight, const Shown& d4) {
-  const bool is_aof = d4.kind == Kind::kAof;
-  const Report holding{is_aof ? Position{} : at(d4.known), is_aof, d4.kind != Kind::kIntact,
-                       is_aof ? at(d4.known) : Position{}};
-  const Why why = choice_among(sight, {{"d4", holding}}).why;
-  return why.candidates.empty() ? kNone : why.candidates.front().at(0) - 'a';
-}
-
-// A summary of all the states that produce the same Sight.
-struct Truth {
-  // True if, in some state, only an absent member holds a `quorum` write.
-  bool absent_alone_holds = false;
-  // For each member, true if in some state it lacks a write that the winner must have.
-  std::array<bool, 3> may_lack{};
+  bool has(Kind kind) const { return std::ranges::count(voters, kind, &Shown::kind) > 0; }
 };
 
-std::map<Sight, Truth> all_sights() {
-  std::map<Sight, Truth> sights;
-  const std::vector<Member> followers = states_of(false);
-  for (const Member& a : states_of(true)) {
-    for (const Member& b : followers) {
-      for (const Member& c : followers) {
-        if (std::max(b.had, c.had) > a.had) continue;
-        const int acknowledged = std::max(b.had, c.had);
-        const int left = std::min(acknowledged, std::max({a.has, b.has, c.has}));
-        Sight sight{a.shown, b.shown, c.shown};
-        // An election may lose the primary's `async` writes only if some Redis has kept running.
-        const bool is_failover = std::ranges::count(sight, Kind::kIntact, &Shown::kind) > 0;
-        const int wanted = is_failover ? left : std::max(left, a.has);
-        // Only the leader and the follower itself know `counted_to`, so it is unknown if both are
-        // away.
-        for (Shown& shown : sight) {
-          if (a.shown.kind == Kind::kAway && shown.kind == Kind::kAway) shown.counted_to = kNone;
-        }
-        Truth& truth = sights[sight];
-        int there = kNone;
-        std::size_t i = 0;
-        for (const Member* member : {&a, &b, &c}) {
-          if (member->shown.answers()) there = std::max(there, member->has);
-          truth.may_lack.at(i++) |= member->has < wanted;
-        }
-        truth.absent_alone_holds |= there < left;
-      }
+void add_state(Sight& sight, const std::vector<Data>& state) {
+  const auto members = std::ranges::count_if(sight.voters, &Shown::is_member);
+  const auto copies = std::min(members, std::ssize(state) / 2 + 1);
+  int acknowledged = kNone, anywhere = kNone, there = kNone;
+  for (std::size_t i = 0; i < state.size(); ++i) {
+    const auto had_it = [&](const Data& other) { return other.had >= state[i].had; };
+    if (std::ranges::count_if(state, had_it) >= copies)
+      acknowledged = std::max(acknowledged, state[i].had);
+    anywhere = std::max(anywhere, state[i].has);
+    if (sight.voters[i].answers()) there = std::max(there, state[i].has);
+  }
+  const int kept = std::min(acknowledged, anywhere);
+  // An election may lose the primary's `async` writes only if some Redis has kept running.
+  const int wanted = sight.has(Kind::kIntact) ? kept : std::max(kept, state[0].has);
+  sight.is_possible = true;
+  sight.absent_alone_holds |= there < kept;
+  for (std::size_t i = 0; i < state.size(); ++i) {
+    Sight::Lacks& lacks = sight.lacks.at(i);
+    lacks.acknowledged |= state[i].has < acknowledged;
+    lacks.kept |= state[i].has < kept;
+    lacks.wanted |= state[i].has < wanted;
+  }
+}
+
+// Adds each state of `voters` that begins with `state`. No follower had more than the leader.
+void add_states(Sight& sight, const std::vector<const Voter*>& voters, std::vector<Data>& state) {
+  if (state.size() == voters.size()) return add_state(sight, state);
+  for (const Data& data : voters[state.size()]->possible) {
+    state.push_back(data);
+    if (data.had <= state[0].had) add_states(sight, voters, state);
+    state.pop_back();
+  }
+}
+
+Sight sight_of(const Story& story, const std::vector<const Voter*>& voters) {
+  Sight sight{story};
+  for (const Voter* voter : voters) sight.voters.push_back(voter->shown);
+  std::vector<Data> state;
+  add_states(sight, voters, state);
+  return sight;
+}
+
+// How the coordinator knows what the member without a vote holds.
+enum class Heard : std::uint8_t { kNow, kIsCoordinator, kEarlier, kBeforeRedisStopped };
+
+struct Reader {
+  Shown shown;
+  Heard heard = Heard::kNow;
+};
+
+std::vector<Reader> all_readers() {
+  std::vector<Reader> readers{
+      {{Kind::kAway}}, {{Kind::kRedisDown}}, {{Kind::kLost}}, {{Kind::kAof}}};
+  for (const Kind kind : {Kind::kIntact, Kind::kSnapshot, Kind::kAof}) {
+    for (int known = 0; known <= kShownMax; ++known) readers.push_back({{kind, known}});
+    for (const Heard heard : {Heard::kIsCoordinator, Heard::kEarlier, Heard::kBeforeRedisStopped})
+      readers.push_back({{kind, kShownMax}, heard});
+  }
+  return readers;
+}
+
+// --- the election --------------------------------------------------------------------------------
+
+Promise promise_of(const Story& story, const Shown& shown, bool leader) {
+  Promise promise;
+  promise.has_redis = shown.is_member();
+  promise.accepted = story.ending == Ending::kPromotion ? kEpoch + 1 : kEpoch;
+  promise.led = leader ? promise.accepted : 0;
+  promise.rested = leader && story.ending == Ending::kOrderly;
+  promise.alive = shown.answers();
+  promise.empty = shown.kind == Kind::kLost;
+  promise.intact = shown.kind == Kind::kIntact;
+  promise.restarted = shown.kind > Kind::kIntact;
+  promise.known = promise.intact || (shown.kind == Kind::kSnapshot && shown.file_offset == kNone);
+  promise.position.offset = at(shown.file_offset).offset;
+  (promise.known ? promise.position : promise.checkpoint) = at(shown.known);
+  // In the worst case, no follower has heard of a gap in the checkpoints.
+  const bool knows_gap = leader || story.checkpoints == Checkpoints::kNever;
+  promise.checkpoints_from = knows_gap ? story.covered_from() : at(0);
+  if (!leader && !promise.intact) promise.counted_to = at(shown.counted_to);
+  return promise;
+}
+
+test::Report report_of(const Shown& shown) {
+  if (shown.kind == Kind::kAof) return {{}, true, true, at(shown.known)};
+  return {at(shown.known), shown.kind == Kind::kRedisDown, shown.kind > Kind::kIntact};
+}
+
+// Returns what the coordinator knows of `reader`, after ballots have failed for an hour.
+Holdings holdings_of(const Reader& reader) {
+  const Instant now = Instant{} + seconds(3600), earlier = Instant{} + seconds(3541);
+  const Holding holding = report_of(reader.shown).holding();
+  LastHoldings last;
+  if (reader.shown.kind == Kind::kAway) return {};
+  if (reader.heard == Heard::kNow) return {{kReader, last.note(now, kReader, holding)}};
+  if (reader.heard == Heard::kIsCoordinator) return last.known_to(now, kReader, holding);
+  last.note(earlier, kReader, holding);
+  if (reader.heard == Heard::kBeforeRedisStopped)
+    last.note(now, kReader, report_of({Kind::kRedisDown}).holding());
+  Holdings holdings = last.known_to(now, "a1", {});
+  holdings.erase("a1");
+  return holdings;
+}
+
+class Ballot {
+ public:
+  explicit Ballot(const Sight& sight) : story_(sight.story) {
+    for (std::size_t i = 0; i < sight.voters.size(); ++i) {
+      const Shown& shown = sight.voters[i];
+      const std::string& name = electorate_.voters.emplace_back(kNames.at(i));
+      if (!shown.is_member()) witnesses_.push_back(name);
+      if (shown.promises()) promises_[name] = promise_of(story_, shown, i == 0);
+      const int record = shown.counted_to != kNone ? shown.counted_to : sight.voters[0].counted_to;
+      if (i != 0 && record != kNone && sight.voters[0].promises())
+        promises_["a1"].behind.push_back({name, at(record)});
     }
   }
-  return sights;
-}
 
-bool is_known_to_hold_more(const Shown& other, const Shown& winner) {
-  return other.answers() && other.known > winner.known;
-}
-
-std::string text_of(const Sight& sight) {
-  std::string text;
-  for (const Shown& one : sight) {
-    for (const int number : {static_cast<int>(one.kind), one.known, one.counted_to})
-      text += std::to_string(number) + " ";
-    text += "| ";
+  Choice decide() const {
+    return test::decide({electorate_, promises_, kForks, {}, {}, false, {}, witnesses_});
   }
+
+  // The reader promises too, if it is invited.
+  Choice decide(const Reader& reader) const {
+    Choice choice = decide(reader, promises_);
+    if (choice.invited.empty()) return choice;
+    const bool is_down = reader.heard == Heard::kBeforeRedisStopped;
+    Promises more = promises_;
+    more[kReader] = promise_of(story_, is_down ? Shown{Kind::kRedisDown} : reader.shown, false);
+    return decide(reader, more);
+  }
+
+ private:
+  Choice decide(const Reader& reader, const Promises& promises) const {
+    std::vector<std::string> awaited;
+    if (reader.shown.kind == Kind::kAway) awaited = {kReader};
+    test::Reports reports;
+    if (awaited.empty()) reports[kReader] = report_of(reader.shown);
+    if (reader.heard == Heard::kBeforeRedisStopped) {
+      reports[kReader].unplaced = true;
+      reports[kReader].restarted = false;
+    }
+    return test::same_as_twin(
+        {electorate_, promises, kForks, {}, {}, false, reports, witnesses_, {}, awaited},
+        choose({electorate_,
+                list_entrants(electorate_, promises, holdings_of(reader), witnesses_, awaited),
+                kForks}));
+  }
+
+  Story story_;
+  Electorate electorate_{1, 1, {}};
+  Promises promises_;
+  std::vector<std::string> witnesses_;
+};
+
+// --- the judges ----------------------------------------------------------------------------------
+// Each returns what is wrong with a choice, or null.
+
+std::size_t index_of(const std::string& voter) { return static_cast<std::size_t>(voter[0] - 'a'); }
+
+// Whether `node` does not answer, or another member is known to hold more.
+bool is_surpassed(const Sight& sight, const Shown& reader, const std::string& node) {
+  const Shown& its = node == kReader ? reader : sight.voters.at(index_of(node));
+  if (node == "a1" && its.kind == Kind::kAof && sight.story.trusts_aof()) return false;
+  const auto has_more = [&](const Shown& other) { return other.known > its.known; };
+  return !its.answers() || has_more(reader) || std::ranges::any_of(sight.voters, has_more);
+}
+
+// Whether a1 died during its promotion, and neither an offset nor a checkpoint places its file.
+bool has_unplaced_promotion(const Sight& sight) {
+  const Shown& a1 = sight.voters[0];
+  return sight.story.ending == Ending::kPromotion && at(a1.known) < sight.story.covered_from() &&
+         (a1.kind == Kind::kAof || a1.file_offset != kNone);
+}
+
+// The two ways in which an election without checkpoints is known to erase a `quorum` write. See
+// "Limits without checkpoints" in health/leadership/README.md.
+bool is_known_loss(const Sight& sight, const Shown& winner) {
+  if (sight.story.ends_with_checkpoints()) return false;
+  if (has_unplaced_promotion(sight)) return winner.kind == Kind::kIntact;
+  return sight.story.ending == Ending::kOrderly && sight.voters[0].kind == Kind::kSnapshot &&
+         sight.has(Kind::kAof);
+}
+
+const char* judge_winner(const Sight& sight, const Reader& reader, const Choice& choice) {
+  // An ordinary failover may lose what only the reader holds.
+  if (is_surpassed(sight, choice.whole ? Shown{} : reader.shown, choice.winner))
+    return "the winner is known to hold less";
+  if (sight.absent_alone_holds) return "an absent voter alone holds a quorum write";
+  if (choice.winner == kReader) {
+    if (reader.heard == Heard::kBeforeRedisStopped) return "the winner's Redis is down";
+    return nullptr;
+  }
+  const Sight::Lacks& lacks = sight.lacks.at(index_of(choice.winner));
+  if (choice.whole && (lacks.acknowledged || !sight.has(Kind::kIntact)))
+    return "this is no ordinary failover";
+  if (!choice.whole && !reader.shown.answers() && sight.story.ending != Ending::kOrderly)
+    return "the reader was not awaited";
+  if (!lacks.kept || is_known_loss(sight, sight.voters[index_of(choice.winner)])) return nullptr;
+  return "a quorum write is erased";
+}
+
+const char* judge_advice(const Sight& sight, const Reader& reader, const Choice& choice) {
+  if (!choice.without_absent.empty() && is_surpassed(sight, reader.shown, choice.without_absent))
+    return "force_after_ms elects one that is known to hold less";
+  const std::vector<std::string>& named = choice.why.candidates;
+  if (named.empty() || !is_surpassed(sight, reader.shown, named.front())) return nullptr;
+  // If no voter has any data, a reader whose Redis is down is the only hope.
+  const bool has_data =
+      sight.has(Kind::kIntact) || sight.has(Kind::kSnapshot) || sight.has(Kind::kAof);
+  if (named.front() == kReader && reader.shown.kind == Kind::kRedisDown && !has_data)
+    return nullptr;
+  // A known limit: such a file is advised without a comparison.
+  if (named.front() == "a1" && has_unplaced_promotion(sight) &&
+      choice.why.code == WhyCode::kUnknownAge)
+    return nullptr;
+  return "the advice names one that is known to hold less";
+}
+
+// Elections are known to wait without need among five voters, after a gap in the checkpoints, and
+// for the Redis of a leader that stopped in order. Those waits are not judged.
+const char* judge_wait(const Sight& sight) {
+  if (sight.voters.size() > 3 || sight.story.checkpoints != Checkpoints::kAll) return nullptr;
+  if (sight.story.ending == Ending::kOrderly && sight.voters[0].kind == Kind::kRedisDown)
+    return nullptr;
+  if (std::ranges::count_if(sight.voters, &Shown::promises) < 2) return nullptr;
+  for (std::size_t i = 0; i < sight.voters.size(); ++i)
+    if (sight.voters[i].answers() && !sight.lacks.at(i).wanted) return "it waits without need";
+  return nullptr;
+}
+
+std::string text_of(const Shown& shown) {
+  constexpr std::array kKinds{"witness", "absent witness", "away",     "down",
+                              "intact",  "lost",           "snapshot", "AOF"};
+  std::string text = kKinds.at(static_cast<std::size_t>(shown.kind));
+  if (shown.known != kNone) text += fmt::format(" at {}", shown.known);
+  if (shown.file_offset != kNone) text += fmt::format(", file to {}", shown.file_offset);
+  if (shown.counted_to != kNone) text += fmt::format(", counted to {}", shown.counted_to);
   return text;
 }
 
-}  // namespace
-
-TEST_CASE("I5: in no state of three members does less win, and none waits without need") {
-  std::size_t elected = 0, waiting = 0;
-  for (const auto& [sight, truth] : all_sights()) {
-    const int winner = chosen(sight);
-    if (winner != kNone) {
-      ++elected;
-      const Shown& best = sight.at(static_cast<std::size_t>(winner));
-      const auto has_more = [&](const Shown& other) { return is_known_to_hold_more(other, best); };
-      if (!best.answers() || truth.absent_alone_holds || std::ranges::any_of(sight, has_more))
-        FAIL_CHECK("the wrong one wins: " << text_of(sight) << winner);
-    } else if (std::ranges::count(sight, Kind::kAway, &Shown::kind) <= 1) {
-      ++waiting;
-      for (std::size_t i = 0; i < sight.size(); ++i) {
-        if (sight.at(i).answers() && !truth.may_lack.at(i))
-          FAIL_CHECK("nobody wins, though this one has all: " << text_of(sight) << i);
-      }
-    }
-  }
-  CHECK(elected > 1000);
-  CHECK(waiting > 100);
+std::string text_of(const Sight& sight, const Reader& reader) {
+  std::string text =
+      fmt::format("ending {}, checkpoints {}: ", static_cast<int>(sight.story.ending),
+                  static_cast<int>(sight.story.checkpoints));
+  for (const Shown& one : sight.voters) text += text_of(one) + " | ";
+  return text +
+         fmt::format("reader {}, heard {}", text_of(reader.shown), static_cast<int>(reader.heard));
 }
 
-TEST_CASE("I5: in no state does the advice to force pass over a member that holds more") {
-  std::size_t named = 0;
-  for (const auto& [sight, truth] : all_sights()) {
-    for (const Kind kind : {Kind::kIntact, Kind::kSnapshot, Kind::kAof}) {
-      const std::array<Shown, 4> members{sight[0], sight[1], sight[2], Shown{kind, 1}};
-      const int index = advised(sight, members[3]);
-      if (index == kNone) continue;
-      ++named;
-      const Shown& best = members.at(static_cast<std::size_t>(index));
-      const auto has_more = [&](const Shown& other) { return is_known_to_hold_more(other, best); };
-      if (!best.answers() || std::ranges::any_of(members, has_more))
-        FAIL_CHECK(text_of(sight) << static_cast<int>(kind) << ": the advice names " << index);
+struct Trial {
+  std::size_t elected = 0, invited = 0, waiting = 0, advised = 0;
+
+  void judge(const Sight& sight, const Reader& reader, const Choice& choice) {
+    const bool waits = choice.winner.empty();
+    ++(waits ? waiting : elected);
+    invited += choice.winner == kReader ? 1 : 0;
+    advised += choice.why.candidates.empty() ? 0 : 1;
+    const char* fault = (waits ? judge_advice : judge_winner)(sight, reader, choice);
+    if (fault == nullptr && waits && reader.shown.kind == Kind::kLost) fault = judge_wait(sight);
+    if (fault == nullptr) return;
+    FAIL(fault << ": " << text_of(sight, reader) << ": " << choice.winner << choice.why.text());
+  }
+};
+
+const Reader kNoReader{{Kind::kLost}};  // to the judges, an empty reader is as good as none
+
+}  // namespace
+
+TEST_CASE("I5: the winner, the advice and the wait are right in all states of three voters") {
+  const std::vector<Reader> readers = all_readers();
+  std::mt19937 random(3);
+  Trial trial;
+  const auto try_sight = [&](const Sight& sight) {
+    if (!sight.is_possible) return;
+    const Ballot ballot(sight);
+    trial.judge(sight, kNoReader, ballot.decide());
+    // The short form tries a tenth of the readers, and after a plain crash also one of each kind.
+    const bool is_plain =
+        sight.story.ending == Ending::kCrash && sight.story.checkpoints == Checkpoints::kAll;
+    for (const Reader& reader : readers) {
+      const bool is_drawn = random() % 10 < cases(10);
+      if (is_drawn || (is_plain && reader.shown.known == 1))
+        trial.judge(sight, reader, ballot.decide(reader));
+    }
+  };
+  for (const Story& story : all_stories()) {
+    const std::vector<Voter> followers = states_of(story, false);
+    for (const Voter& a : states_of(story, true)) {
+      for (const Voter& b : followers)
+        for (const Voter& c : followers) try_sight(sight_of(story, {&a, &b, &c}));
     }
   }
-  CHECK(named > 1000);
+  CHECK(trial.elected > 100'000);
+  CHECK(trial.invited > 1000);
+  CHECK(trial.waiting > 10'000);
+  CHECK(trial.advised > 10'000);
+}
+
+TEST_CASE("I5: the winner and the advice are right in a sample of the states of five voters") {
+  const std::vector<Reader> readers = all_readers();
+  std::mt19937 random(5);
+  const auto draw = [&](const auto& all) { return &all[random() % all.size()]; };
+  Trial trial;
+  for (const Story& story : all_stories()) {
+    const std::vector<Voter> leaders = states_of(story, true), followers = states_of(story, false);
+    for (unsigned i = 0; i < cases(5000); ++i) {
+      const Sight sight = sight_of(story, {draw(leaders), draw(followers), draw(followers),
+                                           draw(followers), draw(followers)});
+      if (!sight.is_possible) continue;
+      const Ballot ballot(sight);
+      const Reader& reader = *draw(readers);
+      trial.judge(sight, kNoReader, ballot.decide());
+      trial.judge(sight, reader, ballot.decide(reader));
+    }
+  }
+  CHECK(trial.elected > 1000);
+  CHECK(trial.advised > 1000);
 }
 
 }  // namespace azimuth::choice_states_test
