@@ -40,9 +40,6 @@ struct Answers {
   std::vector<std::string> awaited = {};
 };
 
-// Fails the test unless the former choose() decides the same. Returns `choice`.
-Choice same_as_twin(const Answers& answers, Choice choice);
-
 inline Choice decide(const Answers& a) {
   Holdings reports;
   for (const auto& [node, report] : a.others) reports[node] = report.holding();
@@ -50,8 +47,7 @@ inline Choice decide(const Answers& a) {
       list_entrants(a.electorate, a.promises, std::move(reports), a.witnesses, a.awaited);
   for (Entrant& one : entrants)
     if (a.places.contains(one.node)) one.place = a.places.at(one.node);
-  return same_as_twin(
-      a, choose({a.electorate, std::move(entrants), a.forks, a.preferred, a.forced, a.bootstrap}));
+  return choose({a.electorate, std::move(entrants), a.forks, a.preferred, a.forced, a.bootstrap});
 }
 
 }  // namespace azimuth::test

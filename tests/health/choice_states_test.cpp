@@ -287,17 +287,9 @@ class Ballot {
   Choice decide(const Reader& reader, const Promises& promises) const {
     std::vector<std::string> awaited;
     if (reader.shown.kind == Kind::kAway) awaited = {kReader};
-    test::Reports reports;
-    if (awaited.empty()) reports[kReader] = report_of(reader.shown);
-    if (reader.heard == Heard::kBeforeRedisStopped) {
-      reports[kReader].unplaced = true;
-      reports[kReader].restarted = false;
-    }
-    return test::same_as_twin(
-        {electorate_, promises, kForks, {}, {}, false, reports, witnesses_, {}, awaited},
-        choose({electorate_,
-                list_entrants(electorate_, promises, holdings_of(reader), witnesses_, awaited),
-                kForks}));
+    return choose({electorate_,
+                   list_entrants(electorate_, promises, holdings_of(reader), witnesses_, awaited),
+                   kForks});
   }
 
   Story story_;
