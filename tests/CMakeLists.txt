@@ -179,11 +179,6 @@ if(build STREQUAL "release")
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/compare_test.py --sim $<TARGET_FILE:sim>)
   # In this seed the source is not lost, and a pod goes back to it after the others have committed.
   azimuth_entry(sim.scaled_away LABELS checks ${simulate} --scenario pod_leaves_during_takeover 3 1)
-  azimuth_entry(sim.watch_ends_in_move LABELS checks ${simulate} --seed 7004082 --mode cluster --sessions stateful)
-  azimuth_entry(sim.lagging_second_voter LABELS checks ${simulate} --seed 7004209 --mode cluster --sessions stateful)
-  azimuth_entry(sim.busy_region_move LABELS checks ${simulate} --seed 7005208 --mode cluster --sessions plain)
-  azimuth_entry(sim.large_request_before_redis LABELS checks ${simulate} --seed 7006088 --mode single --sessions stateful)
-  azimuth_entry(sim.shard_dies_in_unsubscribe LABELS checks ${simulate} --seed 7008196 --mode shards --sessions stateful)
   azimuth_entry(sim.lagging_source LABELS checks ${simulate} --scenario voter_restarts_beside_laggard 2 5)
   azimuth_entry(sim.scenarios LABELS checks ${simulate} --scenario all 1 1)
   azimuth_entry(sim.conversations LABELS checks NEEDS sim

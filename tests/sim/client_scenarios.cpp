@@ -144,6 +144,33 @@ void watch_follows_moved_transaction(Stage& stage) {
   expect_staged(world, world.ledger.machine_of(write.id) == successor, "the successor runs it");
 }
 
+// A switchover comes between two pipelined transactions, of which only the first is watched. That
+// WATCH ends with its EXEC at the old primary, so it must not make the second transaction fail.
+void watch_ends_in_move(Stage& stage) {
+  World& world = stage.world;
+  world.tcp.whole_bytes = 512;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const std::size_t successor = cast->others[0];
+  const ScriptedWrite watched(world), unwatched(world);
+  ScriptedClient client(world, cast->leader);
+  client.ask({{"WATCH", std::string(kItemNames[0])}, {"MULTI"}});
+  // The switchover waits for the first transaction, because Redis owes it a reply.
+  stage.faults.pause_redis(cast->leader, ms(40));
+  client.send({watched.set()});
+  stage.pass(ms(5));
+  world.node(cast->leader).switch_over(world.name_of(successor));
+  stage.pass(ms(10));
+  client.send({{"EXEC"}, {"MULTI"}, unwatched.set(), {"EXEC"}});
+  const std::string committed = "+QUEUED\r\n*1\r\n+OK\r\n";
+  if (const std::string replies = client.receive(); replies != committed + "+OK\r\n" + committed)
+    return world.fail(cast->leader, "I16", "a watched and an unwatched transaction get " + replies);
+  expect_staged(world,
+                world.ledger.machine_of(watched.id) == cast->leader &&
+                    world.ledger.machine_of(unwatched.id) == successor,
+                "the primary moves between the transactions");
+}
+
 // --- transactions on a shared connection ---------------------------------------------------------
 
 // A transaction that consists of MULTI, two writes and EXEC.
@@ -287,6 +314,26 @@ void exec_is_renamed(FrontWorld& world) {
   expect_among_writes(world, clients, ScriptedTransaction(world), "+OK +QUEUED +QUEUED -UNCERTAIN");
 }
 
+// --- before Redis has ever answered --------------------------------------------------------------
+
+// Azimuth cannot know yet whether Redis requires a login. So it must not refuse a request as too
+// large for a client that has not logged in. The request runs if Redis answers in time. Otherwise
+// its client is disconnected without an error, as in any outage.
+void large_request_before_redis(FrontWorld& world) {
+  for (const bool in_time : {false, true}) {
+    world.kill_proxy(0);
+    const Time silence = in_time ? ms(500) : seconds_of(15);
+    world.server(world.shards[0].primary()).pause(world.scheduler.now() + silence);
+    world.start_proxy(0);
+    world.pass(ms(100));
+    ScriptedClient client(world, 0, ScriptedClient::Greeting::kNone);
+    client.send({ScriptedWrite(world, kLargeKey).set()});
+    const std::string reply = client.receive(silence + seconds_of(1));
+    if (in_time ? reply != "+OK\r\n" : !reply.empty() || !client.is_disconnected())
+      return world.fail(0, "I7", "a large request gets " + (reply.empty() ? "no reply" : reply));
+  }
+}
+
 // --- over shards ---------------------------------------------------------------------------------
 
 // A pipelined read and a later write of the same key are redirected to another shard, which runs
@@ -407,10 +454,12 @@ std::vector<Scenario> client_scenarios() {
        transaction_awaits_first_epoch},
       {"write_at_source_is_lost", 6, takeover_without_disks, write_at_source_is_lost},
       {"watch_follows_moved_transaction", 4, three_and_a_sidecar, watch_follows_moved_transaction},
+      {"watch_ends_in_move", 4, three_and_a_sidecar, watch_ends_in_move},
       in_front("transactions_share_a_connection", Mode::kSingle, transactions_share_a_connection),
       in_front("shared_transaction_is_refused", Mode::kFollowing, shared_transaction_is_refused),
       in_front("shared_transaction_is_lost", Mode::kSingle, shared_transaction_is_lost),
       in_front("exec_is_renamed", Mode::kSingle, exec_is_renamed),
+      in_front("large_request_before_redis", Mode::kSingle, large_request_before_redis),
       in_front("read_is_lost_while_slot_moves", Mode::kShards, read_is_lost_while_slot_moves),
       in_front("read_passes_redirected_transaction", Mode::kShards,
                read_passes_redirected_transaction),

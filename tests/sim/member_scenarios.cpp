@@ -1,5 +1,8 @@
 #include "tests/sim/member_scenarios.h"
 
+#include "conf/limits.h"
+#include "tests/sim/scripted_client.h"
+
 namespace azimuth::sim {
 
 namespace {
@@ -104,6 +107,42 @@ void two_are_taken_out(Stage& stage) {
   }
   stage.world.members.remove(cast->leader, cast->others[1]);
   stage.pass(seconds_of(4));
+}
+
+// A replica that has missed some megabytes needs no full copy.
+void with_long_backlogs(Plan& plan, Random&) {
+  for (MachinePlan& each : plan.machines) each.redis.backlog_bytes = 8 * kHandOverLagBytesMax;
+}
+
+// One of two members is taken out, falls far behind, and is let in again. With a vote it would be
+// the second copy of each `quorum` write. Those writes must not wait until it has caught up.
+void lagging_second_voter(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const std::size_t leader = cast->leader, laggard = cast->others[0];
+  must(stage, done(stage, world.members.remove(leader, laggard)), leader, "not taken out");
+  const FakeRedis& replica = *world.server(laggard).redis();
+  stage.wait_for(seconds_of(2), [&] { return !replica.linked(); });
+  for (int i = 0; i < 96; ++i) world.writers.write(leader, false, kHandOverLagBytesMax / 32);
+  stage.pass(ms(500));
+  world.members.add(leader, laggard);
+  const auto is_linked = [&] { return replica.linked(); };
+  expect_staged(world, stage.wait_for(seconds_of(5), is_linked, us(10)), "it replicates again");
+  world.delay_stream(laggard, seconds_of(4));
+  ScriptedClient client(world, leader);
+  client.ask({{"AZIMUTH", "DURABILITY", "quorum"}});
+  for (int i = 0; i < 20 && stage.going(); ++i) {
+    client.send({ScriptedWrite(world).set()});
+    must(stage, client.receive(ms(500)) == "+OK\r\n", leader, "a quorum write waits for a laggard");
+    stage.pass(ms(100));
+  }
+  const std::uint64_t lag = world.server(leader).redis()->offset() - replica.offset();
+  expect_staged(world, is_linked() && lag > kHandOverLagBytesMax, "it still lags");
+  const auto votes = [&] {
+    return world.node(leader).view().electorate.has(world.name_of(laggard));
+  };
+  must(stage, stage.wait_for(seconds_of(20), votes), laggard, "never gets its vote back");
 }
 
 // Three voters, a member that does not vote, and a sidecar.

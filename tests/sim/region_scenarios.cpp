@@ -2,6 +2,9 @@
 
 #include <string>
 
+#include "tests/sim/scripted_client.h"
+#include "tests/sim/traffic/catalog.h"
+
 namespace azimuth::sim {
 
 namespace {
@@ -157,6 +160,37 @@ void region_moves_under_faults(Stage& stage) {
   // Skip the final move if the cluster has not recovered, since the cluster may need an operator to
   // force an election. The checks at the end of the run cover that case.
   if (stage.cast()) move_region(stage, "us");
+}
+
+void far_readers_on_a_good_line(Plan& plan, Random& random) {
+  three_and_three_far_readers(plan, random);
+  plan.weather.far_round_trip = random.between(ms(80), ms(200));
+  plan.weather.far_loss = 0;
+}
+
+// A distant client keeps adding to a watched transaction, so it is always owed a reply. That makes
+// an ordinary switchover give up. A move of the primary region must go on, or both regions would
+// keep their votes.
+void busy_region_move(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  ScriptedClient client(world, cast->others.back());
+  client.ask({{"WATCH", std::string(kItemNames[0])}, {"MULTI"}});
+  const auto primary_moves_within = [&](Time how_long) {
+    return stage.wait_for(how_long, [&] {
+      client.send({ScriptedWrite::get()});
+      return world.leader().value_or(cast->leader) != cast->leader;
+    });
+  };
+  primary_moves_within(ms(500));
+  const bool has_begun = world.node(cast->leader).switch_over({}).empty();
+  expect_staged(world, has_begun && !primary_moves_within(seconds_of(4)),
+                "the client makes a switchover give up");
+  ask_to_move(world, "us");
+  if (!primary_moves_within(seconds_of(20)) && stage.going())
+    return world.fail(cast->leader, "liveness", "a client keeps the primary in its old region");
+  expect_primary_region(stage, "us");
 }
 
 // The two nodes with the lowest ids are in the region "us". The last machine does not vote.

@@ -17,6 +17,8 @@ void three_and_three_far_readers(Plan& plan, Random& random);
 void far_readers(Stage& stage);
 void region_moves(Stage& stage);
 void region_moves_under_faults(Stage& stage);
+void far_readers_on_a_good_line(Plan& plan, Random& random);
+void busy_region_move(Stage& stage);
 void voters_in_two_regions(Plan& plan, Random& random);
 void primary_stays_in_its_region(Stage& stage);
 

@@ -1,6 +1,7 @@
 // The parts from which a scenario scripts a client's conversation.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>
@@ -19,10 +20,14 @@ class ScriptedClient {
  public:
   using Command = std::vector<std::string>;
 
-  ScriptedClient(Simulation& simulation, std::size_t machine)
+  // With kNone, the client does not ask for errors, so the scenario sends its very first request.
+  enum class Greeting : std::uint8_t { kErrorsOn, kNone };
+
+  ScriptedClient(Simulation& simulation, std::size_t machine,
+                 Greeting greeting = Greeting::kErrorsOn)
       : simulation_(simulation), socket_(simulation.tcp.make_socket({machine, 0})) {
     socket_->connect({machine, kClientPort});
-    ask({{"AZIMUTH", "ERRORS", "on"}});
+    if (greeting == Greeting::kErrorsOn) ask({{"AZIMUTH", "ERRORS", "on"}});
   }
   ~ScriptedClient() { socket_->close(); }
   ScriptedClient(const ScriptedClient&) = delete;

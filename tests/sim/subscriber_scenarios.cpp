@@ -1,5 +1,6 @@
 #include "tests/sim/subscriber_scenarios.h"
 
+#include <algorithm>
 #include <functional>
 #include <string>
 
@@ -7,11 +8,20 @@
 #include "tests/sim/modes/front_world.h"
 #include "tests/sim/scripted_client.h"
 #include "tests/sim/traffic/catalog.h"
+#include "tests/sim/traffic/redis_session.h"
 
 namespace azimuth::sim {
 namespace {
 
 std::string results_channel() { return std::string(kItemNames[kFirstChannel]); }
+
+// Publishes a message directly at the Redis on `machine`. Returns its payload as RESP.
+std::string publish_at(Simulation& simulation, std::size_t machine) {
+  const ScriptedWrite message(simulation);
+  simulation.ledger.on_run(message.id, {});
+  simulation.items.publish(machine, kFirstChannel, message.id);
+  return resp::bulk(value_of(message.id));
+}
 
 // --- subscribe, then read ------------------------------------------------------------------------
 
@@ -152,21 +162,44 @@ void subscriber_stays_at_deposed_primary(FrontWorld& world) {
   world.pass(seconds_of(1));
   ScriptedClient subscriber(world, 0);
   subscriber.ask({{"AZIMUTH", "ERRORS", "off"}, {"SUBSCRIBE", results_channel()}});
-  const auto publish_at = [&](std::size_t machine) {
-    const ScriptedWrite message(world);
-    world.ledger.on_run(message.id, {});
-    world.items.publish(machine, kFirstChannel, message.id);
-    return resp::bulk(value_of(message.id));
-  };
   const std::size_t former = world.shards[0].primary(), next = world.shards[0].any_replica();
   world.network.cut(0, next, true);
   world.fail_over(0, next);
-  publish_at(next);
-  expect_staged(world, subscriber.hears(publish_at(former)), "the former primary still serves it");
+  publish_at(world, next);
+  expect_staged(world, subscriber.hears(publish_at(world, former)),
+                "the former primary still serves it");
   world.pass(world.random.between(0, seconds_of(3)));
   world.network.heal();
   if (!world.wait_for(seconds_of(5), [&] { return subscriber.is_disconnected(); }))
     world.fail(0, "I16", "a subscriber stays connected, and has missed the new primary's message");
+}
+
+// --- a server that dies during UNSUBSCRIBE -------------------------------------------------------
+
+// A message is still on its way when the client unsubscribes, and is then lost with its server. The
+// client must be disconnected, because a confirmation would say that it has all earlier messages.
+void shard_dies_in_unsubscribe(FrontWorld& world) {
+  world.tcp.whole_bytes = 512;
+  world.pass(seconds_of(1));
+  ScriptedClient subscriber(world, 0, ScriptedClient::Greeting::kNone);
+  subscriber.ask({{"SUBSCRIBE", results_channel()}});
+  const auto listens = [](const RedisSession* each) { return each->listens_to(kFirstChannel); };
+  const auto feed = std::ranges::find_if(world.items.sessions, listens);
+  if (feed == world.items.sessions.end())
+    return expect_staged(world, false, "a server has the subscription");
+  const std::size_t home = (*feed)->machine();
+  world.network.cut(home, 0, true);
+  const std::string message = publish_at(world, home);
+  world.pass(ms(10));
+  subscriber.send({{"UNSUBSCRIBE", results_channel()}});
+  world.pass(ms(10));
+  expect_staged(world, !subscriber.is_disconnected(), "the subscriber waits for its confirmation");
+  world.tcp.cut_before_reply(0, {home, kRedisPort});
+  world.server(home).kill();
+  world.network.heal();
+  expect_staged(world, !subscriber.hears(message), "the message is lost");
+  if (subscriber.hears("unsubscribe", 0) || !subscriber.is_disconnected())
+    world.fail(0, "I16", "a client that unsubscribes is not told that it has missed a message");
 }
 
 // --- a login among pushes ------------------------------------------------------------------------
@@ -203,6 +236,7 @@ std::vector<Scenario> subscriber_scenarios() {
       in_front("waiters_over_shards", Mode::kShards, waiters_in_front),
       in_front("subscriber_stays_at_deposed_primary", Mode::kFollowing,
                subscriber_stays_at_deposed_primary),
+      in_front("shard_dies_in_unsubscribe", Mode::kShards, shard_dies_in_unsubscribe),
       in_front("login_fails_behind_a_push", Mode::kSingle, login_fails_behind_a_push),
   };
 }
