@@ -86,13 +86,7 @@ void RedisPilot::on_connected(Instant now) {
   if (phase_ != Phase::kConnecting) return;
   phase_ = Phase::kOpen;
   known_ = {};
-  extras_ = {};
-  min_replicas_.reset();
-  max_lag_.reset();
-  nudged_ = checkpoints_asked_ = false;
-  checkpoints_.forget();
   format_.on_connected();
-  fence_sent_.reset();
   std::erase_if(refusals_, [](const auto& entry) {
     return entry.first != kTapName && entry.first != kReleaseName;
   });
@@ -109,16 +103,14 @@ void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint
   wakeup_ = now + backoff_.next(random);
   out_.connect = false;  // pending requests in the outbox are obsolete
   out_.commands.clear();
-  if (std::ranges::count(asked_, Question::kRewrite, &Asked::question) != 0) {
+  if (std::ranges::count(connection_.asked, Question::kRewrite, &Asked::question) != 0) {
     out_.rewritten = "ERR the connection was lost";
   }
-  asked_.clear();
+  connection_ = {};
   if (leaving_) left_ = true;
   if (!std::exchange(told_down_, true)) {
     emit("redis_down", std::string(reason.substr(0, kReasonBytesMax)));
   }
-  lead_done_ = false;
-  link_up_since_ = kNever;
   LocalRedis next = facts_;
   next.alive = next.busy = false;
   next.link_up = false;
@@ -149,12 +141,13 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
       break;
   }
   if (leaving_ && now >= leave_until_) left_ = true;
-  if (asked_.empty()) {
+  if (connection_.asked.empty()) {
     const Duration interval = is_order_done() ? kSettingsInterval : kSettingsAgain;
-    if (now >= poll_at_ && !leaving_) ask_round(now, now - settings_asked_ >= interval);
+    if (now >= connection_.poll_at && !leaving_)
+      ask_round(now, now - connection_.settings_asked >= interval);
     return;
   }
-  const Duration silence = now - progress_;
+  const Duration silence = now - connection_.progress;
   const auto reason = [&] { return "no reply for " + std::to_string(silence.ms) + " ms"; };
   if (silence >= give_up_after()) return hang_up(now, reason(), random);
   if (silence >= silence_max_) on_stuck(now, reason());
@@ -166,7 +159,7 @@ void RedisPilot::on_stuck(Instant now, std::string reason) {
   facts_.busy = !stands_still_;
   if (facts_.busy) reason += ": it hangs, or " + std::string(kBusyText);
   emit("redis_stuck", std::move(reason));
-  if (!facts_.busy || !lead_done_) return;
+  if (!facts_.busy || !connection_.lead_done) return;
   facts_.was_busy = true;
   was_busy_until_ = now + kWasBusyFor;
 }
@@ -174,18 +167,18 @@ void RedisPilot::on_stuck(Instant now, std::string reason) {
 Instant RedisPilot::next_wakeup() const {
   if (left_) return kNever;
   if (phase_ != Phase::kOpen) return wakeup_;
-  if (asked_.empty()) return poll_at_;
-  const Instant next = progress_ + (facts_.alive ? silence_max_ : give_up_after());
+  if (connection_.asked.empty()) return connection_.poll_at;
+  const Instant next = connection_.progress + (facts_.alive ? silence_max_ : give_up_after());
   return leaving_ ? earlier_of(next, leave_until_) : next;
 }
 
 // --- commands to Redis -------------------------------------------------------------------------
 
 void RedisPilot::send(Instant now, std::vector<std::string> words, Asked question) {
-  if (asked_.empty()) progress_ = now;
+  if (connection_.asked.empty()) connection_.progress = now;
   out_.commands.push_back(std::move(words));
   question.when = now;
-  asked_.push_back(std::move(question));
+  connection_.asked.push_back(std::move(question));
 }
 
 void RedisPilot::send_setting(Instant now, Question question, const std::string& name,
@@ -195,7 +188,7 @@ void RedisPilot::send_setting(Instant now, Question question, const std::string&
 
 void RedisPilot::ask_round(Instant now, bool with_settings) {
   nudge(now);
-  for (auto& words : format_.ask(now, known_, extras_))
+  for (auto& words : format_.ask(now, known_, known_.info))
     send(now, std::move(words), {Question::kFormat});
   const auto ask = [&](const std::string& name) {
     send(now, {"CONFIG", "GET", name}, {Question::kSetting, name});
@@ -204,8 +197,8 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
   send(now, {info.begin(), info.end()}, {Question::kInfo, {}, {}, orders_});
   send(now, {"ROLE"}, {Question::kRole});
   if (with_settings) {
-    settings_asked_ = now;
-    checkpoints_.retry_if_denied();
+    connection_.settings_asked = now;
+    connection_.checkpoints.retry_if_denied();
     for (const std::string& name : settings_.names()) ask(name);
     for (const char* const name : {kSaveName, kStopName, kDatabasesName}) ask(name);
   }
@@ -231,12 +224,12 @@ void RedisPilot::end_script(Instant now) {
 }
 
 // Makes a replica that has just synced send an ACK, so that its primary starts streaming at once.
-// The command is not added to `asked_`, because REPLCONF GETACK has no reply. If Redis refuses it,
-// on_reply() skips the error.
+// The command is not added to `connection_.asked`, because REPLCONF GETACK has no reply. If Redis
+// refuses it, on_reply() skips the error.
 void RedisPilot::nudge(Instant now) {
   if (effective() != OrderKind::kFollow || !known_.link_up) return;
-  if (link_up_since_ == kNever || now - link_up_since_ > kNudgeFor) return;
-  nudged_ = true;
+  if (connection_.link_up_since == kNever || now - connection_.link_up_since > kNudgeFor) return;
+  connection_.nudged = true;
   out_.commands.push_back({"REPLCONF", "GETACK", "*"});
 }
 
@@ -245,15 +238,16 @@ void RedisPilot::nudge(Instant now) {
 void RedisPilot::on_reply(Instant now, const RedisReply& reply) {
   if (phase_ != Phase::kOpen) return;
   const bool error = reply.kind == RedisReply::Kind::kError;
-  if (error && nudged_ && lower_case(reply.text).find("replconf") != std::string::npos) return;
-  if (asked_.empty()) return hang_up(now, "a reply to no question", 0);
-  const bool was_silent = now - progress_ >= kRecountAfter;
-  progress_ = now;
-  const Asked asked = std::move(asked_.front());
-  asked_.pop_front();
+  if (error && connection_.nudged && lower_case(reply.text).find("replconf") != std::string::npos)
+    return;
+  if (connection_.asked.empty()) return hang_up(now, "a reply to no question", 0);
+  const bool was_silent = now - connection_.progress >= kRecountAfter;
+  connection_.progress = now;
+  const Asked asked = std::move(connection_.asked.front());
+  connection_.asked.pop_front();
   answer(now, asked, reply);
   if (was_silent) recount(now);
-  if (phase_ == Phase::kOpen && leaving_ && asked_.empty()) left_ = true;
+  if (phase_ == Phase::kOpen && leaving_ && connection_.asked.empty()) left_ = true;
 }
 
 void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& reply) {
@@ -264,14 +258,14 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
   };
   switch (question.question) {
     case Question::kInfo:
-      info_read_ = succeeded("INFO");
-      if (!info_read_) return;
-      round_orders_ = question.orders;
+      connection_.info_read = succeeded("INFO");
+      if (!connection_.info_read) return;
+      connection_.round_orders = question.orders;
       round_asked_ = question.when;
       answer_info(reply);
       return need_plain_stream(now);
     case Question::kRole:
-      role_read_ = succeeded("ROLE") && apply_role(known_, reply);
+      connection_.role_read = succeeded("ROLE") && apply_role(known_, reply);
       return;
     case Question::kSetting:
       if (succeeded("CONFIG GET")) answer_setting(question.name, reply);
@@ -281,7 +275,7 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
       if (!error) emit("redis_ordered", question.text);
       return;
     case Question::kCheckpoint:
-      return checkpoints_.on_reply(reply);
+      return connection_.checkpoints.on_reply(reply);
     case Question::kFormat:
       return format_.on_reply(reply);
     case Question::kRewrite:
@@ -298,12 +292,12 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
 }
 
 void RedisPilot::answer_info(const RedisReply& reply) {
-  info_read_ = reply.kind == RedisReply::Kind::kText;
-  if (!info_read_) return;
+  connection_.info_read = reply.kind == RedisReply::Kind::kText;
+  if (!connection_.info_read) return;
   // Remember the run id from the previous INFO, since `facts_` is updated only when a round ends.
   const std::string seen_before = known_.run_id;
   apply_info(known_, reply.text);
-  extras_ = InfoFields(reply.text);
+  known_.info = InfoFields(reply.text);
   const std::string unsupported = why_unsupported(known_.release());
   if (unsupported.empty()) {
     refusals_.erase(kReleaseName);
@@ -316,15 +310,10 @@ void RedisPilot::answer_info(const RedisReply& reply) {
   if (!facts_.run_id.empty()) {
     emit("redis_restarted", facts_.run_id + " -> " + known_.run_id);
     backlog_.forget();
-    // The tap (azimuth's replica connection) may still look open, because a forked child of the old
-    // process can hold its socket. The tap's offset would then be credited to the new process,
-    // which may have loaded an older snapshot. Clearing the flag makes wants_tap() false until the
-    // round ends, so the owner closes that socket.
-    tap_attached_ = false;
   }
   settings_.forget();
-  has_served_ = copy_broken_ = lead_done_ = appends_ = false;
-  fence_moved_ = fence_sent_.has_value();
+  process_ = {.fence_moved = connection_.fence_sent.has_value()};
+  connection_.lead_done = false;
 }
 
 // Turns off repl-compression, because azimuth (SyncGate) must be able to read the format of each
@@ -349,9 +338,9 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
   if (value && !only_read) first_values_.emplace(name, *value);
   std::optional<std::int64_t> number;
   if (value) number = static_cast<std::int64_t>(leading_number(*value));
-  if (name == kFenceName) min_replicas_ = number;
-  if (name == kFenceName && !fence_moved_) found_fence_ = min_replicas_;
-  if (name == kLagName) max_lag_ = number;
+  if (name == kFenceName) known_.min_replicas = number;
+  if (name == kFenceName && !process_.fence_moved) found_fence_ = known_.min_replicas;
+  if (name == kLagName) known_.max_lag = number;
   if (name == kPriorityName) priority_ = number;
   if (name == kDatabasesName) databases_ = number;
   if (name == kSaveName && value) saves_ = !value->empty();
@@ -360,7 +349,7 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
 }
 
 void RedisPilot::finish_round(Instant now) {
-  if (!info_read_ || !role_read_) {
+  if (!connection_.info_read || !connection_.role_read) {
     // A Redis that refuses INFO or ROLE cannot be controlled, so it counts as dead. If it is only
     // BUSY with a script, it gets the same grace period as a silent Redis.
     const auto refusal = refusals_.find("INFO");
@@ -373,8 +362,8 @@ void RedisPilot::finish_round(Instant now) {
     const bool another_leads = known_.role == RedisRole::kReplica ||
                                effective() == OrderKind::kFollow ||
                                (order_.kind == OrderKind::kFence && !order_.leader.empty());
-    if (busy && another_leads && asked_.empty()) end_script(now);
-    poll_at_ = now + kAwaitInterval;
+    if (busy && another_leads && connection_.asked.empty()) end_script(now);
+    connection_.poll_at = now + kAwaitInterval;
     return;
   }
   backoff_.reset();
@@ -383,15 +372,15 @@ void RedisPilot::finish_round(Instant now) {
   // attempt to attach can show whether Redis still refuses PSYNC.
   if (refusals_.contains(kTapName) && !pending_refusal(now, kTapName)) refusals_.erase(kTapName);
   tell_trouble(now);
-  answered_ = round_orders_;
+  answered_ = connection_.round_orders;
   recall_found();
   notice_foreign_replicaof();
   notice_dropped_tap();
   update_facts(now);
   size_backlog(now);
-  if (asked_.empty()) decide(now);
-  if (asked_.empty() && answered_ != orders_) ask_round(now, false);
-  round_due_ = poll_at_ = now + poll_interval(now);
+  if (connection_.asked.empty()) decide(now);
+  if (connection_.asked.empty() && answered_ != orders_) ask_round(now, false);
+  round_due_ = connection_.poll_at = now + poll_interval(now);
 }
 
 void RedisPilot::update_facts(Instant now) {
@@ -399,21 +388,20 @@ void RedisPilot::update_facts(Instant now) {
   const bool syncing = replica && (known_.sync_in_progress || known_.link == RedisLink::kSync);
   const bool loading = known_.loading && !known_.async_loading;
   const bool link_up = replica && known_.link_up && !syncing;
-  if (!link_up) link_up_since_ = kNever;
-  if (link_up && link_up_since_ == kNever) link_up_since_ = now;
+  if (!link_up) connection_.link_up_since = kNever;
+  if (link_up && connection_.link_up_since == kNever) connection_.link_up_since = now;
   // Detect an interrupted full copy. Redis discards its data before it loads a copy, so an
   // interrupted load leaves an empty data set under the old replid and offset. Remember the replid
   // and offset when the load begins. The copy is complete once the link is up, or once either value
   // has changed. The second test is needed because Redis loads a fully received copy even if the
   // link is lost.
-  if (loading && replica && has_served_ && !std::exchange(copy_broken_, true)) {
-    copied_replid_ = known_.replid;
-    copied_offset_ = known_.offset;
-  }
-  const bool taken_over = known_.replid != copied_replid_ || known_.offset > copied_offset_;
+  std::optional<BeforeCopy>& copy = process_.unfinished_copy;
+  if (loading && replica && process_.has_served && !copy)
+    copy = BeforeCopy{known_.replid, known_.offset};
+  const bool taken_over = copy && (known_.replid != copy->replid || known_.offset > copy->offset);
   const bool whole = !loading && (link_up || taken_over);
-  if (!replica || whole) copy_broken_ = false;
-  const bool served = std::exchange(has_served_, has_served_ || !loading);
+  if (!replica || whole) copy.reset();
+  const bool served = std::exchange(process_.has_served, process_.has_served || !loading);
   if (!served) unserved_at_ = now;
 
   LocalRedis next;
@@ -423,7 +411,7 @@ void RedisPilot::update_facts(Instant now) {
   next.disk_trouble = disk_trouble();
   next.counts_reads = known_.memory_max != 0 && known_.evicts_unused;
   next.copying = loading || syncing || prepares_aof();
-  next.loading = next.copying || copy_broken_;
+  next.loading = next.copying || copy.has_value();
   const bool was_copying = facts_.copying && !facts_.master && facts_.run_id == known_.run_id &&
                            facts_.primary != kParkedPrimary;
   // Count the full copies that broke off. A process's first load (`served` is false) reads its own
@@ -433,34 +421,36 @@ void RedisPilot::update_facts(Instant now) {
   next.master = known_.role == RedisRole::kMaster;
   next.link_up = link_up;
   next.needs_checkpoints = needs_checkpoints();
-  if (!loading) next.checkpoints = checkpoints_.found();
-  next.empty = extras_.keys() + extras_.number("number_of_functions") <= next.checkpoints.size();
+  if (!loading) next.checkpoints = connection_.checkpoints.found();
+  next.empty =
+      known_.info.keys() + known_.info.number("number_of_functions") <= next.checkpoints.size();
   next.fenced = fenced();
   next.run_id = known_.run_id;
   if (replica) next.primary = known_.master_host + ":" + std::to_string(known_.master_port);
   if (next.master && spares()) {
     // The defaults are the values that a newly started Redis reports.
     std::int64_t changes = 0, save_took_s = -1;
-    extras_.read("rdb_changes_since_last_save", changes);
-    extras_.read("rdb_last_bgsave_time_sec", save_took_s);
+    known_.info.read("rdb_changes_since_last_save", changes);
+    known_.info.read("rdb_last_bgsave_time_sec", save_took_s);
     const bool written = changes != 0 || save_took_s != -1 || known_.connected_replicas > 0;
     next.use = written ? Provenance::Use::kWritten : Provenance::Use::kWritable;
   }
   next.release = format_.release(known_);
   next.priority_zero = priority_ == 0;
   next.needs = {static_cast<std::uint32_t>(databases_.value_or(0)), least_copy_format(next.release),
-                module_bits(extras_)};
+                module_bits(known_.info)};
   next.replid = known_.replid;
   next.replid2 = known_.replid2;
   next.second_offset = known_.second_offset;
   next.offset = known_.offset_or_zero();
   // Without a link, slave_repl_offset may be wrong, but master_repl_offset is still valid.
   if (replica && !link_up)
-    next.offset = std::max(next.offset, extras_.number("master_repl_offset"));
-  if (tap_attached_ && tap_replid_ == next.replid) next.offset = std::max(next.offset, tap_offset_);
+    next.offset = std::max(next.offset, known_.info.number("master_repl_offset"));
+  if (process_.tap && process_.tap->replid == next.replid)
+    next.offset = std::max(next.offset, process_.tap->offset);
   next.asked.at = round_asked_;
-  if (!next.master) lead_done_ = false;
-  if (leads()) lead_done_ = true;
+  if (!next.master) connection_.lead_done = false;
+  if (leads()) connection_.lead_done = true;
   judge_done(next);
   // Call watch_aof() before watch_divergence(), since watch_aof() needs `divergence_` as of the
   // last round.
@@ -487,7 +477,8 @@ Duration RedisPilot::poll_interval(Instant now) const {
   // Polling faster does not help while Redis refuses commands.
   if (!trouble_.empty()) return now < eager_until_ ? kAwaitInterval : kCalmInterval;
   if (!settled) return now < eager_until_ ? kEagerInterval : kAwaitInterval;
-  const bool nudging = follows && link_up_since_ != kNever && now - link_up_since_ <= kNudgeFor;
+  const bool nudging = follows && connection_.link_up_since != kNever &&
+                       now - connection_.link_up_since <= kNudgeFor;
   return nudging ? kNudgeInterval : kCalmInterval;
 }
 
@@ -499,7 +490,7 @@ void RedisPilot::set_login(std::string username, std::string password) {
   settings_.need("masteruser", std::move(username));
   settings_.need("masterauth", std::move(password), PilotSettings::Rule::kEqual, true);
   // Read the settings again soon, as a CONFIG SET with the old password may be in flight.
-  settings_asked_ = {};
+  connection_.settings_asked = {};
 }
 
 void RedisPilot::set_tls_replication(bool tls) {
@@ -512,18 +503,20 @@ void RedisPilot::on_tunnel_port(Instant now, const TunnelPort& port) {
 }
 
 void RedisPilot::on_tap(Instant now, bool attached, std::string_view replid) {
-  tap_attached_ = attached;
-  tap_since_ = now;
-  if (attached) accepted(now, kTapName);
-  tap_replid_ = replid;
-  tap_offset_ = 0;
+  if (attached) {
+    process_.tap = AttachedTap{now, std::string(replid), 0};
+    accepted(now, kTapName);
+  } else {
+    process_.tap.reset();
+  }
   if (may_have_copied_unseen()) set_fact(facts_.aof_pending, true);
   on_news(now);
 }
 
 void RedisPilot::on_applied(Instant /*now*/, std::uint64_t offset) {
-  tap_offset_ = std::max(tap_offset_, offset);
-  if (!tap_attached_ || !facts_.alive || tap_replid_ != facts_.replid) return;
+  if (!process_.tap) return;
+  process_.tap->offset = std::max(process_.tap->offset, offset);
+  if (!facts_.alive || process_.tap->replid != facts_.replid) return;
   set_fact(facts_.offset, std::max(facts_.offset, offset));
 }
 

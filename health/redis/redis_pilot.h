@@ -107,7 +107,7 @@ class RedisPilot {
   void on_disconnected(Instant now, std::string_view reason, std::uint64_t random);
   void on_reply(Instant now, const RedisReply& reply);
   // Returns the number of outstanding replies. REPLCONF GETACK has no reply, and is not counted.
-  std::size_t unanswered() const { return asked_.size(); }
+  std::size_t unanswered() const { return connection_.asked.size(); }
   void on_tunnel_port(Instant now, const TunnelPort& port);  // Call once the tunnel's port is open.
   // Call when the tap has attached or ended. `replid` is the replication id of the tap's stream,
   // which never changes during a connection.
@@ -183,6 +183,53 @@ class RedisPilot {
   struct Refusal {
     RedisTrouble trouble;  // empty for a temporary error, such as LOADING
     Instant retry_at;
+  };
+  struct AttachedTap {
+    Instant since;
+    std::string replid;
+    std::uint64_t offset;
+  };
+  // Redis's replication id and offset when it began to load a full copy.
+  struct BeforeCopy {
+    std::string replid;
+    std::int64_t offset;
+  };
+
+  // The state of one connection. It is replaced when the connection ends.
+  struct Connection {
+    std::deque<Asked> asked;
+    Instant poll_at{};   // when to begin the next round, if no reply is outstanding
+    Instant progress{};  // when the last reply came, or a command was sent on the idle connection
+    Instant settings_asked{};
+    std::optional<std::int64_t> fence_sent;  // the last min-replicas-to-write that was sent
+    std::uint64_t round_orders = 0;  // the value of `orders_` when this round's INFO was sent
+    Instant link_up_since = kNever;
+    CheckpointReader checkpoints;
+    bool checkpoints_asked = false;  // the checkpoints were requested just before this round
+    bool info_read = false, role_read = false;  // INFO and ROLE have succeeded in this round
+    bool nudged = false;                        // REPLCONF GETACK, which has no reply, was sent
+    // The order kLead has been carried out, and neither the order nor Redis's role has changed
+    // since.
+    bool lead_done = false;
+  };
+  // Redis's state, according to the replies on one connection. It is replaced only when the next
+  // connection opens, since wants_tap() and numbers() need it in between.
+  struct Known : RedisState {
+    InfoFields info;  // the last INFO, for what RedisState does not hold
+    std::optional<std::int64_t> min_replicas, max_lag;
+  };
+  // The state of one Redis process. It is replaced when INFO shows another run id.
+  struct Process {
+    // The tap's socket may outlive the process, because a forked child can hold it. The tap's
+    // offset must not count for the next process, which may have loaded an older snapshot. For a
+    // new process wants_tap() is false until the round ends, so the owner closes that socket.
+    std::optional<AttachedTap> tap = {};
+    // Set if Redis began to load a full copy, and is not known to have finished.
+    std::optional<BeforeCopy> unfinished_copy = {};
+    bool has_served = false;    // Redis has answered with its data loaded
+    bool appends = false;       // Redis appends to an AOF that holds all of its data
+    bool fence_moved = false;   // azimuth has changed min-replicas-to-write
+    bool told_unsaved = false;  // redis_keeps_nothing was logged
   };
 
   // redis_pilot.cpp
@@ -261,8 +308,6 @@ class RedisPilot {
   std::map<std::string, std::string> first_values_;
   BacklogSizer backlog_;
   WriteRate writes_;
-  CheckpointReader checkpoints_;
-  bool checkpoints_asked_ = false;  // the checkpoints were requested just before this round
   std::int64_t last_round_offset_ = -1;
   FormatReader format_;
   bool expects_aof_ = false;
@@ -287,36 +332,26 @@ class RedisPilot {
   Instant was_busy_until_{};
 
   Phase phase_ = Phase::kWaitToConnect;
-  Instant wakeup_;      // the deadline in kWaitToConnect and kConnecting
-  Instant poll_at_{};   // when to begin the next round, if no reply is outstanding
-  Instant progress_{};  // when the last reply came, or a command was sent on the idle connection
+  Instant wakeup_;  // the deadline in kWaitToConnect and kConnecting
   Backoff backoff_;
-  std::deque<Asked> asked_;
-  bool nudged_ = false;  // REPLCONF GETACK, which has no reply, was sent on this connection
-  Instant settings_asked_{};
+  Connection connection_;
+  Known known_;
+  Process process_;
 
-  // Redis's state, according to the replies on the current connection.
-  RedisState known_;
-  InfoFields extras_;  // the last INFO, for what RedisState does not hold
-  std::optional<std::int64_t> min_replicas_, max_lag_;
+  // These settings keep their values until CONFIG GET succeeds again, even if Redis restarts.
   std::optional<std::int64_t> priority_, databases_;
   std::optional<bool> saves_;   // whether Redis has save points
   bool stops_unsaved_ = false;  // stop-writes-on-bgsave-error is yes
   bool fsyncs_always_ = false;
-  bool appends_ = false;      // Redis appends to an AOF that holds all of its data
-  std::string told_unsaved_;  // the run_id for which redis_keeps_nothing was logged
-  bool info_read_ = false, role_read_ = false;  // INFO and ROLE have succeeded in this round
-  std::uint64_t round_orders_ = 0;  // the value of `orders_` when this round's INFO was sent
-  Instant round_asked_{};           // when the last successful INFO was sent
+
+  Instant round_asked_{};  // when the last successful INFO was sent
+  Instant unserved_at_{};  // the time of the last poll that began without Process::has_served
   bool told_down_ = false;
   std::map<std::string, Refusal> refusals_;  // keyed by the refused command or setting
-  // The last min-replicas-to-write sent on this connection.
-  std::optional<std::int64_t> fence_sent_;
 
   // The operator's own min-replicas-to-write. This field tracks Redis's value until azimuth first
   // changes the setting.
   std::optional<std::int64_t> found_fence_;
-  bool fence_moved_ = false;
   // True if the pilot fenced a Redis that seemed empty, because the order no longer had `spare`
   // set. That fence may be lifted if Redis turns out to have data. Any order but kFence resets the
   // flag.
@@ -331,21 +366,7 @@ class RedisPilot {
   std::uint64_t lead_epoch_ = 0;
   std::string lead_run_id_;
   Instant eager_until_{};
-  // True once the order kLead has been carried out. It is reset when the connection, the order or
-  // Redis's role changes.
-  bool lead_done_ = false;
-  Instant link_up_since_ = kNever;
-  bool has_served_ = false;    // this Redis process has answered with its data loaded
-  Instant unserved_at_{};      // the time of the last poll that began while `has_served_` was false
-  bool copy_broken_ = false;   // Redis began to load a full copy, and is not known to have finished
-  std::string copied_replid_;  // Redis's replication id and offset when it began to load that copy.
-  std::int64_t copied_offset_ = -1;
-
   TunnelPort tunnel_;
-  bool tap_attached_ = false;
-  Instant tap_since_{};
-  std::string tap_replid_;
-  std::uint64_t tap_offset_ = 0;
 
   bool leaving_ = false, left_ = false, released_ = false;
   Instant leave_until_ = kNever;

@@ -45,7 +45,7 @@ bool RedisPilot::parked() const {
 // Whether the AOF of a parked Redis (parked.h) is about to be switched on. Redis replicates from
 // nobody meanwhile, so the file misses no write.
 bool RedisPilot::awaits_aof() const {
-  return parked() && expects_aof_ && extras_.number("aof_enabled") == 0 &&
+  return parked() && expects_aof_ && known_.info.number("aof_enabled") == 0 &&
          round_asked_ < unserved_at_ + kAofSwitchedOnWithin;
 }
 
@@ -53,14 +53,14 @@ bool RedisPilot::awaits_aof() const {
 // appends nothing to the AOF, so Redis may replicate but must not be elected. A failed rewrite ends
 // the wait, which could otherwise last for ever.
 bool RedisPilot::prepares_aof() const {
-  return awaits_aof() || (parked() && extras_.number("aof_rewrite_in_progress") != 0 &&
-                          extras_.text("aof_last_bgrewrite_status") == "ok");
+  return awaits_aof() || (parked() && known_.info.number("aof_rewrite_in_progress") != 0 &&
+                          known_.info.text("aof_last_bgrewrite_status") == "ok");
 }
 
 bool RedisPilot::needs_checkpoints() const {
   // Keep the previous result while Redis loads, because INFO then reports aof_enabled:0.
   if (known_.loading) return facts_.needs_checkpoints;
-  return extras_.number("aof_enabled") != 0 || awaits_aof() ||
+  return known_.info.number("aof_enabled") != 0 || awaits_aof() ||
          (known_.release().major == 6 && saves_.value_or(false));
 }
 
@@ -68,22 +68,24 @@ bool RedisPilot::needs_checkpoints() const {
 // pending. The caller must then postpone updating `facts_` until the next round, so that loaded
 // data is never reported without its checkpoints.
 bool RedisPilot::awaits_checkpoints(Instant now) {
-  if (checkpoints_.waits()) return true;
-  if (std::exchange(checkpoints_asked_, false) || checkpoints_.has_read(extras_)) return false;
+  CheckpointReader& reader = connection_.checkpoints;
+  if (reader.waits()) return true;
+  if (std::exchange(connection_.checkpoints_asked, false) || reader.has_read(known_.info))
+    return false;
   const bool linked = known_.role == RedisRole::kReplica && known_.link_up;
   const bool moves = linked && known_.offset != std::exchange(last_round_offset_, known_.offset);
-  if (known_.loading || lead_done_ || moves) {
-    checkpoints_.forget();
+  if (known_.loading || connection_.lead_done || moves) {
+    reader.forget();
     return false;
   }
   if (effective() == OrderKind::kLead || effective() == OrderKind::kStand || leaving_) return false;
   // A GET of a missing key raises keyspace_misses in the operator's statistics. So look for the
   // checkpoint key only in the databases where an election may need it.
   const int first_database = !needs_checkpoints() ? kCheckpointDatabaseMax : linked ? 1 : 0;
-  for (auto& words : checkpoints_.ask(extras_, first_database))
+  for (auto& words : reader.ask(known_.info, first_database))
     send(now, std::move(words), {Question::kCheckpoint});
-  if (checkpoints_.waits()) ask_round(now, false);
-  return checkpoints_asked_ = checkpoints_.waits();
+  if (reader.waits()) ask_round(now, false);
+  return connection_.checkpoints_asked = reader.waits();
 }
 
 // Whether Redis may have taken a full copy since the last INFO. A small copy can finish between two
@@ -91,7 +93,8 @@ bool RedisPilot::awaits_checkpoints(Instant now) {
 // AOF until it is rewritten. So with `appendfsync always`, Redis does not count for `quorum` writes
 // from the tap's reconnect until the next INFO.
 bool RedisPilot::may_have_copied_unseen() const {
-  return appends_ && fsyncs_always_ && !facts_.master && tap_attached_ && round_asked_ < tap_since_;
+  return process_.appends && fsyncs_always_ && !facts_.master && process_.tap &&
+         round_asked_ < process_.tap->since;
 }
 
 // Determines whether writes reach the AOF. They do not during the first rewrite, which creates the
@@ -100,22 +103,22 @@ bool RedisPilot::may_have_copied_unseen() const {
 // the same data with an AOF and no rewrite. A scheduled rewrite counts too, because Redis
 // reschedules a first rewrite that has failed.
 void RedisPilot::watch_aof(LocalRedis& next) {
-  const bool enabled = extras_.number("aof_enabled") != 0;
-  const bool rewrites = extras_.number("aof_rewrite_in_progress") != 0 ||
-                        extras_.number("aof_rewrite_scheduled") != 0;
-  const bool copied = !next.master && divergence_.has_copied(extras_);
-  appends_ = enabled && !known_.loading && (!rewrites || (appends_ && !copied));
-  next.aof_pending = (enabled && !appends_) || awaits_aof() || may_have_copied_unseen();
+  const bool enabled = known_.info.number("aof_enabled") != 0;
+  const bool rewrites = known_.info.number("aof_rewrite_in_progress") != 0 ||
+                        known_.info.number("aof_rewrite_scheduled") != 0;
+  const bool copied = !next.master && divergence_.has_copied(known_.info);
+  process_.appends = enabled && !known_.loading && (!rewrites || (process_.appends && !copied));
+  next.aof_pending = (enabled && !process_.appends) || awaits_aof() || may_have_copied_unseen();
   next.fsyncs_always = fsyncs_always_;
   // A new AOF is not 0 bytes long: it holds the snapshot of an empty data set. Only a larger file
   // shows that something was written.
   constexpr std::uint64_t kEmptySnapshotBytesMax = 256;
-  next.has_appended = extras_.number("aof_current_size") >
-                      std::min(extras_.number("aof_base_size"), kEmptySnapshotBytesMax);
+  next.has_appended = known_.info.number("aof_current_size") >
+                      std::min(known_.info.number("aof_base_size"), kEmptySnapshotBytesMax);
 }
 
 void RedisPilot::watch_divergence(Instant now, LocalRedis& next) {
-  divergence_.observe(extras_, next.done == OrderKind::kLead);
+  divergence_.observe(known_.info, next.done == OrderKind::kLead);
   next.diverged = divergence_.found();
   if (!next.diverged || facts_.diverged) return;
   emit("redis_diverged", "it " + std::string(kDivergedText) + "; its log names the command",
@@ -127,7 +130,7 @@ void RedisPilot::watch_divergence(Instant now, LocalRedis& next) {
 // --- the backlog: its measurements and its wanted size
 
 bool RedisPilot::follows_steadily(Instant now) const {
-  return link_up_since_ != kNever && now - link_up_since_ > kCatchingUpFor;
+  return connection_.link_up_since != kNever && now - connection_.link_up_since > kCatchingUpFor;
 }
 
 bool RedisPilot::is_behind() const {
@@ -138,7 +141,7 @@ bool RedisPilot::is_behind() const {
 
 // Sizes the backlog to fit the write rate. A replica does so too, as it may become the primary.
 void RedisPilot::size_backlog(Instant now) {
-  const std::uint64_t size = extras_.number("repl_backlog_size");
+  const std::uint64_t size = known_.info.number("repl_backlog_size");
   if (size == 0) return;
   const bool steady = known_.role == RedisRole::kMaster ? known_.backlog_active
                                                         : follows_steadily(now) && !is_behind();
@@ -171,16 +174,16 @@ bool RedisPilot::abreast(Instant now) const {
 
 RedisNumbers RedisPilot::numbers() const {
   RedisNumbers numbers;
-  numbers.backlog_bytes = extras_.number("repl_backlog_size");
+  numbers.backlog_bytes = known_.info.number("repl_backlog_size");
   numbers.backlog_wanted = backlog_.wanted();
-  numbers.backlog_first = extras_.number("repl_backlog_first_byte_offset");
-  numbers.backlog_held = extras_.number("repl_backlog_histlen");
+  numbers.backlog_first = known_.info.number("repl_backlog_first_byte_offset");
+  numbers.backlog_held = known_.info.number("repl_backlog_histlen");
   numbers.write_bytes_per_s = writes_.bytes_per_s();
   // Redis computes used_memory_dataset as used_memory minus overhead, which can underflow. Cap it.
   numbers.dataset_bytes =
-      std::min(extras_.number("used_memory_dataset"), extras_.number("used_memory"));
-  if (const std::uint64_t to_save = extras_.number("current_save_keys_total"); to_save != 0) {
-    numbers.saved_share = static_cast<double>(extras_.number("current_save_keys_processed")) /
+      std::min(known_.info.number("used_memory_dataset"), known_.info.number("used_memory"));
+  if (const std::uint64_t to_save = known_.info.number("current_save_keys_total"); to_save != 0) {
+    numbers.saved_share = static_cast<double>(known_.info.number("current_save_keys_processed")) /
                           static_cast<double>(to_save);
   }
   return numbers;
@@ -192,7 +195,7 @@ void RedisPilot::refused(Instant now, const std::string& what, std::string_view 
   RedisTrouble trouble = explain_refusal(what, error);
   const Duration delay = trouble.empty() ? kRetryPassing : kRetryRefused;
   refusals_[what] = {std::move(trouble), now + delay};
-  if (what == kFenceName) fence_sent_.reset();
+  if (what == kFenceName) connection_.fence_sent.reset();
   tell_trouble(now);
 }
 
@@ -225,9 +228,8 @@ void RedisPilot::tell_trouble(Instant now) {
 
 void RedisPilot::tell_persistence() {
   if (known_.loading || awaits_aof()) return;  // Redis reports aof_enabled:0 while it loads
-  if (extras_.text("aof_enabled") != "0" || saves_.value_or(true) || told_unsaved_ == known_.run_id)
-    return;
-  told_unsaved_ = known_.run_id;
+  if (known_.info.text("aof_enabled") != "0" || saves_.value_or(true)) return;
+  if (std::exchange(process_.told_unsaved, true)) return;
   emit("redis_keeps_nothing",
        "appendonly is no and save is empty: what this Redis holds is gone when its process ends; "
        "if every Redis of the cluster ends at once, all data is lost",
@@ -256,11 +258,12 @@ void RedisPilot::notice_foreign_replicaof() {
 // attached only while two things hold. Redis has a replica that announces no port, as the tap does.
 // And the replication id is unchanged, since Redis drops all replicas when that id changes.
 void RedisPilot::notice_dropped_tap() {
-  if (!tap_attached_ || round_asked_ <= tap_since_) return;
+  if (!process_.tap || round_asked_ <= process_.tap->since) return;
   const auto others = std::ranges::count_if(
       known_.replicas, [](const RedisReplica& each) { return each.port != 0; });
-  if (known_.replid == tap_replid_ && std::cmp_greater(known_.connected_replicas, others)) return;
-  tap_attached_ = false;
+  if (known_.replid == process_.tap->replid && std::cmp_greater(known_.connected_replicas, others))
+    return;
+  process_.tap.reset();
   out_.close_tap = true;
 }
 

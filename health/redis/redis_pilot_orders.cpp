@@ -39,12 +39,12 @@ bool RedisPilot::spares() const { return order_.spare && found_fence_.value_or(0
 std::int64_t RedisPilot::wanted_fence() const {
   const bool leading = effective() == OrderKind::kLead;
   if (leading && known_.role != RedisRole::kMaster) return kFencedCount;
-  if (leading && (counts_tap() || lead_done_)) return kLeadingCount;
+  if (leading && (counts_tap() || connection_.lead_done)) return kLeadingCount;
   // Once writes are blocked (fenced), they stay blocked until Redis leads. The exception is a Redis
   // that was fenced because it seemed empty, but turns out to have data. That Redis gets its
   // original min-replicas-to-write back.
-  const bool open =
-      spares() && (min_replicas_.value_or(0) < kFencedCount || (fenced_as_empty_ && !facts_.empty));
+  const bool open = spares() && (known_.min_replicas.value_or(0) < kFencedCount ||
+                                 (fenced_as_empty_ && !facts_.empty));
   return open ? found_fence_.value_or(0) : kFencedCount;
 }
 
@@ -58,28 +58,29 @@ bool RedisPilot::may_attach_tap() const {
 
 bool RedisPilot::wants_tap() const {
   if (!is_supported()) return false;
-  if (released_) return tap_attached_;
+  const bool attached = process_.tap.has_value();
+  if (released_) return attached;
   // When azimuth stops and Redis is to stay writable, keep the tap (azimuth's replica connection)
   // until the original min-replicas-to-write is restored. Until then, Redis needs that replica in
   // order to accept writes.
-  if (leaving_) return spares() && tap_attached_ && !left_;
+  if (leaving_) return spares() && attached && !left_;
   if (spares() && effective() == OrderKind::kFence)
-    return tap_attached_ && min_replicas_ != wanted_fence();
-  if (spares() && !tap_attached_ && !may_attach_tap()) return false;
+    return attached && known_.min_replicas != wanted_fence();
+  if (spares() && !attached && !may_attach_tap()) return false;
   // While Redis's state is unknown, neither open nor close the tap. The tap may still work when the
   // pilot's command connection does not.
-  if (phase_ != Phase::kOpen || !facts_.alive || facts_.loading) return tap_attached_;
+  if (phase_ != Phase::kOpen || !facts_.alive || facts_.loading) return attached;
   // A replica that has lost its primary keeps an attached tap, but refuses a new PSYNC. A Redis in
   // the master role gets a tap only while this node leads. Otherwise its PINGs to the tap would
   // advance an offset that must stay fixed.
-  if (!facts_.master) return facts_.link_up || tap_attached_;
+  if (!facts_.master) return facts_.link_up || attached;
   return effective() == OrderKind::kLead || effective() == OrderKind::kStand;
 }
 
 // --- the current state
 
 bool RedisPilot::fenced() const {
-  return min_replicas_.value_or(0) >= kFencedCount && max_lag_.value_or(0) > 0;
+  return known_.min_replicas.value_or(0) >= kFencedCount && known_.max_lag.value_or(0) > 0;
 }
 
 // Whether Redis counts the tap (azimuth's replica connection) as a replica. That requires Redis to
@@ -88,7 +89,7 @@ bool RedisPilot::fenced() const {
 // has port 0. Only a listed replica counts for min-replicas-to-write.
 bool RedisPilot::counts_tap() const {
   const bool online = std::ranges::count(known_.replicas, 0, &RedisReplica::port) != 0;
-  return tap_attached_ && known_.backlog_active && (online || !spares());
+  return process_.tap && known_.backlog_active && (online || !spares());
 }
 
 bool RedisPilot::dials_tunnel() const {
@@ -99,10 +100,10 @@ bool RedisPilot::dials_tunnel() const {
 // Whether Redis has carried out the order kLead, and so is a writable primary. Losing the tap later
 // does not change the result, since Redis just refuses writes until the tap is back.
 bool RedisPilot::leads() const {
-  const bool lifted = min_replicas_ == kLeadingCount && max_lag_.value_or(0) > 0;
+  const bool lifted = known_.min_replicas == kLeadingCount && known_.max_lag.value_or(0) > 0;
   if (effective() != OrderKind::kLead || known_.role != RedisRole::kMaster || !lifted) return false;
-  return lead_done_ ||
-         (tap_attached_ && known_.backlog_active && extras_.number("min_slaves_good_slaves") > 0);
+  return connection_.lead_done || (process_.tap && known_.backlog_active &&
+                                   known_.info.number("min_slaves_good_slaves") > 0);
 }
 
 void RedisPilot::judge_done(LocalRedis& now_known) const {
@@ -135,7 +136,7 @@ void RedisPilot::judge_done(LocalRedis& now_known) const {
 
 void RedisPilot::set_order(Instant now, const RedisOrder& order) {
   if (order == order_) return;
-  if (order.kind != order_.kind || order.epoch != order_.epoch) lead_done_ = false;
+  if (order.kind != order_.kind || order.epoch != order_.epoch) connection_.lead_done = false;
   if (order.kind == OrderKind::kLead && order.epoch != lead_epoch_) {
     lead_epoch_ = order.epoch;
     lead_run_id_ = facts_.run_id;
@@ -158,13 +159,13 @@ void RedisPilot::on_news(Instant now) {
   set_fact(facts_, next);
   if (phase_ != Phase::kOpen || leaving_) return;
   // Block writes at once, even if replies are outstanding.
-  const bool urgent = wanted_fence() == kFencedCount && fence_sent_ == kLeadingCount;
+  const bool urgent = wanted_fence() == kFencedCount && connection_.fence_sent == kLeadingCount;
   if (urgent) set_fence(now, kFencedCount);
-  if (urgent || asked_.empty()) ask_round(now, false);
+  if (urgent || connection_.asked.empty()) ask_round(now, false);
 }
 
 void RedisPilot::decide(Instant now) {
-  if (phase_ != Phase::kOpen || leaving_ || !asked_.empty() || !is_supported()) return;
+  if (phase_ != Phase::kOpen || leaving_ || !connection_.asked.empty() || !is_supported()) return;
   bool acted = hold_fence(now);
   acted = hold_settings(now) || acted;
   acted = follow(now) || acted;
@@ -174,18 +175,18 @@ void RedisPilot::decide(Instant now) {
 }
 
 void RedisPilot::set_fence(Instant now, std::int64_t count) {
-  const std::string from = min_replicas_ ? std::to_string(*min_replicas_) : "?";
+  const std::string from = known_.min_replicas ? std::to_string(*known_.min_replicas) : "?";
   const std::string to = std::to_string(count);
-  fence_sent_ = count;
-  fence_moved_ |= count != found_fence_;
+  connection_.fence_sent = count;
+  process_.fence_moved |= count != found_fence_;
   const std::string text = from == to ? "" : std::string(kFenceName) + " " + from + " " + to;
   send_setting(now, Question::kChange, kFenceName, to, text);
 }
 
 bool RedisPilot::hold_fence(Instant now) {
-  if (spares() && !min_replicas_) return false;
+  if (spares() && !known_.min_replicas) return false;
   const std::int64_t wanted = wanted_fence();
-  const std::int64_t is = min_replicas_.value_or(0);
+  const std::int64_t is = known_.min_replicas.value_or(0);
   const bool held = wanted == kFencedCount ? is >= kFencedCount : is == wanted;
   // If Redis has refused to set min-replicas-to-write, it cannot be elected until that command has
   // succeeded once. So retry the command even if the value is already right.
@@ -193,7 +194,7 @@ bool RedisPilot::hold_fence(Instant now) {
   const bool in_trouble = refusal != refusals_.end() && !refusal->second.trouble.empty();
   // If Redis must stay writable, set min-replicas-to-write once to the value that it already has.
   // That changes nothing, but shows whether CONFIG SET is allowed.
-  const bool untried = spares() && !fence_sent_;
+  const bool untried = spares() && !connection_.fence_sent;
   if ((held && !in_trouble && !untried) || pending_refusal(now, kFenceName)) return false;
   set_fence(now, wanted);
   return true;
@@ -276,7 +277,7 @@ void RedisPilot::rewrite_config(Instant now) {
     out_.rewritten = "LOADING Redis is starting";
     return;
   }
-  const bool is_lifted = fence_sent_ == kLeadingCount;
+  const bool is_lifted = connection_.fence_sent == kLeadingCount;
   if (is_lifted) send_setting(now, Question::kChange, kFenceName, std::to_string(kFencedCount));
   send(now, {"CONFIG", "REWRITE"}, {Question::kRewrite});
   if (is_lifted) send_setting(now, Question::kChange, kFenceName, std::to_string(kLeadingCount));
@@ -285,18 +286,18 @@ void RedisPilot::rewrite_config(Instant now) {
 // Recovers the operator's settings from `first_values_` if a killed azimuth has left its own values
 // in Redis.
 void RedisPilot::recall_found() {
-  if (!min_replicas_ || std::exchange(recalled_, true)) return;
+  if (!known_.min_replicas || std::exchange(recalled_, true)) return;
   if (!settings_.holds("replica-announce-ip") || !settings_.holds("replica-announce-port")) return;
   settings_.recall(first_values_);
-  if (fence_moved_ || min_replicas_ != kLeadingCount) return;
+  if (process_.fence_moved || known_.min_replicas != kLeadingCount) return;
   found_fence_ = static_cast<std::int64_t>(leading_number(first_values_[kFenceName]));
-  fence_moved_ = true;
+  process_.fence_moved = true;
 }
 
 void RedisPilot::release() {
   if (std::exchange(leaving_, true)) return;
   released_ = true;
-  left_ = phase_ != Phase::kOpen || asked_.empty();
+  left_ = phase_ != Phase::kOpen || connection_.asked.empty();
   if (phase_ == Phase::kConnecting) phase_ = Phase::kWaitToConnect;
 }
 
@@ -313,12 +314,13 @@ void RedisPilot::leave(Instant now) {
   }
   // Writes normally stay blocked (fenced) after azimuth stops, so that this Redis cannot become a
   // second primary.
-  const bool is_fenced = fenced() && fence_sent_ != kLeadingCount;
+  const bool is_fenced = fenced() && connection_.fence_sent != kLeadingCount;
   // A Redis that is to stay writable (spares()) gets its original min-replicas-to-write back. The
   // exception is one that azimuth has since fenced and made a replica, for example during a
   // takeover. That Redis no longer has its original role, so it stays fenced.
-  const bool spared = spares() && !(fence_moved_ && is_fenced && known_.role != RedisRole::kMaster);
-  if (spared && fence_moved_ && found_fence_) set_fence(now, *found_fence_);
+  const bool spared =
+      spares() && !(process_.fence_moved && is_fenced && known_.role != RedisRole::kMaster);
+  if (spared && process_.fence_moved && found_fence_) set_fence(now, *found_fence_);
   if (!spared && !is_fenced && is_supported()) set_fence(now, kFencedCount);
   for (PilotSettings::Change& change : settings_.former()) {
     // Do not restore min-replicas-max-lag to 0 on a Redis that must refuse writes, because 0
@@ -330,7 +332,7 @@ void RedisPilot::leave(Instant now) {
        spared ? "its settings are as azimuth found them, except repl-backlog-size"
               : "its settings are put back, except repl-backlog-size; min-replicas-to-write "
                 "stays 999999, so that it takes no writes behind azimuth's back");
-  left_ = asked_.empty();
+  left_ = connection_.asked.empty();
 }
 
 std::string_view to_string(OrderKind kind) {
