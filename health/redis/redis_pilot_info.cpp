@@ -46,7 +46,7 @@ bool RedisPilot::parked() const {
 // nobody meanwhile, so the file misses no write.
 bool RedisPilot::awaits_aof() const {
   return parked() && expects_aof_ && known_.info.number("aof_enabled") == 0 &&
-         round_asked_ < unserved_at_ + kAofSwitchedOnWithin;
+         (!process_.has_served || round_asked_ < unserved_at_ + kAofSwitchedOnWithin);
 }
 
 // Whether a parked Redis still waits for its first AOF rewrite. Until that rewrite ends, Redis

@@ -929,6 +929,25 @@ TEST_CASE("a Redis that keeps nothing on its disk is told of, once a process") {
                       [](const auto& event) { return event.name == "redis_keeps_nothing"; }) == 1);
 }
 
+TEST_CASE(
+    "a parked Redis's file is not rewritten with its AOF off, at any step of the first round") {
+  Story s;
+  s.now = s.now + seconds(3600);
+  s.pilot.expect_aof();
+  s.redis.master = false;
+  s.redis.master_host = "127.0.0.1";
+  s.redis.master_port = "0";
+  s.redis.extra_info = "aof_enabled:0\r\n";
+  s.silent = true;
+  s.pass(1);
+  REQUIRE_FALSE(s.unanswered.empty());
+  for (const Words& words : s.unanswered) {
+    s.pilot.on_reply(s.now, s.redis.answer(words));
+    s.pilot.rewrite_config(s.now);
+    REQUIRE(s.pilot.take_outbox().rewritten.value_or("") == "LOADING Redis is starting");
+  }
+}
+
 TEST_CASE("a parked Redis is loading until it has an AOF or follows") {
   Story s;
   s.pilot.expect_aof();
