@@ -1,7 +1,7 @@
 // The facts about one node, which gossip spreads to all other nodes. Pure.
 //
 // A member is a node with a Redis. A witness only votes. A client node has neither a Redis nor a
-// vote. A checkpoint is a replication position that the primary writes into the data.
+// vote.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,6 @@
 // Encodes and parses a node's saved election state, and looks up offsets in its fork table.
 //
-// The fork table lists the replication id and first offset of each epoch. A checkpoint is a
-// replication position that the primary writes into the data.
+// The fork table lists the replication id and first offset of each epoch.
 #include "health/leadership/group_state.h"
 
 #include <algorithm>

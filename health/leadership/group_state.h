@@ -9,8 +9,6 @@
 // - A member is a node with a Redis. A witness is a voter without one.
 // - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
 // - A position is an epoch plus a replication offset.
-// - A checkpoint is a position that the primary writes into the data, so that it survives a
-//   restart.
 // - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 

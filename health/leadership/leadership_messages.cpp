@@ -3,7 +3,6 @@
 // Terms:
 // - The electorate is the versioned list of voters.
 // - A ballot is one attempt at an election. The node that runs it is the coordinator.
-// - A checkpoint is a replication position that the primary writes into the data.
 #include "health/leadership/leadership_messages.h"
 
 #include <utility>

@@ -9,8 +9,6 @@
 // - A ballot is one attempt at an election. The node that runs it is the coordinator.
 // - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
 // - A position is an epoch plus a replication offset.
-// - A checkpoint is a position that the primary writes into the data, so that it survives a
-//   restart.
 // - The fork table lists the replication id and first offset of each epoch.
 // - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 // - A client node has neither a Redis nor a vote.

@@ -1,6 +1,5 @@
 // Compares the end of a former primary's append-only file with `fork`, the replication offset at
-// which the new primary's history diverged. A checkpoint is a replication id and offset that
-// azimuth stores inside Redis's data.
+// which the new primary's history diverged.
 #include "health/merge/aof_end.h"
 
 #include <algorithm>

@@ -1,7 +1,6 @@
 // Finds the tail: the writes of a former primary (the loser) that the present primary lacks. The
 // fork is the replication offset at which their histories diverged. A fork table lists each epoch's
-// replication id and first offset. A checkpoint is a replication id and offset that azimuth stores
-// inside Redis's data, so that the position survives a restart.
+// replication id and first offset.
 #include "health/merge/split.h"
 
 #include "conf/limits.h"

@@ -1,5 +1,5 @@
-// Reads the checkpoints (session/checkpoint.h) that a Redis holds. A checkpoint is a replication
-// position stored in the data. RedisPilot sends the reader's commands.
+// Reads the checkpoints (session/checkpoint.h) that a Redis holds. RedisPilot sends the reader's
+// commands.
 //
 // Invariants: the commands leave the connection in database 0, and Redis's settings unchanged. The
 // same data is read only once, unless Redis answers with a temporary error. Pure.

@@ -5,7 +5,6 @@
 // - An order (RedisOrder) names the role that Redis should have.
 // - The tap is azimuth's own connection to Redis as a replica.
 // - A parked Redis was started as the replica of a dummy address, with its AOF off (parked.h).
-// - A checkpoint is a replication position that the primary writes into the data.
 // - A full copy is a full resync.
 #include <algorithm>
 #include <utility>

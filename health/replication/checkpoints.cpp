@@ -1,5 +1,3 @@
-// A checkpoint is a replication position that the primary stores inside Redis's data, as a function
-// library or as a key.
 #include "health/replication/checkpoints.h"
 
 #include <algorithm>

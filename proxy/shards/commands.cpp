@@ -1,7 +1,6 @@
 // Routes each command to the shards of a Redis Cluster.
 //
-// A "call" is one request to one server, made for a client's command (call.h). The "home server" is
-// the primary that azimuth uses for logins and for commands without keys.
+// The "home server" is the primary that azimuth uses for logins and for commands without keys.
 #include "proxy/shards/commands.h"
 
 #include <algorithm>

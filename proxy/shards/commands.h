@@ -1,7 +1,5 @@
 // Turns a command into calls. examples/manual/commands.md describes the resulting behaviour for
 // users. Called on the thread that owns the client.
-//
-// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <optional>

@@ -1,7 +1,6 @@
 // Opens, lends and closes the connections to the shards.
 //
-// A "call" is one request to one server, made for a client's command (call.h). An "account" holds
-// the connections of one login.
+// An "account" holds the connections of one login.
 #include "proxy/shards/connection_pool.h"
 
 #include <utility>

@@ -1,8 +1,6 @@
 // A worker's connections to the shards, each opened when a call first needs it. Clients with the
 // same login share an Account. A worker holds one connection to each primary for each account in
 // use, regardless of the number of clients. Owned by one worker.
-//
-// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <algorithm>

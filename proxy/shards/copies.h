@@ -7,8 +7,7 @@
 // that user may not run INFO. Times are nanoseconds on the clock of monotonic_ns(). Owned by one
 // worker, through an Account.
 //
-// A "call" is one request to one server, made for a client's command (call.h). An "account" holds
-// the connections of one login.
+// An "account" holds the connections of one login.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,4 @@
 // Commands without a key that concern every shard.
-//
-// A "call" is one request to one server, made for a client's command (call.h).
 #include <algorithm>
 #include <array>
 #include <string>

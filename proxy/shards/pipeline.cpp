@@ -1,6 +1,4 @@
 // Sends one client's calls to the shards, and delivers the replies in order.
-//
-// A "call" is one request to one server, made for a client's command (call.h).
 #include "proxy/shards/pipeline.h"
 
 #include "proxy/command/forwarding.h"

@@ -5,8 +5,6 @@
 // Callbacks from connections only record what has happened. Replies are written to the client in
 // advance(), at the end of the event loop's iteration, through the worker's Output. Owned by one
 // worker.
-//
-// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <cstddef>

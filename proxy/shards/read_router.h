@@ -1,7 +1,5 @@
 // Decides whether a read goes to a shard's primary, or to its replica in this node's availability
 // zone. README.md, "Reads at replicas", has the rules. Owned by one worker.
-//
-// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <algorithm>

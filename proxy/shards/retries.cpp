@@ -1,7 +1,6 @@
 // Retries one client's calls in a Redis Cluster.
 //
-// A "call" is one request to one server, made for a client's command (call.h). A call has "bounced"
-// if it was refused or lost, and waits to be resent.
+// A call has "bounced" if it was refused or lost, and waits to be resent.
 #include "proxy/shards/retries.h"
 
 #include <algorithm>

@@ -4,8 +4,6 @@
 // the bounced call is answered. The bounced call is resent only when no other call awaits a
 // server's reply. A write that may have run is never sent again (invariant I6). Owned by its
 // Pipeline.
-//
-// A "call" is one request to one server, made for a client's command (call.h).
 #pragma once
 
 #include <string>

@@ -1,7 +1,6 @@
 // Runs SCAN over all primaries of a Redis Cluster.
 //
-// The "route" is the order in which SCAN visits the primaries, and a "stop" is one such visit. A
-// "call" is one request to one server, made for a client's command (call.h).
+// The "route" is the order in which SCAN visits the primaries, and a "stop" is one such visit.
 #include "proxy/shards/scan.h"
 
 #include <algorithm>

@@ -1,8 +1,7 @@
 // One connection to one server of a Redis Cluster.
 //
-// A "call" is one request to one server, made for a client's command (call.h). A "feed" is a RESP3
-// connection on which one client's push messages arrive. The "home server" is the primary that
-// azimuth uses for logins and for commands without keys.
+// A "feed" is a RESP3 connection on which one client's push messages arrive. The "home server" is
+// the primary that azimuth uses for logins and for commands without keys.
 #include "proxy/shards/shard_connection.h"
 
 #include <algorithm>

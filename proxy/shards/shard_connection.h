@@ -4,8 +4,7 @@
 // The connection never reconnects. When it ends, each call returns to its client's Pipeline, which
 // can route the call anew. Owned by one worker, through ConnectionPool.
 //
-// A "call" is one request to one server, made for a client's command (call.h). The "home server" is
-// the primary that azimuth uses for logins and for commands without keys.
+// The "home server" is the primary that azimuth uses for logins and for commands without keys.
 #pragma once
 
 #include <cstddef>

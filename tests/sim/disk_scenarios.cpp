@@ -1,8 +1,7 @@
-// Scenarios in which members restart, and the cluster must find the newest data on their disks.
-// A member is an azimuth node with its Redis, and a member's "file" is that Redis's AOF or RDB
-// file. The leader is the member whose Redis is the primary. A `quorum` write is acknowledged only
-// once enough members have a copy. A checkpoint is a replication position that azimuth stores in
-// Redis's data, so that an election can tell how recent a file is.
+// Scenarios in which members restart, and the cluster must find the newest data on their disks. A
+// member is an azimuth node with its Redis, and a member's "file" is that Redis's AOF or RDB file.
+// The leader is the member whose Redis is the primary. A `quorum` write is acknowledged only once
+// enough members have a copy.
 #include "tests/sim/disk_scenarios.h"
 
 #include <algorithm>

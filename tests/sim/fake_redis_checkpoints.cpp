@@ -1,5 +1,4 @@
-// Implements how the fake Redis stores azimuth's checkpoints. A checkpoint is a replication
-// position that azimuth writes into the data, either as a Redis function library or as a key.
+// Implements how the fake Redis stores azimuth's checkpoints.
 #include "session/checkpoint.h"
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/stream_text.h"

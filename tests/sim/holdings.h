@@ -35,8 +35,7 @@ class TrueHoldings {
   // Whether the machine's Redis has the write, or would load it at its next start.
   bool keeps(std::size_t machine, WriteId id) const;
   // Returns whether the machine has the write (see keeps()), and could prove that with a
-  // replication offset or a checkpoint. A checkpoint is a replication position that azimuth stores
-  // in Redis's data.
+  // replication offset or a checkpoint.
   bool shows(std::size_t machine, WriteId id) const;
   // Returns whether the machine has the write, although no election protocol could find that out.
   // That happens in two cases:

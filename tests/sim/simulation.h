@@ -36,8 +36,7 @@ struct Failure {
   std::string machine, kind, what;
 };
 
-// Says which checkpoint writes the servers refuse with -NOPERM. A checkpoint is a replication
-// position that azimuth stores in Redis, as a function library or as a key.
+// Says which checkpoint writes the servers refuse with -NOPERM.
 enum class RefusedCheckpoints : std::uint8_t { kNone, kLibrary, kAll };
 
 class Simulation {

@@ -2,7 +2,6 @@
 //
 // Terms:
 // - A ballot is one attempt at an election. The node that runs it is the coordinator.
-// - A checkpoint is a replication position that the primary writes into the data.
 // - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 // - A client node has neither a Redis nor a vote.
 #include "health/leadership/consensus/consensus.h"

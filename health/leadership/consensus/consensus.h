@@ -11,8 +11,6 @@
 // - The coordinator is the node that runs a ballot.
 // - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
 // - A position is an epoch plus a replication offset.
-// - A checkpoint is a position that the primary writes into the data, so that it survives a
-//   restart.
 // - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 // - A client node has neither a Redis nor a vote.
 #pragma once

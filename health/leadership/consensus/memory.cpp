@@ -2,7 +2,6 @@
 // wait only for the members that may hold acknowledged writes.
 //
 // Terms:
-// - A checkpoint is a replication position that the primary writes into the data.
 // - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 // - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>

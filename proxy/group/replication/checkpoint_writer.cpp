@@ -1,4 +1,3 @@
-// A checkpoint is a replication position that the primary stores inside Redis's data.
 #include "proxy/group/replication/checkpoint_writer.h"
 
 #include <algorithm>

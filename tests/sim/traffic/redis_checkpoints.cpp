@@ -1,6 +1,5 @@
 // The simulated Redis's side of the commands with which azimuth writes, reads and deletes its
-// checkpoints. A checkpoint is a replication position stored in the data, as a function library or
-// as a key.
+// checkpoints.
 #include <algorithm>
 
 #include "session/checkpoint.h"
