@@ -75,6 +75,7 @@ Topic TransactionState::topic_of(Handling command) const {
 }
 
 bool TransactionState::allows_retry(const Entry& refused, const TransactionLog& log) const {
+  // A reply to WATCH must not wait among refusals, where it could outlast its connection.
   if (!refused.bound) return !open() && settled();
   // Redis forgets the watched keys when it aborts a transaction.
   return !watching() && !watched() && log.complete();

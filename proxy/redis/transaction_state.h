@@ -10,8 +10,8 @@
 //   UNWATCH          same          none
 //   EXEC, DISCARD    none          none
 //
-// Invariant (I7): no EXEC is sent for a transaction or a watch that was lost with its connection.
-// Pure.
+// Invariant (I7): no EXEC is sent for a transaction or a watch that was lost with its connection,
+// unless an unanswered UNWATCH gives that watch up. Pure.
 #pragma once
 
 #include <cstdint>
