@@ -315,10 +315,11 @@ Why held_by_files(const Contest& c) {
   const bool died_in_promotion = files.size() == 1 && led_last(c, file) && !c.forks.empty() &&
                                  c.forks.back().epoch < c.last_epoch;
   if (!died_in_promotion) return why.advising(Remedy::kForceHolder, {advised(c)});
-  // That file has an unknown replication id, but holds only what earlier primaries wrote. A Redis
-  // that has kept running is taken to have those writes. A restarted one must reach the file's end.
+  // That file has an unknown replication id, but holds only what earlier primaries wrote. The
+  // winner must reach the file's end. If that is unknown, a Redis that has kept running is taken
+  // to.
   const Position end{c.forks.back().epoch, file.file_offset};
-  if (best.is_placed() && (!best.restarted || (end.offset != 0 && best.at_least >= end))) return {};
+  if (best.is_placed() && (end.offset != 0 ? best.at_least >= end : !best.restarted)) return {};
   return why.advising(Remedy::kForceHolder, {file.node});
 }
 

@@ -322,7 +322,8 @@ bool has_unplaced_promotion(const Sight& sight) {
 // "Limits without checkpoints" in health/leadership/README.md.
 bool is_known_loss(const Sight& sight, const Shown& winner) {
   if (sight.story.ends_with_checkpoints()) return false;
-  if (has_unplaced_promotion(sight)) return winner.kind == Kind::kIntact;
+  if (has_unplaced_promotion(sight))
+    return sight.voters[0].kind == Kind::kAof && winner.kind == Kind::kIntact;
   return sight.story.ending == Ending::kOrderly && sight.voters[0].kind == Kind::kSnapshot &&
          sight.has(Kind::kAof);
 }

@@ -84,6 +84,7 @@ TEST_CASE("I3: an old snapshot does not overwrite a winner that died during its 
   snapshot.restarted = true;
   SECTION("whose file has no offset") {}
   SECTION("whose snapshot reaches further") {
+    snapshot.restarted = GENERATE(true, false);
     snapshot.position = {5, 310};
     winner.position.offset = 310;
     CHECK(choose_among({{"a1", empty_one()}, {"b2", snapshot}, {"c3", winner}}).winner == "b2");
