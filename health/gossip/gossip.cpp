@@ -1,11 +1,4 @@
 // Gossip's timers, packets and probes, after the SWIM protocol and its extension Lifeguard.
-//
-// Terms:
-// - A record (NodeRecord) is what gossip spreads about one node.
-// - A node refutes a report that it is suspect or dead by raising the incarnation, a counter in its
-//   record.
-// - Local health is a score that rises when this node itself seems slow, and lengthens its
-//   timeouts.
 #include "health/gossip/gossip.h"
 
 #include <algorithm>

@@ -7,12 +7,6 @@
 // dead. kGossipNodesMax bounds the memory. Packets arrive decrypted and authenticated, and a
 // malformed one changes nothing. If two nodes have the same id, one of them stops sending. Pure;
 // owned by the control thread.
-//
-// Terms:
-// - A record (NodeRecord) is what gossip spreads about one node.
-// - A node refutes a report that it is suspect or dead by raising the incarnation, a counter in its
-//   record.
-// - A boot id identifies one run of a node's process.
 #pragma once
 
 #include <algorithm>

@@ -1,11 +1,5 @@
 // Merges the records that gossip brings about other nodes and about this node, and fetches missing
 // records page by page.
-//
-// Terms:
-// - A record (NodeRecord) is what gossip spreads about one node.
-// - A node refutes a report that it is suspect or dead by raising the incarnation, a counter in its
-//   record.
-// - A boot id identifies one run of a node's process.
 #include <algorithm>
 #include <cmath>
 #include <limits>

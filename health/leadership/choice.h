@@ -10,11 +10,6 @@
 //   - A new cluster's first election and an operator's forced election are exempt from these rules.
 //
 // Pure.
-//
-// Terms:
-// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
-// - A position is an epoch plus a replication offset.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 
 #include <cstddef>

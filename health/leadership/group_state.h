@@ -4,12 +4,6 @@
 // Invariants: the state is fsynced before any message that depends on it is sent (I1). Epochs only
 // grow. `forks` is sorted by epoch, without duplicates. A node does not vote if its file is
 // truncated, altered or from another cluster. Pure.
-//
-// Terms:
-// - A member is a node with a Redis. A witness is a voter without one.
-// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
-// - A position is an epoch plus a replication offset.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 
 #include <cstdint>

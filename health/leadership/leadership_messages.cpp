@@ -1,8 +1,4 @@
 // Encodes and decodes the messages for leases and elections.
-//
-// Terms:
-// - The electorate is the versioned list of voters.
-// - A ballot is one attempt at an election. The node that runs it is the coordinator.
 #include "health/leadership/leadership_messages.h"
 
 #include <utility>

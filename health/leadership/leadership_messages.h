@@ -4,14 +4,6 @@
 // Invariants: an encoded message fits in kGroupMessageBytesMax. Fields appended by a newer release
 // are skipped. A message of an unknown kind, or with an oversized text, is rejected. Messages may
 // be lost, duplicated or reordered. Pure.
-//
-// Terms:
-// - A ballot is one attempt at an election. The node that runs it is the coordinator.
-// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
-// - A position is an epoch plus a replication offset.
-// - The fork table lists the replication id and first offset of each epoch.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
-// - A client node has neither a Redis nor a vote.
 #pragma once
 
 #include <cstdint>

@@ -1,10 +1,4 @@
 // The input and output types of Leadership. Pure.
-//
-// Terms:
-// - A member is a node with a Redis. A witness only votes. A client node has neither a Redis nor a
-//   vote.
-// - A hand-over is a planned switchover from the primary to another member, the successor.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 
 #include <cstdint>

@@ -1,11 +1,6 @@
 // Decides which changes of voters and members to make. The leader adds and removes voters to match
 // the nodes' settings. An operator's command to remove or re-add a member is checked here too,
 // and so is one that moves the primary region.
-//
-// Terms:
-// - A member is a node with a Redis. A witness is a voter without one.
-// - The primary region is the region that an operator has chosen for the primary and the voters.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #include <algorithm>
 #include <utility>
 

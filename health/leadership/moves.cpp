@@ -1,12 +1,5 @@
 // Decides when and where the primary moves automatically. All reasons for a move share the same
 // preconditions, the same back-off and the same ranking of successors.
-//
-// Terms:
-// - A move makes another member the primary.
-// - A hand-over is a planned switchover from the primary to another member, the successor.
-// - An impaired node is alive, but slow to reach or losing packets.
-// - The primary region is the region that an operator has chosen for the primary and the voters.
-// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>
 #include <tuple>
 #include <utility>

@@ -1,12 +1,6 @@
 // The policies that steer Consensus. They decide which nodes should lead and vote, check operators'
 // commands, and compose messages for operators. A policy only reads the state of Consensus and
 // returns a decision, which Leadership carries out. Pure.
-//
-// Terms:
-// - A move makes another member the primary.
-// - A hand-over is a planned switchover from the primary to another member, the successor.
-// - An impaired node is alive, but slow to reach or losing packets.
-// - The primary region is the region that an operator has chosen for the primary and the voters.
 #pragma once
 
 #include <functional>

@@ -1,12 +1,5 @@
 // The connection and the polling of RedisPilot (the pilot), which controls this node's Redis. The
 // pilot's owner is the caller that does the I/O for it.
-//
-// Terms:
-// - An order (RedisOrder) names the role that Redis should have.
-// - A round is one poll of Redis: INFO, ROLE and some settings.
-// - The fence is a min-replicas-to-write so high that Redis refuses all writes.
-// - The tap is azimuth's own connection to Redis as a replica.
-// - A full copy is a full resync.
 #include "health/redis/redis_pilot.h"
 
 #include <algorithm>

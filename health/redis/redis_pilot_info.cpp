@@ -1,11 +1,5 @@
 // The part of RedisPilot (the pilot) that interprets Redis's replies. It derives the AOF's state,
 // detects writes that a replica failed to apply, sizes the backlog, and tracks refused commands.
-//
-// Terms:
-// - An order (RedisOrder) names the role that Redis should have.
-// - The tap is azimuth's own connection to Redis as a replica.
-// - A parked Redis was started as the replica of a dummy address, with its AOF off (parked.h).
-// - A full copy is a full resync.
 #include <algorithm>
 #include <utility>
 

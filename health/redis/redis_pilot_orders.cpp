@@ -1,11 +1,4 @@
 // The part of RedisPilot (the pilot) that brings this node's Redis into the ordered state.
-//
-// Terms:
-// - An order (RedisOrder) names the role that Redis should have.
-// - The fence is a min-replicas-to-write so high that Redis refuses all writes.
-// - The tap is azimuth's own connection to Redis as a replica.
-// - The tunnel is a local port through which Redis replicates from the primary.
-// - A full copy is a full resync.
 #include <algorithm>
 #include <string>
 #include <utility>

@@ -1,9 +1,4 @@
 // Handles the inputs of Consensus, and computes the RedisOrder, the GroupView and the next wake-up.
-//
-// Terms:
-// - A ballot is one attempt at an election. The node that runs it is the coordinator.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
-// - A client node has neither a Redis nor a vote.
 #include "health/leadership/consensus/consensus.h"
 
 #include <utility>

@@ -2,17 +2,9 @@
 //
 // Invariants: take_outbox() asks for a save whenever `state` differs from the last one saved. So a
 // change is saved before any message that depends on it is sent. A node has at most one role at a
-// time: it leads, grants a lease, or runs a ballot. (A ballot is one attempt at an election.) The
-// promised epoch never decreases. check_invariants() asserts these last two rules, even in a
-// release build. The methods in the section "commands" do nothing if the call would be unsafe.
-// Pure.
-//
-// Terms:
-// - The coordinator is the node that runs a ballot.
-// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
-// - A position is an epoch plus a replication offset.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
-// - A client node has neither a Redis nor a vote.
+// time: it leads, grants a lease, or runs a ballot. The promised epoch never decreases.
+// check_invariants() asserts these last two rules, even in a release build. The methods in the
+// section "commands" do nothing if the call would be unsafe. Pure.
 #pragma once
 
 #include <algorithm>

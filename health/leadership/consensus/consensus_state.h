@@ -1,12 +1,5 @@
 // The state of Consensus. Code outside this folder gets only a const reference to it, and so cannot
 // change a promise, the lease or the voters. Pure.
-//
-// Terms:
-// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
-// - The electorate is the versioned list of voters.
-// - A position is an epoch plus a replication offset.
-// - A boot id identifies one run of a node's process.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
 #pragma once
 
 #include <algorithm>

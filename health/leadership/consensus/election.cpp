@@ -1,11 +1,5 @@
 // Elections. In each attempt (a ballot), one node (the coordinator) asks the voters to promise to
 // ignore older epochs. A follower starts a ballot only after a majority has lost the leader too.
-//
-// Terms:
-// - A position is an epoch plus a replication offset.
-// - The electorate is the versioned list of voters.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
-// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>
 #include <utility>
 

@@ -1,12 +1,5 @@
 // The electorate is the set of voters. This file computes how many copies a `quorum` write needs,
 // adds or removes one voter at a time, and replaces lost voters (../lost_voters.md).
-//
-// Terms:
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
-// - A ballot is one attempt at an election. The node that runs it is the coordinator.
-// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
-// - An era is a large range of epochs. A new one begins when lost voters are replaced (../era.h).
-// - A client node has neither a Redis nor a vote.
 #include <algorithm>
 #include <iterator>
 #include <type_traits>

@@ -3,11 +3,6 @@
 //   Stage::kDraining: new writes are held, and the writes in flight end
 //   Stage::kStanding: Redis is fenced (refuses writes), and the successor catches up with it
 //   Stage::kDemoting: Redis becomes a replica to freeze its offset; the successor catches up again
-//
-// Terms:
-// - A ballot is one attempt at an election. The node that runs it is the coordinator.
-// - An impaired node is alive, but slow to reach or losing packets.
-// - A position is an epoch plus a replication offset.
 #include <algorithm>
 
 #include "conf/limits.h"

@@ -1,13 +1,5 @@
 // The leader's lease. The leader requests it with a Renew, and each voter answers with a Grant.
 // Each node measures the lease on its own clock.
-//
-// Terms:
-// - The electorate is the versioned list of voters.
-// - A ballot is one attempt at an election. The node that runs it is the coordinator.
-// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
-// - A boot id identifies one run of a node's process.
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
-// - A client node has neither a Redis nor a vote.
 #include <algorithm>
 #include <functional>
 #include <utility>

@@ -1,9 +1,5 @@
 // Maintains MembersState, which is what a node saves about the other nodes. An election uses it to
 // wait only for the members that may hold acknowledged writes.
-//
-// Terms:
-// - A `quorum` write is acknowledged only once enough voters hold a copy to survive a failover.
-// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>
 
 #include "health/leadership/consensus/consensus.h"

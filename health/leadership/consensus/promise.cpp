@@ -1,10 +1,4 @@
 // A voter's side of an election: its promise, and its report on the local Redis.
-//
-// Terms:
-// - A ballot is one attempt at an election. The node that runs it is the coordinator.
-// - A promise is a vote: the voter agrees to refuse older epochs, and reports how much data it has.
-// - A position is an epoch plus a replication offset.
-// - The fork table lists the replication id and first offset of each epoch.
 #include <algorithm>
 #include <utility>
 

@@ -1,9 +1,6 @@
 // Keeps elections from timing out on slow disks. Each step of an election must be saved before the
 // next can begin. A node that is waiting for its disk sends the message Saving, and the receivers
 // then restart their timeouts for that election.
-//
-// A ballot is one attempt at an election. The node that runs it is the coordinator. A promise is a
-// vote: the voter agrees to refuse older epochs, and reports how much data it has.
 #include <utility>
 
 #include "health/leadership/consensus/consensus.h"

@@ -1,10 +1,5 @@
 // Lets a side of a network split elect a leader without a majority (`partition = "merge"`). See
 // ../splits.md.
-//
-// Terms:
-// - The fork table lists the replication id and first offset of each epoch.
-// - A position is an epoch plus a replication offset.
-// - The leader asks to renew its lease with a Renew message, and each node answers with a Grant.
 #include <algorithm>
 #include <string>
 #include <tuple>
