@@ -24,6 +24,8 @@ enum class Defect : std::uint8_t {
   kRestedSnapshotWins,     // a leader that stopped in order wins with any snapshot
   kCheckpointsIgnored,     // any offset wins over an AOF, whatever its checkpoint says
   kUncoveredIsSafe,        // a `quorum` write is acknowledged before a checkpoint covers it
+  kQuorumUseUnsaved,       // no voter saves that the epoch has `quorum` writes
+  kAnyAofIsSynced,         // an AOF counts as complete without `appendfsync always`
   kAnyCheckpointTrusted,   // checkpoints decide although later writes went without one
   kForceNamesLastLeader,   // the advice to elect by force names the last leader
   kReadersForgotten,       // an absent member without a vote is not waited for

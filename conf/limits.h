@@ -454,8 +454,8 @@ inline constexpr std::size_t kReplidBytesMax = 40;
 inline constexpr std::size_t kReasonBytesMax = 400;
 // What a promise says of its Redis where it tells of an electorate as well.
 inline constexpr std::size_t kReasonBesideElectorateBytesMax = 64;
-// A replica that lacks more than this of what the last primary is known to have had is not elected
-// by itself.
+// A member that could lead is passed over for a better one only if that one lacks at most this much
+// of what the last primary is known to have had.
 inline constexpr std::uint64_t kElectionLagBytesMax = 8 * kMiB;
 // A planned hand-over waits for this much at most to be copied while writes are held.
 inline constexpr std::uint64_t kHandOverLagBytesMax = 1 * kMiB;

@@ -210,7 +210,7 @@ struct ClusterSettings {
   std::uint32_t probe_interval_ms = 200;
   std::uint32_t suspicion_ms = 600;
   std::uint32_t redis_silence_ms = 5000;
-  std::uint32_t force_after_ms = 0;  // 0: only an operator gives up who is away
+  std::optional<std::uint32_t> force_after_ms;  // 0: only an operator gives up who is away
   // The backlog of each member's Redis is sized by what is written in `backlog_outage_ms`.
   std::uint32_t backlog_outage_ms = 60'000;
   std::uint64_t backlog_bytes_min = 16 * kMiB;

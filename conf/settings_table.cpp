@@ -650,7 +650,9 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::force_after_ms>,
      .doc = "How long the cluster waits for nodes that are away and may hold acknowledged writes "
             "which no other has, as after a power failure; then it goes on with the best of what "
-            "is there, as by `azimuth elect --force`. 0: until an operator says so.",
+            "is there, as by `azimuth elect --force`. 0: until an operator says so. Unset: "
+            "at most a minute, unless a `quorum` write or much data may be lost.",
+     .sample = "600000",
      .range = {0, 86'400'000},
      .needs_restart = true},
     {.name = "cluster.backlog_outage_ms",

@@ -57,9 +57,9 @@ AZIMUTH_REASON(kBackupLost, "backup_lost", "{nodes} no longer holds the backup")
 
 // Reasons why an election has found no member that can safely become the primary.
 AZIMUTH_REASON(kAwaitsData, "awaits_data",
-               "waiting for {nodes}, which may hold writes that no other has{0}")
+               "waiting for {nodes}, which may hold writes that no other has{0}{2}")
 AZIMUTH_REASON(kAwaitsRedis, "awaits_redis",
-               "waiting for the Redis of {nodes}, which may hold writes that no other has")
+               "waiting for the Redis of {nodes}, which may hold writes that no other has{2}")
 AZIMUTH_REASON(kAwaitsNonVoter, "awaits_non_voter",
                "{0}; {nodes}, without a vote, may hold more, and is waited for up to a minute")
 AZIMUTH_REASON(kNonVoterAhead, "non_voter_ahead", "{0}; {nodes}, {1} more")
@@ -75,7 +75,7 @@ AZIMUTH_REASON(kBestDiverged, "best_diverged",
                "{nodes} is the most current, but has failed to apply a write")
 AZIMUTH_REASON(kBestLags, "best_lags",
                "{0} is the most current and lacks {1} bytes of the last primary; waiting for "
-               "{nodes}")
+               "{nodes}{2}")
 AZIMUTH_REASON(kNoRedis, "no_redis", "no voter has a Redis that answers")
 AZIMUTH_REASON(kAllUncontrolled, "all_uncontrolled", "no Redis can be controlled: {0}")
 AZIMUTH_REASON(kForceLacksVotes, "force_lacks_votes",

@@ -40,6 +40,7 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {8388608, &NodeRecord::needs_checkpoints},
     {65536, &NodeRecord::knows_checkpoints},
     {2097152, &NodeRecord::was_busy},
+    {268435456, &NodeRecord::keeps_nothing},
 };
 
 // Encodes or decodes a text. The decoder accepts only printable ASCII without spaces.

@@ -73,7 +73,8 @@ struct NodeRecord {
   CopyNeeds needs = {};
   bool answers_probes = false;     // its release has the probes of health/impairment
   bool aof_pending = false;        // no write reaches its append-only file yet (LocalRedis)
-  bool needs_checkpoints = false;  // its Redis forgets the replication offset in a restart
+  bool needs_checkpoints = false;  // its Redis saves its data (LocalRedis::persists)
+  bool keeps_nothing = false;      // its Redis is known to save nothing
   bool knows_checkpoints = false;  // its release compares checkpoints in elections
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.

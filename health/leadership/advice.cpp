@@ -135,15 +135,13 @@ Reasons Advice::explain(Instant now, const GroupView& seen, PodCount pods) const
 Reasons Advice::with_safest_advice(const Why& why) const {
   if (!why.advises_force()) return why;
   // Do not advise a forced election while a live node is merely waiting for its disk.
-  Names loading, hanging;
+  const Names loading = core_.loading_members();
+  Names hanging;
   if (core_.slow_save >= kSaveHangs) hanging.push_back(core_.settings.node);
-  if (core_.redis.is_reading_data()) loading.push_back(core_.settings.node);
   for (const auto& [node, known] : core_.peers) {
     const bool counts = known.facts.alive && !core_.state.electorate.removes(node);
-    if (counts && known.facts.redis_loading) loading.push_back(node);
     if (counts && known.facts.slow_save >= kSaveHangs) hanging.push_back(node);
   }
-  std::ranges::sort(loading);
   const auto instead_of_force = [&](Why obstacle) {
     Reasons reasons = why.advising(Remedy::kNone);
     reasons.add(std::move(obstacle));

@@ -11,12 +11,11 @@
 
 #include "conf/defects.h"
 #include "conf/limits.h"
+#include "health/leadership/consensus/entrants.h"
 
 namespace azimuth {
+namespace choosing {
 namespace {
-
-using Names = std::vector<std::string>;
-using Entrants = std::vector<const Entrant*>;
 
 // The lower bound of data that is taken to be complete. Only kNoLimit is higher.
 constexpr Position kEveryWrite{UINT64_MAX, UINT64_MAX - 1};
@@ -27,43 +26,13 @@ struct Contest : Question {
   // have had a lease.
   std::uint64_t last_epoch = 1;
   Position leader_at = {};          // the last position that a leader has reported
+  WriteRecord writes = {.quorum_epoch = 0};  // the latest that any promise knows
   const Entrant* rested = nullptr;  // the last leader, if it stopped in order and has its data
   Position most = {};               // the highest lower bound among the voters that may win
   bool whole = false;               // some voter is known to hold every `quorum` write
   const Entrant* best = nullptr;    // the top-ranked voter, if any Redis answers
   Entrants ahead = {};  // the non-voters that are known to hold more than `best`, fullest last
 };
-
-Entrants entrants_where(const Question& q, bool votes, const auto& predicate) {
-  Entrants found;
-  for (const Entrant& one : q.entrants)
-    if (one.votes == votes && std::invoke(predicate, one)) found.push_back(&one);
-  return found;
-}
-
-Entrants voters_where(const Question& q, const auto& predicate) {
-  return entrants_where(q, true, predicate);
-}
-
-Entrants non_voters_where(const Question& q, const auto& predicate) {
-  return entrants_where(q, false, predicate);
-}
-
-Names entrant_names(const Entrants& entrants) {
-  Names names;
-  for (const Entrant* one : entrants) names.push_back(one->node);
-  return names;
-}
-
-bool gave_no_promise(const Entrant& one) { return one.promise == nullptr; }
-
-bool may_hold_data(const Entrant& one) { return one.kind != Holding::Kind::kWitness; }
-
-bool obeys(const Entrant& voter) { return voter.answers() && voter.promise->trouble.empty(); }
-
-bool disobeys(const Entrant& voter) {
-  return voter.kind >= Holding::Kind::kDown && !voter.promise->trouble.empty();
-}
 
 // Whether the voter's Redis can be controlled, and has applied every write that it has received.
 bool is_fit_to_lead(const Entrant& voter) {
@@ -72,10 +41,6 @@ bool is_fit_to_lead(const Entrant& voter) {
 
 bool led_last(const Contest& c, const Entrant& one) {
   return one.promise != nullptr && one.promise->led == c.last_epoch;
-}
-
-bool majority_promised(const Question& q) {
-  return voters_where(q, &Entrant::promise).size() >= q.electorate.majority();
 }
 
 // --- the bounds on what each member holds --------------------------------------------------------
@@ -143,6 +108,12 @@ bool is_uncertain(const Contest& c, const Entrant& voter) {
   return may_hold_data(voter) && !voter.intact && voter.counted_to > c.most;
 }
 
+// Whether the voters that satisfy `predicate` are too few to hold all copies of a `quorum` write.
+bool are_too_few(const Question& q, const auto& predicate) {
+  return voters_where(q, predicate).size() <
+         copies_for(q.electorate, voters_where(q, may_hold_data).size());
+}
+
 // Whether some voter that has promised is known to hold every `quorum` write (I3). Each `quorum`
 // write is on the last leader, and on copies_for() members in total. So either of two conditions is
 // enough. The last leader's Redis is intact. Or the uncertain members are too few to hold all
@@ -154,23 +125,11 @@ bool is_uncertain(const Contest& c, const Entrant& voter) {
 bool has_all(const Contest& c) {
   const Entrants intact = voters_where(c, &Holding::intact);
   if (!majority_promised(c) || intact.empty()) return false;
-  const Entrants uncertain = voters_where(c, [&](auto& one) { return is_uncertain(c, one); });
   return std::ranges::any_of(intact, [&](auto* one) { return led_last(c, *one); }) ||
-         uncertain.size() < copies_for(c.electorate, voters_where(c, may_hold_data).size());
+         are_too_few(c, [&](const Entrant& one) { return is_uncertain(c, one); });
 }
 
 // --- who holds the most data ---------------------------------------------------------------------
-
-// Counts the voters whose Redis is new enough to load a full copy from `voter`.
-std::size_t copied_by(const Question& q, const Entrant& voter) {
-  const auto release_of = [](const Entrant& one) {
-    return with_format(one.release, one.promise->copy_format);
-  };
-  const ServerRelease own = release_of(voter);
-  return static_cast<std::size_t>(std::ranges::count_if(q.entrants, [&](const Entrant& other) {
-    return other.votes && other.kind >= Holding::Kind::kDown && can_copy(own, release_of(other));
-  }));
-}
 
 // Returns the voter's sort key; the highest key wins.
 //
@@ -178,6 +137,8 @@ std::size_t copied_by(const Question& q, const Entrant& voter) {
 // and has the same position, but only as a lower bound. Normally B wins, since it may hold more. If
 // `c.whole` is true, B's extra data includes no `quorum` write. A then wins, which spares the other
 // members a full resync.
+//
+// A checkpoint survives FLUSHALL. So at equal positions, a Redis with keys wins.
 auto rank(const Contest& c, const Entrant& voter) {
   const Promise& promise = *voter.promise;
   const bool unplaced = voter.is_unplaced(), preferred = voter.node == c.preferred;
@@ -187,7 +148,7 @@ auto rank(const Contest& c, const Entrant& voter) {
   if (defective(Defect::kHandOverWithoutTarget) && preferred) at.epoch = UINT64_MAX;
   if (defective(Defect::kRestedSnapshotWins) && promise.rested && voter.is_placed())
     at = {UINT64_MAX, 0};
-  const auto data = std::tuple(at, voter.has_data(), unplaced != c.whole,
+  const auto data = std::tuple(at, voter.has_data(), !promise.disk.emptied, unplaced != c.whole,
                                unplaced && led_last(c, voter), unplaced ? promise.accepted : 0);
   return std::tuple(data, obeys(voter), preferred, promise.apart, SIZE_MAX - voter.unreached,
                     !promise.reluctant, !promise.priority_zero, copied_by(c, voter),
@@ -209,7 +170,13 @@ void weigh(Contest& c) {
   for (const Entrant& one : c.entrants) {
     if (gave_no_promise(one)) continue;
     c.last_epoch = std::max(c.last_epoch, one.promise->accepted);
+    const WriteRecord& its = one.promise->writes;
+    if (one.promise->leader_at > c.leader_at) c.writes.recent_bytes = 0;
     c.leader_at = std::max(c.leader_at, one.promise->leader_at);
+    if (one.promise->leader_at == c.leader_at)
+      c.writes.recent_bytes = std::max(c.writes.recent_bytes, its.recent_bytes);
+    c.writes.quorum_epoch = std::max(c.writes.quorum_epoch, its.quorum_epoch);
+    c.writes.stale_below = std::max(c.writes.stale_below, its.stale_below);
   }
   for (Entrant& one : c.entrants) {
     if (gave_no_promise(one)) continue;
@@ -237,34 +204,42 @@ const Entrant& with_most_writes(const Contest& c) {
   const Entrants members = voters_where(c, may_hold_data);
   if (best->promise->apart == 0 || !std::ranges::all_of(members, &Holding::intact)) return *best;
   for (const Entrant* voter : members) {
-    const Entrants ahead = voters_where(c, [&](auto& other) { return other.exceeds(*voter); });
-    const bool safe = ahead.size() < copies_for(c.electorate, members.size()) ||
+    const bool safe = are_too_few(c, [&](auto& other) { return other.exceeds(*voter); }) ||
                       defective(Defect::kMostWritesWin);
     if (safe && obeys(*voter) && voter->promise->apart > best->promise->apart) best = voter;
   }
   return *best;
 }
 
+// --- what is at stake without the absent voters --------------------------------------------------
+
+bool is_stale(const Contest& c) {
+  const Position at = c.best->at_least;
+  return at < c.writes.stale_below ||
+         behind(c, at) > std::max(kStaleLagBytes, c.writes.recent_bytes);
+}
+
+// Whether `c.best` has every `quorum` write because there was none, or none in its epoch or later.
+bool is_past_quorum_writes(const Contest& c) {
+  const std::uint64_t last = c.writes.quorum_epoch;
+  return last == 0 || (c.best->at_least.epoch > last && c.best->at_least != kEveryWrite);
+}
+
+Stake stake_of_absent(const Contest& c) {
+  if (!majority_promised(c) || c.best == nullptr) return Stake::kNothing;
+  const bool is_in_files =
+      are_too_few(c, [&](const Entrant& one) { return is_uncertain(c, one) && !one.complete; });
+  if (!c.whole && !is_in_files && !is_past_quorum_writes(c)) return Stake::kQuorumWrite;
+  const auto knows_of_disks = [](auto& one) { return one.promise && !one.promise->disk.diskless; };
+  if (!c.best->has_data() && voters_where(c, knows_of_disks).empty()) return Stake::kUnsaved;
+  const auto has_keys = [](const Entrant& one) { return one.has_data() && !one.keyless; };
+  const bool may_be_flushed = c.best->promise->disk.emptied && !voters_where(c, has_keys).empty();
+  if (c.best->at_least == Position{} || may_be_flushed || is_stale(c)) return Stake::kMuchData;
+  return is_in_files ? Stake::kUnreplicated : Stake::kUnsaved;
+}
+
 // --- objections to the top-ranked voter ----------------------------------------------------------
 // Each check returns why `c.best` must not win, or an empty Why.
-
-// Returns a Choice without a winner. `without` becomes Choice::without_absent.
-Choice nobody(Why why, std::string without = {}) {
-  return {{}, std::move(why), false, std::move(without)};
-}
-
-// Lists the members with their troubles, as in "n1 (Redis refuses ...) and n2 (...)".
-std::string with_troubles(const Entrants& members) {
-  Names names;
-  for (const Entrant* one : members)
-    names.push_back(one->node + " (" + one->promise->trouble + ")");
-  return listed(names);
-}
-
-// Returns a reason whose sentence quotes why the Redis of each of `members` cannot be controlled.
-Why uncontrolled(WhyCode code, const Entrants& members) {
-  return {code, entrant_names(members), {with_troubles(members)}};
-}
 
 // The member that an operator is advised to elect by force: the fullest, with or without a vote.
 const std::string& advised(const Contest& c) {
@@ -311,16 +286,21 @@ Why held_by_files(const Contest& c) {
   });
   if (files.empty()) return {};
   const Why why{WhyCode::kUnknownAge, entrant_names(files), {best.node}};
-  const Entrant& file = *files.front();
+  const Entrant& file = **std::ranges::max_element(files, {}, &Holding::file_offset);
+  // The file of a winner that died in its promotion has an unknown replication id, but holds only
+  // what earlier primaries wrote. So it is enough to reach that file's end. If the end is unknown,
+  // a Redis that has kept running lacks no more than in any failover.
   const bool died_in_promotion = files.size() == 1 && led_last(c, file) && !c.forks.empty() &&
                                  c.forks.back().epoch < c.last_epoch;
-  if (!died_in_promotion) return why.advising(Remedy::kForceHolder, {advised(c)});
-  // That file has an unknown replication id, but holds only what earlier primaries wrote. The
-  // winner must reach the file's end. If that is unknown, a Redis that has kept running is taken
-  // to.
-  const Position end{c.forks.back().epoch, file.file_offset};
-  if (best.is_placed() && (end.offset != 0 ? best.at_least >= end : !best.restarted)) return {};
-  return why.advising(Remedy::kForceHolder, {file.node});
+  if (died_in_promotion && best.is_placed() &&
+      (file.file_offset != 0 ? best.at_least >= Position{c.forks.back().epoch, file.file_offset}
+                             : !best.restarted && is_past_quorum_writes(c)))
+    return {};
+  const Entrant& rival = c.ahead.empty() ? best : *c.ahead.back();
+  const bool is_longer = file.file_offset != 0
+                             ? file.file_offset > std::max(rival.at_least.offset, rival.file_offset)
+                             : died_in_promotion && c.ahead.empty();
+  return why.advising(Remedy::kForceHolder, {(is_longer ? file : rival).node});
 }
 
 // Whether the non-voter has data that cannot be compared with that of `c.best`.
@@ -342,7 +322,9 @@ Why held_by_non_voters(const Contest& c) {
   const std::string lost = has_data ? "no majority of the voters has kept what it held, and " +
                                           best + " is the most current of them"
                                     : "the Redises of all voters are empty";
-  const auto has_more = [&](const Entrant* one) { return !one->keyless || !c.best->keyless; };
+  const auto has_more = [&](const Entrant* one) {
+    return !one->keyless || !c.best->promise->empty;
+  };
   if (std::ranges::any_of(c.ahead, has_more)) {
     const char* const verb =
         c.ahead.size() == 1 ? "which has no vote, holds" : "which have no vote, hold";
@@ -394,9 +376,18 @@ Choice invite_or_ask_operator(const Contest& c, const Why& doubt) {
   return {.winner = {}, .why = doubt, .invited = holder.node};
 }
 
-// Returns a Choice without a winner, which says whom the election waits for. The `missing` voters
-// have not answered. The `unseen` voters have answered, but their Redis has not.
-Choice await(const Contest& c, const Names& missing, const Names& unseen) {
+// Returns the names of the `absent` voters that have not answered. If all have, returns those whose
+// Redis has not.
+Names to_await(const Entrants& absent) {
+  Entrants missing = absent;
+  std::erase_if(missing, [](const Entrant* one) { return one->promise != nullptr; });
+  return entrant_names(missing.empty() ? absent : missing);
+}
+
+// Returns a Choice without a winner, which says whom the election waits for.
+Choice await(const Contest& c, const Entrants& absent) {
+  Names missing, unseen;
+  for (const Entrant* one : absent) (gave_no_promise(*one) ? missing : unseen).push_back(one->node);
   // Do not advise the operator to force `c.best` if no majority has promised. Nor advise that if
   // its Redis is empty, since absent voters may have data.
   const bool may_force = majority_promised(c) && c.best != nullptr && c.best->has_data();
@@ -423,64 +414,46 @@ Choice await(const Contest& c, const Names& missing, const Names& unseen) {
                 without);
 }
 
-Choice nobody_can_lead(const Question& q) {
-  const Entrants disobedient = voters_where(q, disobeys);
-  if (disobedient.empty()) return nobody({WhyCode::kNoRedis});
-  return nobody(uncontrolled(WhyCode::kAllUncontrolled, disobedient));
+// Decides among the members that answer. Stale data does not win while a voter is `absent`.
+Choice choose_among_present(const Contest& c, const Entrants& absent) {
+  if (c.best == nullptr || (!c.best->has_data() && disobeys(*c.best))) return nobody_can_lead(c);
+  const Why doubt = doubt_about(c);
+  if (doubt.code == WhyCode::kNonVoterAhead) return invite_or_ask_operator(c, doubt);
+  if (!doubt.empty()) return nobody(doubt);
+  if (absent.empty() || !c.best->has_data() || !is_stale(c))
+    return {with_most_writes(c).node, {}, c.whole};
+  const std::uint64_t lag = behind(c, c.best->at_least);
+  const std::string bytes =
+      lag > kStaleLagBytes ? std::to_string(lag) : fmt::format("over {}", kStaleLagBytes);
+  const Why why{WhyCode::kBestLags, to_await(absent), {c.best->node, bytes}};
+  return nobody(why.advising(Remedy::kForceDespiteLag, {advised(c)}), c.best->node);
 }
 
-// --- a new cluster's first election, and forced elections ----------------------------------------
+Choice choose_by_data(Question question) {
+  Contest c{std::move(question)};
+  weigh(c);
 
-// Whether the voter's Redis was already a replica before the cluster existed, and another voter has
-// all of its data. Among equal replicas, the one with the lowest id does not count as a copy.
-bool is_copy(const Question& q, const Entrant& voter) {
-  const Provenance& own = voter.promise->provenance;
-  return std::ranges::any_of(q.entrants, [&](const Entrant& other) {
-    if (gave_no_promise(other)) return false;
-    const Provenance& its = other.promise->provenance;
-    return is_copy_of(own, its) && (other.node < voter.node || !is_copy_of(its, own));
+  // Once a majority has promised, no absent voter can know of a later leader. Absent voters then
+  // matter only for their data.
+  const bool has_majority = majority_promised(c);
+  const Entrants absent = voters_where(c, [&](const Entrant& one) {
+    if (one.answers() || (one.promise != nullptr && !may_hold_data(one))) return false;
+    return !has_majority || (c.whole ? may_hold_data(one) : is_uncertain(c, one));
   });
-}
+  Entrants awaited = absent;
+  std::erase_if(awaited,
+                [&](auto* one) { return c.whole || (has_majority && one->holds_nothing); });
 
-// Decides a new cluster's first election. No positions exist yet, so the only Redis with data wins.
-Choice choose_first(const Question& q) {
-  const Names missing = entrant_names(voters_where(q, gave_no_promise));
-  if (!missing.empty()) return nobody({WhyCode::kAwaitsVotes, missing});
-  const Entrants full = voters_where(
-      q, [&](const Entrant& one) { return one.answers() && !one.keyless && !is_copy(q, one); });
-  if (full.size() > 1)
-    return nobody({WhyCode::kSeveralDataSets, entrant_names(full), {}, Remedy::kChooseData});
-  if (!full.empty() && disobeys(*full.front()))
-    return nobody(uncontrolled(WhyCode::kDataUncontrolled, full));
-  const Entrants able = full.empty() ? voters_where(q, obeys) : full;
-  if (able.empty()) return nobody_can_lead(q);
-  // A member that has just failed as primary comes last. Next, prefer a Redis that an application
-  // uses, and one whose snapshots the others can load.
-  const Entrant& winner = **std::ranges::max_element(able, {}, [&](const Entrant* one) {
-    const Promise& promise = *one->promise;
-    return std::tuple(!promise.reluctant, promise.provenance.use, !promise.priority_zero,
-                      SIZE_MAX - one->unreached, copied_by(q, *one), SIZE_MAX - one->place);
-  });
-  // If the winner still replicates from a primary outside the cluster, elect nobody. Promoting it
-  // would create a second primary for the same data.
-  const Provenance& from = winner.promise->provenance;
-  if (!from.linked) return {winner.node, {}};
-  return nobody({WhyCode::kOutsidePrimary, {winner.node}, {from.primary}});
-}
-
-Choice choose_forced(const Question& q) {
-  const Names missing = entrant_names(voters_where(q, gave_no_promise));
-  if (!majority_promised(q) || (q.bootstrap && !missing.empty()))
-    return nobody({WhyCode::kForceLacksVotes, missing});
-  const auto one = std::ranges::find(q.entrants, q.forced, &Entrant::node);
-  if (one == q.entrants.end() || gave_no_promise(*one) || !holding_in(*one->promise).answers())
-    return nobody({WhyCode::kForceLacksRedis, {std::string(q.forced)}});
-  if (!one->promise->trouble.empty())
-    return nobody(uncontrolled(WhyCode::kForceUncontrolled, {&*one}));
-  return {one->node, {}};
+  const Stake stake = absent.empty() ? Stake::kNothing : stake_of_absent(c);
+  const bool goes_on = awaited.empty() || (stake != Stake::kNothing && stake <= c.accepted);
+  Choice choice = goes_on ? choose_among_present(c, absent) : await(c, awaited);
+  choice.absent = entrant_names(awaited);
+  if (!awaited.empty() || choice.why.code == WhyCode::kBestLags) choice.stake = stake;
+  return choice;
 }
 
 }  // namespace
+}  // namespace choosing
 
 std::size_t copies_for(const Electorate& electorate, std::size_t members) {
   const std::size_t found_by_all = electorate.voters.size() + 1 - electorate.majority();
@@ -488,7 +461,8 @@ std::size_t copies_for(const Electorate& electorate, std::size_t members) {
 }
 
 std::vector<Entrant> list_entrants(const Electorate& electorate, const Promises& promises,
-                                   Holdings reports, const Names& witnesses, const Names& awaited) {
+                                   Holdings reports, const std::vector<std::string>& witnesses,
+                                   const std::vector<std::string>& awaited) {
   const auto promise_of = [&](const std::string& node) {
     const auto found = promises.find(node);
     return found == promises.end() ? nullptr : &found->second;
@@ -504,6 +478,8 @@ std::vector<Entrant> list_entrants(const Electorate& electorate, const Promises&
     const Holding unheard{is_witness ? Holding::Kind::kWitness : Holding::Kind::kAway};
     entrants.push_back({promise != nullptr ? holding_in(*promise) : unheard, voter, promise});
     entrants.back().votes = true;
+    if (const auto report = reports.find(voter); report != reports.end())
+      entrants.back().holds_nothing = report->second.holds_nothing;
   }
   for (const auto& [node, holding] : reports) {
     entrants.push_back({holding, node, promise_of(node)});
@@ -513,33 +489,9 @@ std::vector<Entrant> list_entrants(const Electorate& electorate, const Promises&
 }
 
 Choice choose(Question question) {
-  if (!question.forced.empty()) return choose_forced(question);
-  if (question.bootstrap) return choose_first(question);
-  Contest c{std::move(question)};
-  weigh(c);
-
-  // Once a majority has promised, no absent voter can know of a later leader. Absent voters then
-  // matter only for their data.
-  const bool has_majority = majority_promised(c);
-  Names missing, unseen;
-  for (const Entrant* one : voters_where(c, std::not_fn(&Holding::answers))) {
-    if (has_majority && !(c.whole ? may_hold_data(*one) : is_uncertain(c, *one))) continue;
-    if (gave_no_promise(*one)) missing.push_back(one->node);
-    if (one->kind == Holding::Kind::kDown) unseen.push_back(one->node);
-  }
-  const Names& away = missing.empty() ? unseen : missing;
-  if (!c.whole && !away.empty()) return await(c, missing, unseen);
-  if (c.best == nullptr || (!c.best->has_data() && disobeys(*c.best))) return nobody_can_lead(c);
-
-  const Why doubt = doubt_about(c);
-  if (doubt.code == WhyCode::kNonVoterAhead) return invite_or_ask_operator(c, doubt);
-  if (!doubt.empty()) return nobody(doubt);
-  if (const std::uint64_t lag = behind(c, c.best->at_least);
-      lag > kElectionLagBytesMax && !away.empty()) {
-    const Why why{WhyCode::kBestLags, away, {c.best->node, std::to_string(lag)}};
-    return nobody(why.advising(Remedy::kForceDespiteLag, {advised(c)}), c.best->node);
-  }
-  return {with_most_writes(c).node, {}, c.whole};
+  if (!question.forced.empty()) return choosing::choose_forced(question);
+  if (question.bootstrap) return choosing::choose_first(question);
+  return choosing::choose_by_data(std::move(question));
 }
 
 }  // namespace azimuth

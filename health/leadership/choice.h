@@ -19,13 +19,20 @@
 #include <string_view>
 #include <vector>
 
+#include "conf/limits.h"
 #include "health/base/why.h"
+#include "health/leadership/consensus/absence.h"
 #include "health/leadership/consensus/holding.h"
 #include "health/leadership/group_state.h"
 #include "health/leadership/leadership_messages.h"
 #include "health/redis/server_release.h"
 
 namespace azimuth {
+
+// Data is stale if it lacks both more than kStaleLagBytes and more than the last kStaleLag of the
+// primary's writes. Back-pressure's defaults let a replica lag that far.
+inline constexpr std::uint64_t kStaleLagBytes = 48 * kMiB;
+inline constexpr Duration kStaleLag = seconds(5);
 
 using Promises = std::map<std::string, Promise, std::less<>>;  // by voter
 
@@ -60,6 +67,7 @@ struct Question {
   std::string_view preferred = {};
   std::string_view forced = {};  // the winner that an operator has forced, or empty
   bool bootstrap = false;
+  Stake accepted = Stake::kNothing;  // what may be lost by going on without the absent voters
 };
 
 struct Choice {
@@ -73,6 +81,9 @@ struct Choice {
   // A member without a vote that has reported more data than any voter. The caller should ask it
   // for a Promise. The member wins if its Promise confirms that report.
   std::string invited = {};
+  // The voters that may hold more than any that answers, and what going on without them may lose.
+  std::vector<std::string> absent = {};
+  Stake stake = Stake::kNothing;
 };
 
 // Returns how many copies a `quorum` write needs, so that every majority of voters includes one.

@@ -147,6 +147,13 @@ Result<std::vector<std::string_view>> lines_of(std::string_view text, std::strin
 }
 
 // Returns false if a line of a known kind is malformed. Unknown lines are skipped.
+constexpr std::pair<std::string_view, Position MembersState::*> kPositionLines[] = {
+    {"checkpoints_from", &MembersState::checkpoints_from},
+    {"stale_below", &MembersState::stale_below},
+    {"synced_from", &MembersState::synced_from},
+    {"stopped_at", &MembersState::stopped_at},
+};
+
 bool read_members_line(std::string_view line, MembersState& members) {
   const std::vector<std::string_view> words = split(line);
   const std::string_view what = words[0];
@@ -166,10 +173,13 @@ bool read_members_line(std::string_view line, MembersState& members) {
            read_number(words[2], range.last) && read_number(words[3], range.digest) &&
            members.committed.size() <= kVersionRangesMax;
   }
-  if (what == "checkpoints_from") {
-    return words.size() == 3 && read_number(words[1], members.checkpoints_from.epoch) &&
-           read_number(words[2], members.checkpoints_from.offset);
+  for (const auto& [name, field] : kPositionLines) {
+    if (what != name) continue;
+    return words.size() == 3 && read_number(words[1], (members.*field).epoch) &&
+           read_number(words[2], (members.*field).offset);
   }
+  if (what == "quorum_epoch") return read_number(words.back(), members.quorum_epoch);
+  members.diskless |= what == "diskless";
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
@@ -279,7 +289,10 @@ Result<GroupState> decode_group_state(std::string_view text) {
 }
 
 bool is_still_true(const MembersState& old, const MembersState& now) {
-  if (old.checkpoints_from < now.checkpoints_from) return false;
+  if (old.checkpoints_from < now.checkpoints_from || old.quorum_epoch < now.quorum_epoch ||
+      old.synced_from < now.synced_from || old.stopped_at < now.stopped_at ||
+      (old.diskless && !now.diskless))
+    return false;
   return std::ranges::all_of(
       old.behind, [&](const Behind& one) { return std::ranges::count(now.behind, one) > 0; });
 }
@@ -295,8 +308,13 @@ std::string encode(const MembersState& members) {
   for (const auto& [first, last, digest] : members.committed)
     append_line(out, "committed", {to_string(first), to_string(last), to_string(digest)});
   append_line(out, "lease_ms", {to_string(members.lease_ms)});
-  if (const Position from = members.checkpoints_from; from != kNoLimit)
-    append_line(out, "checkpoints_from", {to_string(from.epoch), to_string(from.offset)});
+  for (const auto& [name, field] : kPositionLines) {
+    if (const Position at = members.*field; at != MembersState{}.*field)
+      append_line(out, name, {to_string(at.epoch), to_string(at.offset)});
+  }
+  if (members.quorum_epoch != kAnyEpoch)
+    append_line(out, "quorum_epoch", {to_string(members.quorum_epoch)});
+  if (members.diskless) append_line(out, "diskless", {});
   return with_checksum(std::move(out));
 }
 

@@ -103,9 +103,12 @@ struct Behind {
   friend bool operator==(const Behind&, const Behind&) = default;
 };
 
+// The value of MembersState::quorum_epoch in a file or a message of release 0.5.0.
+inline constexpr std::uint64_t kAnyEpoch = UINT64_MAX;
+
 // What a node remembers about the other nodes. It is saved in a separate file, group.members.
 // Losing that file is harmless: the node is then as safe as release 0.3.0, which has no such file.
-// But a file with an outdated `behind` or `checkpoints_from` would be unsafe.
+// But an outdated file would be unsafe (is_still_true()).
 struct MembersState {
   // Other nodes with a Redis, and witnesses. Sorted; each at most kRememberedMax.
   std::vector<std::string> with_redis = {}, witnesses = {};
@@ -117,6 +120,14 @@ struct MembersState {
   // In the epochs that this node has accepted, every `quorum` write beyond this position is covered
   // by a checkpoint. kNoLimit means that there is no such guarantee, not even for the latest epoch.
   Position checkpoints_from = kNoLimit;
+  // The last epoch that may have had a `quorum` write or a `strong` read, or 0. A majority saves it
+  // before the first such request of an epoch is answered.
+  std::uint64_t quorum_epoch = kAnyEpoch;
+  Position stale_below = {};  // data that ends before this position is stale (kStaleLagBytes)
+  bool diskless = false;      // no member's Redis saves anything
+  // If the local Redis loads data that reaches one of these positions, it has lost no write that it
+  // acknowledged. It has synced each write since the first, and the node has stopped at the second.
+  Position synced_from = kNoLimit, stopped_at = kNoLimit;
 
   friend bool operator==(const MembersState&, const MembersState&) = default;
 };

@@ -48,6 +48,14 @@ void fields(auto& codec, MaybeConst<Behind> auto& m) {
   codec.clipped(m.node, kNameBytesMax), codec(m.counted_to);
 }
 
+void fields(auto& codec, MaybeConst<WriteRecord> auto& m) {
+  codec(m.quorum_epoch, m.stale_below, m.recent_bytes);
+}
+
+void fields(auto& codec, MaybeConst<DiskReport> auto& m) {
+  codec(m.complete, m.emptied, m.holds_nothing, m.diskless);
+}
+
 // An unknown (empty) replid is sent as "-", because older releases reject an empty one.
 void fields(auto& codec, MaybeConst<Provenance> auto& m) {
   std::string replid = m.replid.empty() ? "-" : m.replid;
@@ -96,13 +104,15 @@ void promise_fields(auto& codec, auto& m) {
   // Without an estimate, the sender's AOF may lack the data of its last full resync.
   if constexpr (kDecodes<decltype(codec)>)
     if (is_older_aof && estimate == Position{}) m.rested = false;
-  const bool checkpoints = m.checkpoints_from != kNoLimit;
+  const bool records = m.writes != WriteRecord{} || m.disk != DiskReport{};
+  const bool checkpoints = records || m.checkpoints_from != kNoLimit;
   const bool round = checkpoints || m.round != 0, boot = round || m.boot != 0;
   if (!codec.more(boot || m.diverged_at != Position{} || m.priority_zero)) return;
   codec(m.diverged_at, m.priority_zero, keyless, estimate);
   if (codec.more(boot)) codec(m.boot);
   if (codec.more(round)) codec(m.round);
   if (codec.more(checkpoints)) codec(m.checkpoints_from);
+  if (codec.more(records)) codec(m.writes, m.disk);
 }
 
 template <class Codec, class M>
@@ -114,11 +124,13 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.source_version), codec.clipped(m.source, kNameBytesMax);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restored);
-    const bool checkpoints = m.checkpoints_from != kNoLimit || m.lossless_from != 0;
+    const bool writes = m.writes != WriteRecord{}, lossless = writes || m.lossless_from != 0;
+    const bool checkpoints = lossless || m.checkpoints_from != kNoLimit;
     if (codec.more(m.counted_to != Position{} || !m.committed.empty() || checkpoints))
       codec(m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
     if (codec.more(checkpoints)) codec(m.checkpoints_from);
-    if (codec.more(m.lossless_from != 0)) codec(m.lossless_from);
+    if (codec.more(lossless)) codec(m.lossless_from);
+    if (codec.more(writes)) codec(m.writes);
   } else if constexpr (MaybeConst<M, Grant>) {
     codec(m.epoch, m.leader_boot, m.asked_ms, m.granted, m.forgetful);
     codec(m.boot, m.has_redis, m.in_sync, m.intact, m.offset);
@@ -134,6 +146,7 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.prefer_digest, m.reluctant);
     if (codec.more()) codec(m.lease_ms);
     if (codec.more()) codec(m.priority_zero);
+    if (codec.more(m.quorum_epoch != kAnyEpoch)) codec(m.quorum_epoch);
   } else if constexpr (MaybeConst<M, Refuse>) {
     codec(m.epoch, m.promised);
   } else if constexpr (MaybeConst<M, Probe>) {
@@ -148,7 +161,9 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.restarted);
     if (codec.more()) codec(m.leader_at, m.leader_heard_ms);
     if (codec.more()) codec(m.at_least);
-    if (codec.more(!m.why_codes.empty())) codec.text(m.why_codes, kReasonCodesBytesMax);
+    if (codec.more(!m.why_codes.empty() || m.holds_nothing))
+      codec.text(m.why_codes, kReasonCodesBytesMax);
+    if (codec.more(m.holds_nothing)) codec(m.holds_nothing);
   } else if constexpr (MaybeConst<M, Prepare>) {
     codec(m.epoch, m.released, m.forced, m.bootstrap);
     codec(m.electorate), removed_fields(codec, m.electorate);
@@ -234,6 +249,15 @@ static_assert(kReasonBytesMax + kReasonCodesBytesMax + 150 <= kGroupMessageBytes
 }  // namespace
 
 bool fits(const GroupMessage& message) { return written(message).size() <= kGroupMessageBytesMax; }
+
+void cut_to_fit(Renew& renew) {
+  if (renew.electorate.version == 0 && renew.forks.empty()) return;
+  if (!fits(renew)) renew.lossless_from = 0;
+  if (!fits(renew)) renew.forks.clear();
+  if (!fits(renew)) renew.committed.clear();
+  if (!fits(renew)) renew.writes = {};
+  if (!fits(renew)) renew.checkpoints_from = kNoLimit;
+}
 
 std::string encode(const GroupMessage& message) {
   std::string bytes = written(message);

@@ -19,6 +19,16 @@
 
 namespace azimuth {
 
+// What the leader tells each node, and each voter a coordinator, about the writes that an election
+// without some voters would put at stake. The defaults stand for release 0.5.0, which sends none.
+struct WriteRecord {
+  std::uint64_t quorum_epoch = kAnyEpoch;  // as in MembersState
+  Position stale_below = {};               // as in MembersState
+  std::uint64_t recent_bytes = 0;  // written in the kStaleLag before the leader's reported offset
+
+  friend bool operator==(const WriteRecord&, const WriteRecord&) = default;
+};
+
 // The leader sends this regularly to ask for a renewal of its lease. It also carries the cluster
 // state that followers need.
 struct Renew {
@@ -46,6 +56,7 @@ struct Renew {
   std::vector<VersionRange> committed = {};  // as in MembersState; omitted if it does not fit
   Position checkpoints_from = kNoLimit;      // as in MembersState
   std::uint64_t lossless_from = 0;           // as in GroupView
+  WriteRecord writes = {};
 
   friend bool operator==(const Renew&, const Renew&) = default;
 };
@@ -84,6 +95,7 @@ struct Grant {
   bool reluctant = false;           // the sender asks not to lead; kReluctantText lists why
   std::uint32_t lease_ms = 0;       // how long the grant lasts; older releases send no value
   bool priority_zero = false;       // its Redis has replica-priority 0
+  std::uint64_t quorum_epoch = kAnyEpoch;  // as in the MembersState on its disk
 
   friend bool operator==(const Grant&, const Grant&) = default;
 };
@@ -128,6 +140,7 @@ struct ProbeReply {
   // `position` empty.
   Position at_least = {};
   std::string why_codes = {};  // `why` as encode_reasons() writes it; older releases send none
+  bool holds_nothing = false;  // as in DiskReport
 
   friend bool operator==(const ProbeReply&, const ProbeReply&) = default;
 };
@@ -145,6 +158,18 @@ struct Prepare {
   std::uint32_t round = 0;
 
   friend bool operator==(const Prepare&, const Prepare&) = default;
+};
+
+// What a voter knows of its data beyond the position. The defaults claim nothing.
+struct DiskReport {
+  bool complete =
+      false;             // its Redis has restarted, but has loaded every write that it acknowledged
+  bool emptied = false;  // its Redis has loaded data without an offset, and has no keys
+  // Its Redis is as blank as a new one, or has ended and saves nothing.
+  bool holds_nothing = false;
+  bool diskless = false;  // as in MembersState
+
+  friend bool operator==(const DiskReport&, const DiskReport&) = default;
 };
 
 struct Promise {
@@ -196,6 +221,8 @@ struct Promise {
   std::uint64_t boot = 0;
   std::uint32_t round = 0;               // repeats Prepare::round
   Position checkpoints_from = kNoLimit;  // as in MembersState
+  WriteRecord writes = {};
+  DiskReport disk = {};
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };
@@ -385,6 +412,9 @@ using GroupMessage =
 std::string encode(const GroupMessage& message);
 // Whether `message` fits into a datagram. A Renew with all of its optional parts may not.
 bool fits(const GroupMessage& message);
+// Drops optional parts until `renew` fits, which long node names can require. A later Renew then
+// carries them.
+void cut_to_fit(Renew& renew);
 Result<GroupMessage> decode_group_message(std::string_view bytes);
 
 }  // namespace azimuth

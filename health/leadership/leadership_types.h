@@ -37,8 +37,9 @@ struct LeadershipSettings {
   Duration lease = milliseconds(1000);
   Duration hold = milliseconds(5000);  // how long a planned hand-over may take
   // If absent voters block an election for this long, a leader is elected without them, and data
-  // that only they hold is lost. 0 disables such forced elections.
-  Duration force_after{0};
+  // that only they hold is lost. 0 disables such forced elections. If it is unset, the wait depends
+  // on what is at stake (consensus/absence.h).
+  std::optional<Duration> force_after = {};
   bool splits = false;  // whether all sides of a network split take writes
   Preference prefer = {};
   std::string stateful_set = {};  // this pod's StatefulSet; empty if there is none
@@ -70,6 +71,7 @@ struct PeerFacts {
   std::string zone, region;
   bool tries_tcp = true;       // as in NodeRecord
   bool redis_loading = false;  // as in NodeRecord
+  bool keeps_nothing = false;  // as in NodeRecord
   bool knows_regions = true;   // as in NodeRecord
   bool impaired = false;  // the node is impaired and should be avoided (health/base/impairment.h)
   Duration slow_save{};   // how long a save takes, if its disk is slow; otherwise 0
@@ -107,6 +109,9 @@ struct GroupView {
   // The epoch since which every change of primary was a completed switchover, so that no write was
   // lost. It is 0 if there is no such epoch.
   std::uint64_t lossless_from = 0;
+  // On the leader only: `quorum` writes may be acknowledged, because a majority has saved that this
+  // epoch has some (MembersState::quorum_epoch).
+  bool allows_quorum = false;
 
   friend bool operator==(const GroupView&, const GroupView&) = default;
 };

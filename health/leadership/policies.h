@@ -5,8 +5,8 @@
 
 #include <functional>
 
+#include "health/base/offset_trail.h"
 #include "health/leadership/consensus/consensus_state.h"
-#include "health/replication/offset_trail.h"
 #include "health/replication/tunnel_tree.h"
 
 namespace azimuth::policy {

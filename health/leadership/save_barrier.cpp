@@ -75,7 +75,7 @@ void SaveBarrier::follow_lease(const GroupView& latest) {
     view_.lease_until = latest.lease_until;
     return;
   }
-  view_.leading = view_.leader_ready = view_.handing_over = false;
+  view_.leading = view_.leader_ready = view_.handing_over = view_.allows_quorum = false;
   view_.leader = view_.successor = "";
   view_.lease_until = {};
   view_.why = latest.why;
@@ -111,10 +111,8 @@ bool SaveBarrier::cut_down(Renew& renew) const {
   renew.counted_to = {};
   if (renew.electorate.version != 0) renew.electorate = state_.electorate;
   if (!renew.committed.empty()) renew.committed = state_.members.committed;
-  if (!fits(renew)) renew.lossless_from = 0;
-  if (renew.forks != state_.forks || !fits(renew)) renew.forks.clear();
-  if (!fits(renew)) renew.committed.clear();
-  if (!fits(renew)) renew.checkpoints_from = kNoLimit;
+  if (renew.forks != state_.forks) renew.forks.clear();
+  cut_to_fit(renew);
   return true;
 }
 
@@ -125,6 +123,9 @@ bool SaveBarrier::cut_down(Grant& grant, const GroupState& made_from) const {
   if (!has_accepted(state_, grant.epoch) || state_.members.lease_ms < grant.lease_ms) return false;
   grant.granted = grant.granted && !state_.forgetful;
   grant.intact = grant.intact && made_from.intact_run_id == state_.intact_run_id;
+  // A running save may replace kAnyEpoch by any lower number, so that value promises nothing.
+  const std::uint64_t saved = state_.members.quorum_epoch;
+  grant.quorum_epoch = saved == kAnyEpoch ? 0 : saved;
   grant.electorate_epoch = state_.electorate.epoch;
   grant.electorate_version = state_.electorate.version;
   grant.forks_digest = digest(state_.forks);

@@ -126,7 +126,7 @@ bool exceeds(const OldData& data, const Origin& origin, const GroupState& state)
   if (!has_position) {
     if (led)
       return !is_fresh || origin.replid != history.back().replid || checkpoint >= origin.known;
-    if (is_fresh || !redis.needs_checkpoints) return checkpoint > origin.known;
+    if (is_fresh || !redis.forgets_offset) return checkpoint > origin.known;
     const Position at_most = std::min(from, {history.back().epoch, UINT64_MAX});
     return checkpoint > origin.known || at_most > origin.at_best();
   }
@@ -226,14 +226,14 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     const bool is_foreign =
         !redis.checkpoints.empty() &&
         std::ranges::count(redis.checkpoints, state.founding, &Checkpoint::founding) == 0;
-    const bool is_own = (redis.needs_checkpoints || redis.release.major == 6) && !history.empty();
+    const bool is_own = (redis.forgets_offset || redis.release.major == 6) && !history.empty();
     if (!is_own || is_foreign || redis.second_offset > 0 || redis.empty)
       return redis.master ? unplaced : std::nullopt;
     const Checkpoint last = checkpoint_in(history, redis);
     // The checkpoint in the loaded file is stale if it dates from before checkpoints were written
     // regularly. Any number of writes may follow a stale checkpoint, even beyond the fork. So the
     // data must be saved.
-    const bool is_stale = redis.needs_checkpoints && last.position < state.members.checkpoints_from;
+    const bool is_stale = redis.forgets_offset && last.position < state.members.checkpoints_from;
     const auto reach = reach_of(forks, history.back().replid);
     if (is_stale && redis.master && reach && *reach != UINT64_MAX) return unplaced;
     held = {.replid = last.replid, .begin = last.offset, .end = last.offset};
@@ -264,7 +264,7 @@ Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const Lo
   if (state.restoring) return {epoch, {}, Origin::kRestored};
   // If the cluster writes no checkpoints, it is unknown how far the AOF reaches. The exception is a
   // primary that shut down cleanly (`rested`): its AOF holds all writes of its epoch.
-  const bool has_file = redis.needs_checkpoints && (!redis.empty || redis.has_appended);
+  const bool has_file = redis.forgets_offset && (!redis.empty || redis.has_appended);
   const bool rested = has_file && !history.empty() && history.back().epoch == state.rested;
   if (rested && state.members.checkpoints_from == kNoLimit)
     return {epoch, history.back().replid, {state.rested, UINT64_MAX}, true};

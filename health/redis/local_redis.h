@@ -131,11 +131,15 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   bool counts_reads = false;
   bool has_appended = false;  // the AOF is larger than the blank file that Redis starts with
   // Redis persists to an AOF or to Redis 6 snapshots. Neither restores the replication offset after
-  // a restart, so the position must be stored in the data, as a checkpoint (session/checkpoint.h).
-  bool needs_checkpoints = false;
+  // a restart. Other snapshots lose it at the second restart.
+  bool forgets_offset = false;
+  bool persists = false;       // Redis is known to have an AOF or save points
+  bool keeps_nothing = false;  // Redis is known to have neither
+  bool has_ended = false;      // the process that these facts describe is known to be gone
   // The checkpoints in Redis's data. They are read only while the data is not changing, and not
   // after Redis has begun to lead.
   std::vector<Checkpoint> checkpoints;
+  std::uint64_t checkpoints_read_at = 0;  // the `offset` at which they were read, or 0
   // On a primary, the position of the last checkpoint written. It is {} if that checkpoint does not
   // cover every acknowledged `quorum` write, and kNoLimit if the primary writes no checkpoints.
   // RedisPilot does not set this field.
@@ -144,6 +148,8 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   // This happens after a full copy, and after the AOF is switched on.
   bool aof_pending = false;
   bool fsyncs_always = false;  // Redis has `appendfsync always`
+  // Redis also has an AOF, and goes on syncing it during rewrites.
+  bool syncs_each_write = false;
   // The order that Redis has carried out, according to a poll made after the order was given:
   // - kLead: Redis is promoted, the tap is attached, and the fence is lifted.
   // - kFollow: Redis has synced through the tunnel of `done_epoch`.

@@ -39,6 +39,7 @@ constexpr const char* kSaveName = "save";
 constexpr const char* kStopName = "stop-writes-on-bgsave-error";
 constexpr const char* kDatabasesName = "databases";
 constexpr const char* kFsyncName = "appendfsync";
+constexpr const char* kFsyncPauseName = "no-appendfsync-on-rewrite";
 constexpr const char* kPriorityName = "replica-priority";
 constexpr const char* kReplCompressionName = "repl-compression";
 
@@ -112,6 +113,8 @@ void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint
   next.done_epoch = 0;
   set_fact(facts_, next);
 }
+
+void RedisPilot::on_process_ended() { set_fact(facts_.has_ended, true); }
 
 void RedisPilot::hang_up(Instant now, std::string_view reason, std::uint64_t random) {
   out_.close = true;
@@ -195,7 +198,9 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
     for (const std::string& name : settings_.names()) ask(name);
     for (const char* const name : {kSaveName, kStopName, kDatabasesName}) ask(name);
   }
-  if (with_settings || facts_.aof_pending) ask(kFsyncName);
+  // An election relies on `appendfsync always`, so its end must be noticed at once.
+  if (with_settings || facts_.aof_pending || fsyncs_always_)
+    for (const char* const name : {kFsyncName, kFsyncPauseName}) ask(name);
   for (const char* const name : {kPriorityName, kLagName, kFenceName}) ask(name);
 }
 
@@ -327,7 +332,7 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
   if (reply.elements.size() == 2) value = reply.elements[1];
   settings_.on_value(name, value);
   const bool only_read = name == kSaveName || name == kStopName || name == kDatabasesName ||
-                         name == kPriorityName || name == kFsyncName;
+                         name == kPriorityName || name == kFsyncName || name == kFsyncPauseName;
   if (value && !only_read) first_values_.emplace(name, *value);
   std::optional<std::int64_t> number;
   if (value) number = static_cast<std::int64_t>(leading_number(*value));
@@ -338,6 +343,7 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
   if (name == kDatabasesName) databases_ = number;
   if (name == kSaveName && value) saves_ = !value->empty();
   if (name == kFsyncName) fsyncs_always_ = value == "always";
+  if (name == kFsyncPauseName) pauses_fsync_ = value == "yes";
   if (name == kStopName) stops_unsaved_ = value == "yes";
 }
 
@@ -413,8 +419,12 @@ void RedisPilot::update_facts(Instant now) {
   next.copies_broken = facts_.copies_broken + (broke ? 1 : 0);
   next.master = known_.role == RedisRole::kMaster;
   next.link_up = link_up;
-  next.needs_checkpoints = needs_checkpoints();
+  next.forgets_offset = forgets_offset();
+  next.persists = persists();
+  next.keeps_nothing = !known_.loading && saves_.has_value() && !next.persists;
   if (!loading) next.checkpoints = connection_.checkpoints.found();
+  if (connection_.checkpoints.has_read(known_.info))
+    next.checkpoints_read_at = known_.info.number("master_repl_offset");
   next.empty =
       known_.info.keys() + known_.info.number("number_of_functions") <= next.checkpoints.size();
   next.fenced = fenced();

@@ -105,6 +105,8 @@ class RedisPilot {
   void set_order(Instant now, const RedisOrder& order);
   void on_connected(Instant now);  // call after the login has succeeded
   void on_disconnected(Instant now, std::string_view reason, std::uint64_t random);
+  // Call while Redis is disconnected, if its process is known to be gone.
+  void on_process_ended();
   void on_reply(Instant now, const RedisReply& reply);
   // Returns the number of outstanding replies. REPLCONF GETACK has no reply, and is not counted.
   std::size_t unanswered() const { return connection_.asked.size(); }
@@ -258,7 +260,8 @@ class RedisPilot {
   void tell_trouble(Instant now);
   void tell_persistence();
   std::string disk_trouble() const;
-  bool needs_checkpoints() const;
+  bool forgets_offset() const;
+  bool persists() const { return forgets_offset() || saves_.value_or(false); }
   bool awaits_checkpoints(Instant now);
   bool may_have_copied_unseen() const;
   void watch_aof(LocalRedis& next);
@@ -343,6 +346,7 @@ class RedisPilot {
   std::optional<bool> saves_;   // whether Redis has save points
   bool stops_unsaved_ = false;  // stop-writes-on-bgsave-error is yes
   bool fsyncs_always_ = false;
+  bool pauses_fsync_ = false;  // no-appendfsync-on-rewrite
 
   Instant round_asked_{};  // when the last successful INFO was sent
   Instant unserved_at_{};  // the time of the last poll that began without Process::has_served

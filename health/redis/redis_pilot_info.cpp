@@ -50,9 +50,9 @@ bool RedisPilot::prepares_aof() const {
                           known_.info.text("aof_last_bgrewrite_status") == "ok");
 }
 
-bool RedisPilot::needs_checkpoints() const {
+bool RedisPilot::forgets_offset() const {
   // Keep the previous result while Redis loads, because INFO then reports aof_enabled:0.
-  if (known_.loading) return facts_.needs_checkpoints;
+  if (known_.loading) return facts_.forgets_offset;
   return known_.info.number("aof_enabled") != 0 || awaits_aof() ||
          (known_.release().major == 6 && saves_.value_or(false));
 }
@@ -74,7 +74,7 @@ bool RedisPilot::awaits_checkpoints(Instant now) {
   if (effective() == OrderKind::kLead || effective() == OrderKind::kStand || leaving_) return false;
   // A GET of a missing key raises keyspace_misses in the operator's statistics. So look for the
   // checkpoint key only in the databases where an election may need it.
-  const int first_database = !needs_checkpoints() ? kCheckpointDatabaseMax : linked ? 1 : 0;
+  const int first_database = !persists() ? kCheckpointDatabaseMax : linked ? 1 : 0;
   for (auto& words : reader.ask(known_.info, first_database))
     send(now, std::move(words), {Question::kCheckpoint});
   if (reader.waits()) ask_round(now, false);
@@ -103,6 +103,7 @@ void RedisPilot::watch_aof(LocalRedis& next) {
   process_.appends = enabled && !known_.loading && (!rewrites || (process_.appends && !copied));
   next.aof_pending = (enabled && !process_.appends) || awaits_aof() || may_have_copied_unseen();
   next.fsyncs_always = fsyncs_always_;
+  next.syncs_each_write = (enabled || awaits_aof()) && fsyncs_always_ && !pauses_fsync_;
   // A new AOF is not 0 bytes long: it holds the snapshot of an empty data set. Only a larger file
   // shows that something was written.
   constexpr std::uint64_t kEmptySnapshotBytesMax = 256;

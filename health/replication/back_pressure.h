@@ -31,7 +31,7 @@
 #include "conf/instant.h"
 #include "conf/settings.h"
 #include "health/base/event.h"
-#include "health/replication/offset_trail.h"
+#include "health/base/offset_trail.h"
 
 namespace azimuth {
 

@@ -47,7 +47,7 @@ LeadershipSettings leadership_settings(const Settings& settings, const NodeRecor
   wanted.bootstrap_expect = self.bootstrap_expect;
   wanted.lease = milliseconds(settings.cluster->lease_ms);
   wanted.hold = milliseconds(settings.hold.timeout_ms);
-  wanted.force_after = milliseconds(settings.cluster->force_after_ms);
+  if (const auto ms = settings.cluster->force_after_ms) wanted.force_after = milliseconds(*ms);
   wanted.splits = settings.cluster->partition == Partition::kMerge;
   wanted.prefer = {settings.cluster->prefer, milliseconds(settings.cluster->prefer_after_ms)};
   const std::string& set = settings.cluster->stateful_set;
@@ -191,7 +191,8 @@ void Group::share_facts(Instant now) {
     record.diverged = facts.diverged;
     record.aof_pending = facts.aof_pending;
     record.was_busy = facts.was_busy;
-    record.needs_checkpoints = facts.needs_checkpoints;
+    record.needs_checkpoints = facts.persists;
+    record.keeps_nothing = facts.keeps_nothing;
     const bool few_databases =
         facts.needs.databases != 0 && facts.needs.databases <= kCheckpointDatabaseMax;
     record.needs =

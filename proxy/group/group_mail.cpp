@@ -110,7 +110,8 @@ void Group::await_copies() {
   decide_batches(clock_now());
   const std::vector<std::string> silent = copies_.await();
   for (const std::string& voter : silent) leadership_.ask_again(clock_now(), voter);
-  if (!silent.empty()) turns_.run();
+  leadership_.on_quorum_awaited(clock_now());
+  if (!silent.empty() || !published_.allows_quorum) turns_.run();
 }
 
 void Group::on_drained() {
@@ -232,6 +233,7 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
   const auto* const probe = std::get_if<Probe>(&*message);
   const bool tries_disk = probe != nullptr && probe->released == 0 && sender == state.leader;
   if (tries_disk && !participation_.can_save(now)) return true;
+  if (std::holds_alternative<TellApplied>(*message)) leadership_.on_quorum_awaited(now);
   if (copies_.on_message(now, sender, *message)) return false;
   if (announcer_.on_message(sender, *message)) return false;
   if (proofs_.on_message(now, sender, *message)) return false;

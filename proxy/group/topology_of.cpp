@@ -357,6 +357,7 @@ PeerFacts peer_facts(const NodeRecord& record) {
   facts.knows_checkpoints = record.knows_checkpoints;
   facts.release = release_of(record.release);
   facts.redis_loading = record.redis_loading;
+  facts.keeps_nothing = record.keeps_nothing;
   facts.impaired = record.impairment.avoided;
   facts.slow_save = milliseconds(100 * std::int64_t{record.slow_save_tenths});
   return facts;

@@ -37,6 +37,7 @@ constexpr Wording kWordings[] = {
     {"hand_over_failed", Tone::kWarning, "A switchover failed", "{text}"},
     {"primary_unreached", Tone::kBad, "{} cannot be reached by TCP, and makes way", "{text}"},
     {"disk_trouble", Tone::kBad, "{} cannot write to its disk", "{text}"},
+    {"elect_without", Tone::kWarning, "{} stopped waiting for absent members", ""},
     {"elect_force", Tone::kWarning, "An operator asked to elect {to} by force", ""},
     {"voters", Tone::kPlain, "The voters changed", "{text}"},
     {"member_added", Tone::kPlain, "{text} may join again", ""},

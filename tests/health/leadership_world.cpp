@@ -366,7 +366,7 @@ void World::report_redis(const std::string& id) {
     facts.diverged = redis.diverged;
     facts.priority_zero = redis.priority_zero;
     facts.release = redis.release;
-    facts.needs_checkpoints = has_aofs;
+    facts.forgets_offset = has_aofs;
     if (redis.replid.starts_with("own")) facts.checkpoints = redis.checkpoints;
     if (writes_checkpoints && redis.done.kind == OrderKind::kLead)
       facts.last_checkpoint = {redis.done.epoch, facts.offset};

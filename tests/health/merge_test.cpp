@@ -94,7 +94,7 @@ std::string as_key(const std::string& replid, std::uint64_t offset) {
 
 LocalRedis from_aof(const char* replid, std::uint64_t checkpoint) {
   LocalRedis redis = master("restarted", 0);
-  redis.needs_checkpoints = true;
+  redis.forgets_offset = true;
   if (checkpoint != 0) redis.checkpoints = {checkpoint_at(replid, checkpoint)};
   return redis;
 }

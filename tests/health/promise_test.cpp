@@ -88,8 +88,8 @@ TEST_CASE_METHOD(Voter, "I5: a checkpoint tells deleted keys from lost ones") {
 TEST_CASE_METHOD(Voter, "I5: an orderly stop does not vouch for a snapshot of unknown origin") {
   disk.leader = "b2";
   disk.rested = 5;
-  redis.needs_checkpoints = GENERATE(false, true);
-  CHECK(promise().rested == redis.needs_checkpoints);
+  redis.forgets_offset = GENERATE(false, true);
+  CHECK(promise().rested == redis.forgets_offset);
 }
 
 TEST_CASE_METHOD(Voter, "I5: a snapshot keeps its position if the next leader skips its epoch") {

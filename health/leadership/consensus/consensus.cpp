@@ -67,6 +67,17 @@ bool ConsensusState::hears_majority() const {
   return state.electorate.voters.size() - silent_voters().size() >= state.electorate.majority();
 }
 
+std::vector<std::string> ConsensusState::loading_members() const {
+  std::vector<std::string> loading;
+  if (redis.is_reading_data()) loading.push_back(settings.node);
+  for (const auto& [node, known] : peers) {
+    if (known.facts.alive && known.facts.redis_loading && !state.electorate.removes(node))
+      loading.push_back(node);
+  }
+  std::ranges::sort(loading);
+  return loading;
+}
+
 // Two clusters with the same name must ignore each other. A node would lose its data if it followed
 // the other cluster's leader (I5). This function also keeps the set `foreign` up to date.
 bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
@@ -126,9 +137,10 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     // that voter.
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
-      search_.next = earlier_of(search_.next, now + times.renew);
+      const bool is_needed = !hears_majority();
+      search_.next = earlier_of(search_.next, is_needed ? now : now + times.renew);
       // The voter's Redis may still be loading, so restart the timeouts for absent members.
-      absent_since_ = kNever;
+      absence_.on_return(node, is_needed);
       awaits_since_ = now;
     }
     known = facts;
@@ -186,13 +198,14 @@ void Consensus::on_rest(Instant now) {
   // The leader is shutting down, so it acknowledges no `quorum` write beyond its last checkpoint.
   // Record that limit in `behind` for each other voter. If this node returns with that checkpoint
   // in its data, the next election need not wait for the other voters.
-  if (lead && !in_split() && redis.last_checkpoint.epoch == lead->epoch) {
+  if (is_self(state.leader) && !in_split() && redis.last_checkpoint.epoch == state.accepted) {
     for (const std::string& voter : other_voters()) {
       if (counted_to(voter) == Position{})
         state.members.behind.push_back({voter, redis.last_checkpoint});
     }
   }
   end_lead(now, "the node leaves");
+  note_stop();
   if (whole && is_self(state.leader)) state.rested = state.accepted;
 }
 
@@ -282,6 +295,7 @@ GroupView Consensus::present_view(Instant now) const {
     seen.handing_over = hand_over.has_value();
     seen.awaits_work = hand_over && hand_over->awaits_work;
     seen.lossless_from = lead->lossless_from;
+    seen.allows_quorum = lead->allows_quorum;
     if (hand_over && !hand_over->restores) seen.successor = hand_over->to;
   } else if (follows(now)) {
     seen.leader = state.leader;

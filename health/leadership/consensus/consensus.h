@@ -51,10 +51,12 @@ class Consensus : private ConsensusState {
   // `epoch`. Pass 0 to cancel the pledge. A pledged node treats that leader's lease as endless.
   // So it votes again only if the leader itself gives up the lease.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
+  // Call while a `quorum` write or a `strong` read waits, at this leader or for this voter's copy.
+  void on_quorum_awaited(Instant now);
   // Call when this node begins to shut down, so that no leader picks it as a successor.
   void on_leaving(Instant now);
-  // Records in `state.rested` that the leader has shut down cleanly. Call this last, when no more
-  // writes can reach Redis. Save `state` afterwards.
+  // Records that this node has shut down cleanly, and where its data ends. Call this last, when no
+  // more writes can reach Redis. Save `state` afterwards.
   void on_rest(Instant now);
   // If this node leads, asks `node` to renew the lease now, ahead of the next regular renewal.
   void ask_again(Instant now, std::string_view node);
@@ -148,6 +150,7 @@ class Consensus : private ConsensusState {
   std::uint64_t followed_ = 0;              // the highest epoch that a client node has followed
   bool all_ports_tried_ = true;
   Instant next_era_news_ = kLongAgo;
+  Instant quorum_awaited_ = kLongAgo;  // the last call of on_quorum_awaited()
 
   // --- slow disks ---
 
@@ -164,6 +167,7 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
+  bool has_stopped_ = false;  // on_rest() was called, so Redis acknowledges nothing more
   // While Redis loads a full copy, state.intact_run_id is cleared and its value is kept here.
   // The value is put back afterwards, unless Redis has restarted or copied from a replica.
   std::string copying_run_id_;
@@ -176,6 +180,7 @@ class Consensus : private ConsensusState {
   Instant held_until_{};    // the end of the lease that this node granted to state.leader
   Position leader_at_;      // the epoch and offset that a leader last reported to this node
   Instant leader_heard_{};  // when `leader_at_` was received
+  std::uint64_t recent_bytes_ = 0;  // as in WriteRecord, for `leader_at_`
   struct Carried {          // the node that this node replicates from, as told to on_source()
     std::uint64_t epoch = 0;
     std::string node;
@@ -255,7 +260,7 @@ class Consensus : private ConsensusState {
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
-  Instant absent_since_ = kNever;  // when absent voters became the election's only obstacle
+  AbsenceTimer absence_{settings.force_after};
   Instant next_bootstrap_{};
 
   // --- this node's state while a network split cuts it off from the majority ---
@@ -327,6 +332,17 @@ class Consensus : private ConsensusState {
   // majority has saved.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
+
+  // --- stakes.cpp ---
+
+  void watch_quorum_use(Instant now);
+  void watch_staleness(Instant now);
+  void watch_persistence(Instant now);
+  void note_stop();
+  WriteRecord writes_so_far(Instant now) const;
+  void learn_writes(const Renew& renew);
+  bool holds_nothing() const;
+  DiskReport disk_report(const Promise& promise) const;
 
   // --- splits.cpp ---
 
@@ -402,7 +418,8 @@ class Consensus : private ConsensusState {
   bool still_holds(const Elected& elected) const;
   void become_leader(Instant now, const Elected& elected);
   void fail_ballot(Instant now, Why reason);
-  bool gives_up_absent(Instant now, const Choice& choice);
+  void end_without_winner(Instant now, Choice choice);
+  Stake accepted_stake(Instant now) const;
   void on_elected(Instant now, std::string_view from, const Elected& elected);
   void on_ballot_over(Instant now, std::string_view from, const BallotOver& over);
   bool adopt(const Electorate& electorate);

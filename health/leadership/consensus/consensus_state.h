@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "conf/split_epoch.h"
+#include "health/base/offset_trail.h"
 #include "health/base/round_trip.h"
 #include "health/leadership/choice.h"
 #include "health/leadership/era.h"
@@ -123,6 +124,8 @@ struct ConsensusState {
     // until then. Otherwise empty.
     Why forced_while;
     bool invited = false;  // this node is no voter, and won only because it held the most data
+    bool allows_quorum = false;  // as in GroupView
+    OffsetTrail offsets;         // of the last kStaleLag
   };
 
   // A proposed change of the electorate (the list of voters) that has not been saved yet.
@@ -250,6 +253,8 @@ struct ConsensusState {
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
   std::vector<std::string> silent_voters() const;
   bool hears_majority() const;
+  // The live members whose Redis is reading its data, this one included; sorted.
+  std::vector<std::string> loading_members() const;
   // Whether `node` has lost its saved state, and so needs the leader's permission to vote again.
   // The result is false unless `node` is a voter or is meant to become one (`is_to_vote`).
   bool has_forgotten(std::string_view node, const Peer& known, bool is_to_vote) const;

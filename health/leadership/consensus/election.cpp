@@ -26,6 +26,11 @@ Duration told_wait(std::uint64_t ms, Duration most) {
   return {static_cast<std::int64_t>(std::min(ms, static_cast<std::uint64_t>(most.ms)))};
 }
 
+std::string without_in_words(const Choice& choice) {
+  return choice.winner + " is elected without " + listed(choice.absent) +
+         ", which may hold later async writes";
+}
+
 }  // namespace
 
 bool Consensus::may_search(Instant now) const {
@@ -193,7 +198,7 @@ Choice Consensus::choose_winner(Instant now, const std::vector<std::string>& awa
     one.release = is_self(one.node) ? redis.release : known_of(one.node).facts.release;
   }
   return choose({electorate, std::move(entrants), state.forks, ballot_->preferred, ballot_->forced,
-                 ballot_->bootstrap});
+                 ballot_->bootstrap, accepted_stake(now)});
 }
 
 // Returns the time at which a ballot that already has a winner stops waiting for further answers.
@@ -253,7 +258,10 @@ void Consensus::ballot_progress(Instant now) {
     if (ballot_->restores && !ballot_->promises.at(choice.winner).restored)
       return fail_ballot(now, {WhyCode::kBackupLost, {choice.winner}});
     if (rival_may_know(choice.whole)) return try_again_or_yield(now);
-    if ((all_heard() && !waits) || now >= decides_at(waits)) return announce(now, choice.winner);
+    if ((all_heard() && !waits) || now >= decides_at(waits)) {
+      if (!choice.absent.empty()) event("elect_without", without_in_words(choice), LogLevel::kWarn);
+      return announce(now, choice.winner);
+    }
   } else if (hopeless()) {
     return try_again_or_yield(now);
   }
@@ -267,29 +275,35 @@ void Consensus::ballot_progress(Instant now) {
                     });
   const bool over =
       complete && choice.winner.empty() && (!more || now >= ballot_->since + times.hearing);
-  if (over || now >= ballot_->since + times.ballot) {
-    if (gives_up_absent(now, choice)) {
-      why = choice.why;
-      ballot_->forced = choice.without_absent;
-      event("elect_force", "given in advance: " + why.text());
-      return announce(now, choice.without_absent);
-    }
-    // If a voter has promised a rival coordinator, this ballot does not know that voter's position.
-    // `choice.why` could then advise the operator to force the election of the wrong node. So keep
-    // the previous advice (in `why`), or give none.
-    if (!lowest_rival().empty())
-      return fail_ballot(now, why.advises_force() ? why : choice.why.advising(Remedy::kNone));
-    return fail_ballot(now, choice.why);
-  }
+  if (over || now >= ballot_->since + times.ballot) return end_without_winner(now, choice);
   send_prepares(now);
 }
 
-// Whether to stop waiting for absent voters and force a winner. Their absence must have blocked
-// elections for `force_after`, and every live voter must have answered this ballot.
-bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
-  absent_since_ = choice.without_absent.empty() ? kNever : earlier_of(absent_since_, now);
-  return settings.force_after.ms > 0 && now >= absent_since_ + settings.force_after &&
-         lowest_rival().empty() && all_heard();
+// Fails the ballot, unless cluster.force_after_ms has passed and every live voter has answered.
+void Consensus::end_without_winner(Instant now, Choice choice) {
+  // If a voter has promised a rival coordinator, this ballot does not know that voter's position.
+  // `choice.why` could then advise the operator to force the election of the wrong node. So keep
+  // the previous advice (in `why`), or give none.
+  if (!lowest_rival().empty())
+    return fail_ballot(now, why.advises_force() ? why : choice.why.advising(Remedy::kNone));
+  absence_.on_failed_ballot(now, choice.stake, !choice.without_absent.empty());
+  if (absence_.forces(now) && all_heard()) {
+    why = choice.why;
+    ballot_->forced = choice.without_absent;
+    event("elect_force", "given in advance: " + why.text());
+    return announce(now, choice.without_absent);
+  }
+  if (choice.stake != Stake::kNothing && loading_members().empty()) {
+    choice.why.details.resize(2);
+    choice.why.details.push_back(absence_.outlook(now));
+  }
+  fail_ballot(now, choice.why);
+}
+
+// A voter is not absent while it loads its data, or while it lives and may still promise.
+Stake Consensus::accepted_stake(Instant now) const {
+  const bool are_absent = all_heard() && lowest_rival().empty() && loading_members().empty();
+  return are_absent ? absence_.accepted(now) : Stake::kNothing;
 }
 
 // Whether the sender of `promise` may send a second Promise that shows more data. A voter does so

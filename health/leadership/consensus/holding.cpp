@@ -16,10 +16,12 @@ Holding holding_in(const Promise& promise) {
   if (!promise.has_redis) return {Holding::Kind::kWitness};
   Holding holding{.kind = Holding::Kind::kDown, .checkpoints_from = promise.checkpoints_from};
   if (promise.counted_to != Position{}) holding.counted_to = promise.counted_to;
+  holding.holds_nothing = promise.disk.holds_nothing;
   if (!promise.alive) return holding;
   holding.checkpoint = promise.checkpoint;
   holding.restarted = promise.restarted;
-  holding.keyless = promise.empty;
+  holding.keyless = promise.empty || promise.disk.emptied;
+  holding.complete = promise.disk.complete;
   holding.intact = promise.intact || defective(Defect::kIntactIgnored);
   if (promise.known) {
     holding.kind = Holding::Kind::kPlaced;
@@ -37,7 +39,8 @@ Holding holding_in(const Promise& promise) {
 Holding holding_in(const ProbeReply& reply) {
   Holding holding{.at_least = std::max(reply.position, reply.at_least),
                   .checkpoint = reply.at_least,
-                  .restarted = reply.restarted};
+                  .restarted = reply.restarted,
+                  .holds_nothing = reply.holds_nothing};
   if (reply.unplaced) {
     holding.kind = reply.restarted ? Holding::Kind::kNoOffset : Holding::Kind::kDown;
   } else {
@@ -54,6 +57,7 @@ Holding LastHoldings::note(Instant now, std::string_view node, Holding holding) 
     holding.checkpoint = std::max(holding.checkpoint, last.holding.checkpoint);
   }
   last = {holding, now};
+  last.holding.holds_nothing = false;  // an operator may put the files back at any time
   return holding;
 }
 

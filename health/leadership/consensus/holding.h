@@ -29,9 +29,11 @@ struct Holding {
   Position checkpoint = {};  // the last checkpoint in the data, if the member has reported it
   bool restarted = false;    // Redis has only the data from its disk
   bool keyless = false;      // Redis has no keys, although it may have a position
+  bool holds_nothing = false;  // the member is known to have no data, even if it cannot answer
 
   // Only a Promise tells the rest.
   bool intact = false;             // Redis has lost no write that it acknowledged
+  bool complete = false;           // Redis has restarted, but its files had all those writes
   Position counted_to = kNoLimit;  // no `quorum` write beyond this position relies on the member
   Position checkpoints_from = kNoLimit;  // as in MembersState
   std::uint64_t file_offset = 0;  // where an unplaced snapshot ends, in an unknown epoch; or 0

@@ -40,6 +40,7 @@ void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_
     known.refuses = false;
     known.hastened = kLongAgo;
   }
+  watch_quorum_use(now);
   on_lead_begins(now, by_hand);
   event("elected", settings.node + " in epoch " + std::to_string(epoch));
 }
@@ -166,7 +167,7 @@ void Consensus::become_ready(Instant now) {
   state.adopted = true;
   state.rested = 0;
   lead->ready = true;
-  absent_since_ = kNever;
+  absence_.on_leader();
   reluctant_until_ = kLongAgo;
   lead->next_round = now;
   ballots_failed_ = 0;
@@ -178,6 +179,7 @@ void Consensus::become_ready(Instant now) {
 void Consensus::send_rounds(Instant now) {
   if (!lead) return;
   if (now >= lead->next_round) {
+    if (lead->ready) lead->offsets.add(now, redis.offset, kStaleLag);
     lead->round = now;
     lead->next_round = now + lead->pace.renew;
     lead->next_again = now + lead->pace.again;
@@ -234,14 +236,9 @@ void Consensus::send_renew(Instant now, std::string_view node) {
     renew.lossless_from = lead->lossless_from;
     renew.committed = state.members.committed;
     renew.checkpoints_from = state.members.checkpoints_from;
+    renew.writes = writes_so_far(now);
   }
-  // Long node names can overfill the datagram. A later Renew then carries what is dropped here.
-  if (renew.electorate.version != 0 || !renew.forks.empty()) {
-    if (!fits(renew)) renew.lossless_from = 0;
-    if (!fits(renew)) renew.forks.clear();
-    if (!fits(renew)) renew.committed.clear();
-    if (!fits(renew)) renew.checkpoints_from = kNoLimit;
-  }
+  cut_to_fit(renew);
   if (in_split()) return send(node, SplitRenew{std::move(renew)});
   send(node, std::move(renew));
 }
@@ -306,6 +303,7 @@ void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool le
     grant.copy_format = copy_format(redis.release);
     grant.prefer_digest = settings.prefer.digest();
     grant.reluctant = is_reluctant();
+    grant.quorum_epoch = state.members.quorum_epoch;
     grant.priority_zero = redis.priority_zero;
     news.told_source = carried_source();
     grant.source_version = news.told_source.version;
@@ -362,7 +360,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // The election is over, so shorten the wait before this node may start an election itself.
     quiet_until_ = earlier_of(quiet_until_, now + times.lease);
     ballots_failed_ = 0;
-    absent_since_ = kNever;
+    absence_.on_leader();
     why = {};
     event("follows", std::string(from) + " in epoch " + std::to_string(renew.epoch));
   }
@@ -384,6 +382,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   // checkpoints. So never lower `own` past the start of the leader's epoch.
   if (Position& own = state.members.checkpoints_from; is_newest && !in_split())
     own = std::max(std::min(own, {renew.epoch, 0}), renew.checkpoints_from);
+  if (!in_split()) learn_writes(renew);
   if (state.forgetful && renew.readmitted == boot_) {
     state.forgetful = false;
     event("readmitted", "votes again from epoch " + std::to_string(renew.epoch));
@@ -399,6 +398,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (renew.ready && !in_split()) {
     leader_at_ = {renew.epoch, renew.offset};
     leader_heard_ = now;
+    recent_bytes_ = renew.writes.recent_bytes;
   }
   return true;
 }

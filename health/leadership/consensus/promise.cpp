@@ -171,6 +171,7 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   if (state.forgetful && is_self(state.leader)) reply.position = reply.at_least = {};
   reply.unplaced = holds_unplaced();
   reply.restarted = settings.has_redis && restarted();
+  reply.holds_nothing = holds_nothing();
   reply.leader_at = leader_at_;
   if (leader_at_ != Position{})
     reply.leader_heard_ms = static_cast<std::uint64_t>((now - leader_heard_).ms);
@@ -300,7 +301,12 @@ Promise Consensus::stated(bool shown) const {
   promise.epoch = pending_->prepare.epoch;
   promise.has_redis = settings.has_redis;
   promise.alive = ready_redis();
-  const std::optional<Position> at = own_position();
+  const bool is_covered = checkpoint() >= state.members.checkpoints_from;
+  // A snapshot's offset stays when somebody deletes the keys after the load. So such a Redis counts
+  // only by its checkpoint, and loses against an equal file that still has keys.
+  const bool is_flushed = redis.empty && is_covered && restarted() && redis.master &&
+                          std::cmp_greater_equal(redis.offset, redis.second_offset);
+  const std::optional<Position> at = is_flushed ? std::nullopt : own_position();
   promise.known = at.has_value();
   if (!at) promise.checkpoint = checkpoint();
   promise.checkpoints_from = state.members.checkpoints_from;
@@ -312,7 +318,7 @@ Promise Consensus::stated(bool shown) const {
   promise.hidden_from_older =
       promise.alive && !at && !promise.empty && in_group() && !pending_->prepare.forced;
   if (at) promise.position = base_of(history(), *at);
-  if (!at && promise.alive && in_group() && !redis.needs_checkpoints && redis.second_offset > 0)
+  if (!at && promise.alive && in_group() && !redis.forgets_offset && redis.second_offset > 0)
     promise.position.offset = static_cast<std::uint64_t>(redis.second_offset - 1);
   if (at && *at != promise.position) promise.apart = 1 + at->offset - promise.position.offset;
   promise.intact = shown && intact();
@@ -323,8 +329,10 @@ Promise Consensus::stated(bool shown) const {
   promise.behind = state.members.behind;
   promise.accepted = majority_epoch();
   if (in_split() ? state.split.led : is_self(state.leader)) promise.led = promise.accepted;
-  promise.rested =
-      promise.led != 0 && state.rested == promise.led && (at || redis.needs_checkpoints);
+  const Position stopped_at = state.members.stopped_at;
+  const bool is_old = at && !is_covered && stopped_at != kNoLimit && promise.position < stopped_at;
+  promise.rested = promise.led != 0 && state.rested == promise.led && !is_old &&
+                   (at || is_covered || redis.forgets_offset);
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
   promise.reluctant = is_reluctant() || leaving || impaired;
@@ -339,7 +347,10 @@ Promise Consensus::stated(bool shown) const {
     promise.committed = state.members.committed;
   }
   promise.boot = boot_;
+  promise.writes = {state.members.quorum_epoch, state.members.stale_below, recent_bytes_};
+  promise.disk = disk_report(promise);
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
+  if (!fits(promise)) promise.writes = {}, promise.disk = {};
   if (!fits(promise)) promise.boot = 0;
   if (!fits(promise)) promise.behind.clear();
   if (!fits(promise)) promise.committed.clear();

@@ -127,6 +127,7 @@ bool Consensus::may_follow_split() {
 // --- the saved record of epochs ------------------------------------------------------------------
 
 void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
+  state.members.quorum_epoch = std::min(state.members.quorum_epoch, majority_epoch());
   SplitState& split = state.split;
   if (is_split_epoch(epoch) && !in_split()) {
     split.accepted = state.accepted;

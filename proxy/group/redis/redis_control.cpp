@@ -56,6 +56,10 @@ bool is_gone(std::uint64_t id) {
   return !file && errno == ENOENT;
 }
 
+bool is_dead_process(std::uint64_t process, const std::optional<ProcessSight>& sight) {
+  return sight ? sight->state == 'Z' : is_gone(process);
+}
+
 }  // namespace
 
 RedisControl::RedisControl(uv_loop_t* loop, const RedisSettings& settings,
@@ -214,7 +218,7 @@ void RedisControl::look_at_process() {
   const std::optional<ProcessSight> sight = read_process(process_id_);
   // If Redis is killed, its forked child lives on and keeps the connections open. The socket then
   // shows no error, so check whether the process has ended.
-  if (sight ? sight->state == 'Z' : is_gone(process_id_)) return lost("its process has ended");
+  if (is_dead_process(process_id_, sight)) return lost("its process has ended");
   // Check for a frozen process only on a primary, where the failure is urgent. A frozen replica
   // merely lags.
   const bool leads = pilot_.facts().done == OrderKind::kLead;
@@ -274,6 +278,8 @@ void RedisControl::on_open() {
 void RedisControl::lost(std::string_view reason) {
   drop_connection();
   pilot_.on_disconnected(clock_now(), reason, random_());
+  if (last_process_id_ != 0 && is_dead_process(last_process_id_, read_process(last_process_id_)))
+    pilot_.on_process_ended();
   carry_out();
 }
 
@@ -303,7 +309,7 @@ void RedisControl::on_reply(const ParsedReply& reply) {
   if (const auto claim =
           reply.text.starts_with("# Server") ? read_process_claim(reply.text) : std::nullopt) {
     const std::optional<ProcessSight> sight = read_process(claim->id);
-    process_id_ = sight && is_same_process(*claim, *sight) ? claim->id : 0;
+    last_process_id_ = process_id_ = sight && is_same_process(*claim, *sight) ? claim->id : 0;
   }
   pilot_.on_reply(clock_now(), flat_reply(reply));
   carry_out();

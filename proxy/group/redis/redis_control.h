@@ -152,6 +152,7 @@ class RedisControl {
   // Redis's process id, from INFO. The value is 0 if /proc does not show the process, for example
   // when Redis runs in another container.
   std::uint64_t process_id_ = 0;
+  std::uint64_t last_process_id_ = 0;  // outlasts the connection
   ProcessPulse pulse_;
   Duration silence_ = seconds(1);
   Instant look_at_ = kNever;  // when to check Redis's process in /proc, unless Redis replies first

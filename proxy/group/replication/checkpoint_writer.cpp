@@ -36,6 +36,7 @@ void CheckpointWriter::on_round(const GroupView& view, const GroupState& saved,
   promised_ = std::min(saved.members.checkpoints_from, latest.members.checkpoints_from) != kNoLimit;
   const bool leads = view.leading && view.leader_ready && !closed_;
   if (machine_ && (!leads || machine_->lead().epoch != view.epoch)) {
+    final_ = promised_ && machine_->writes() ? last() : Position{};
     machine_.reset();
     client_.close();
   }
@@ -93,7 +94,7 @@ Position CheckpointWriter::covered(Position copied) {
 }
 
 Position CheckpointWriter::last() const {
-  if (!machine_) return {};
+  if (!machine_) return promised_ ? final_ : Position{};
   if (!machine_->writes()) return kNoLimit;
   return machine_->last_covering(uncovered_.epoch == machine_->lead().epoch ? uncovered_.offset
                                                                             : 0);

@@ -55,6 +55,7 @@ class CheckpointWriter {
   Position covered(Position copied);
   // Returns the position of the last checkpoint written. Returns {} if that checkpoint does not
   // cover every acknowledged `quorum` write, and kNoLimit if this primary writes no checkpoints.
+  // The result stays when the lease ends.
   Position last() const;
   // Returns why needed checkpoints cannot be written, or an empty string.
   std::string trouble() const { return machine_ ? machine_->trouble() : ""; }
@@ -74,6 +75,7 @@ class CheckpointWriter {
   bool promised_ = false;  // the node's state guarantees a checkpoint for every `quorum` write
   Position acknowledged_;  // the last result of covered()
   Position uncovered_;     // the last result of covered() that needed no checkpoint
+  Position final_;         // the result of last() when this node last stopped leading
   std::string told_trouble_;
 };
 

@@ -10,6 +10,7 @@ namespace azimuth {
 void Copies::lead(const GroupView& view, const std::string& self, std::uint64_t offset) {
   offset_.set_rules(view.epoch, view.quorum_copies, view.counted);
   offset_.on_written(offset);
+  allows_quorum_ = view.allows_quorum;
   voters_ = view.counted;
   std::erase(voters_, self);
   publish();
@@ -64,6 +65,7 @@ bool Copies::on_message(Instant now, const std::string& from, const GroupMessage
 
 void Copies::publish() {
   Position safe = limit_(offset_.get());
+  if (!allows_quorum_) safe = {};
   if (defective(Defect::kSafeBeforeFirstCopy)) safe.epoch = offset_.epoch();
   if (safe != safe_.get()) safe_.set(safe);
 }

@@ -70,6 +70,7 @@ class Copies {
   Send send_;
   Limit limit_;
   SafeOffset offset_;
+  bool allows_quorum_ = false;                  // as in GroupView
   std::vector<std::string> voters_;             // the other voters that count for the quorum
   std::set<std::string, std::less<>> talking_;  // the voters that have reported an offset
   Position applied_;

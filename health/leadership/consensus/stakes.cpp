@@ -1,0 +1,126 @@
+// Keeps the records from which a later election learns what is at stake if it goes on without
+// absent voters ("Absent voters" in ../README.md). They are in MembersState, and change rarely,
+// because a save that hangs costs a node its vote.
+#include <algorithm>
+#include <utility>
+
+#include "health/leadership/consensus/consensus.h"
+
+namespace azimuth {
+namespace {
+
+// A new leader expects `quorum` writes if it has seen one this recently. It then saves that with
+// its epoch, so that those writes wait for no further save after a failover.
+constexpr Duration kExpectQuorumFor = seconds(30);
+
+}  // namespace
+
+// --- whether the cluster has `quorum` writes -----------------------------------------------------
+
+void Consensus::on_quorum_awaited(Instant now) {
+  quorum_awaited_ = now;
+  if (!lead || lead->allows_quorum) return;
+  lead->next_round = now;
+  settle(now);
+}
+
+// Every later election hears one of the majority that has saved `quorum_epoch`. A voter of release
+// 0.5.0 counts without saving it, since that voter always reports kAnyEpoch.
+void Consensus::watch_quorum_use(Instant now) {
+  if (lead && defective(Defect::kQuorumUseUnsaved)) lead->allows_quorum = true;
+  if (!lead || lead->allows_quorum || in_split()) return;
+  std::uint64_t& own = state.members.quorum_epoch;
+  // A restore that has succeeded counts as a `quorum` write.
+  if (now < quorum_awaited_ + kExpectQuorumFor || is_restoring()) own = lead->epoch;
+  std::size_t saved = state.electorate.has(settings.node) ? 1 : 0;
+  for (const std::string& voter : state.electorate.voters) {
+    const std::optional<Grant>& grant = known_of(voter).grant;
+    if (!grant || !grant->granted) continue;
+    // This leader may have missed an epoch, and must pass its record on to future voters.
+    if (grant->quorum_epoch != kAnyEpoch) own = std::max(own, grant->quorum_epoch);
+    if (grant->quorum_epoch >= lead->epoch) ++saved;
+  }
+  lead->allows_quorum = own >= lead->epoch && saved >= state.electorate.majority();
+}
+
+WriteRecord Consensus::writes_so_far(Instant now) const {
+  const std::uint64_t before =
+      lead->offsets.last() != nullptr ? lead->offsets.at({now.ms - kStaleLag.ms}) : redis.offset;
+  return {state.members.quorum_epoch, state.members.stale_below,
+          redis.offset - std::min(before, redis.offset)};
+}
+
+void Consensus::learn_writes(const Renew& renew) {
+  MembersState& own = state.members;
+  // After an upgrade the past is unknown, but the leader knows its own epoch.
+  if (own.quorum_epoch == kAnyEpoch) own.quorum_epoch = renew.epoch - 1;
+  own.quorum_epoch = std::max(own.quorum_epoch, std::min(renew.writes.quorum_epoch, renew.epoch));
+  own.stale_below = std::max(own.stale_below, renew.writes.stale_below);
+}
+
+// --- which data is stale -------------------------------------------------------------------------
+
+// Voters forget the leader's offset when they restart. So once a voter that is behind has become
+// stale, all voters save a position that its data does not reach.
+void Consensus::watch_staleness(Instant now) {
+  MembersState& own = state.members;
+  for (const Behind& voter : own.behind) {
+    const std::uint64_t lag = std::max(kStaleLagBytes, writes_so_far(now).recent_bytes);
+    if (voter.counted_to >= own.stale_below && voter.counted_to.offset + lag < redis.offset)
+      own.stale_below = {lead->epoch, redis.offset - lag};
+  }
+}
+
+// --- what the disks hold -------------------------------------------------------------------------
+
+// A record about the local files is erased before Redis acknowledges again. SaveBarrier sees to
+// that, since it holds back the order to follow, and the view in which a leader is ready.
+void Consensus::watch_persistence(Instant now) {
+  if (has_stopped_ || (lead ? !lead->ready : !follows(now))) return;
+  MembersState& own = state.members;
+  own.stopped_at = kNoLimit;
+  if (ready_redis() && !redis.syncs_each_write && !defective(Defect::kAnyAofIsSynced)) {
+    own.synced_from = kNoLimit;
+  } else if (own.synced_from == kNoLimit && intact() && !redis.aof_pending && !in_split()) {
+    own.synced_from = own_position().value_or(kNoLimit);
+  }
+
+  bool all_known = !settings.has_redis || ready_redis();
+  bool any_disk = ready_redis() && !redis.keeps_nothing;
+  for (const std::string& member : own.with_redis) {
+    const PeerFacts& its = known_of(member).facts;
+    all_known = all_known && its.redis_ready;
+    any_disk = any_disk || (its.redis_ready && !its.keeps_nothing);
+  }
+  own.diskless = !any_disk && (all_known || own.diskless);
+}
+
+void Consensus::note_stop() {
+  has_stopped_ = true;
+  if (!intact() || redis.spared || in_split()) return;
+  // An AOF can show only its last checkpoint, which covers all that this member has acknowledged.
+  const bool is_covered =
+      redis.checkpoints_read_at == redis.offset && checkpoint() >= state.members.checkpoints_from;
+  state.members.stopped_at = is_covered ? checkpoint() : own_position().value_or(kNoLimit);
+}
+
+bool Consensus::holds_nothing() const {
+  if (!ready_redis()) return redis.has_ended && redis.keeps_nothing;
+  return redis.empty && redis.checkpoints.empty() && !redis.has_appended && redis.offset == 0;
+}
+
+DiskReport Consensus::disk_report(const Promise& promise) const {
+  const MembersState& own = state.members;
+  const Holding holding = holding_in(promise);
+  // A file from before the last `quorum` writes may be an old copy.
+  const bool is_synced = redis.forgets_offset && holding.at_least >= own.synced_from &&
+                         holding.at_least.epoch >= own.quorum_epoch;
+  const bool is_measured = holding.is_placed() || holding.ends_at_checkpoint();
+  return {.complete = promise.restarted && is_measured && !redis.diverged &&
+                      (is_synced || holding.at_least >= own.stopped_at),
+          .emptied = holding.is_unplaced() && redis.empty,
+          .holds_nothing = holds_nothing(),
+          .diskless = own.diskless};
+}
+
+}  // namespace azimuth
