@@ -114,19 +114,17 @@ bool are_too_few(const Question& q, const auto& predicate) {
          copies_for(q.electorate, voters_where(q, may_hold_data).size());
 }
 
-// Whether some voter that has promised is known to hold every `quorum` write (I3). Each `quorum`
-// write is on the last leader, and on copies_for() members in total. So either of two conditions is
-// enough. The last leader's Redis is intact. Or the uncertain members are too few to hold all
-// copies of a write.
+// Whether the voters that answer hold every `quorum` write (I3), if those that satisfy `has_kept`
+// have all that they acknowledged. Each such write is on the last leader, and on copies_for()
+// members in total. So it is enough that the last leader has kept it, or that the other uncertain
+// members are too few to hold all copies.
 //
 // This also holds across a change of voters. Older writes reach enough new voters before the change
 // (copies_are_there()). Once only the new voters count, every majority knows of the change.
 // Mistaking a witness for a member only makes the test stricter.
-bool has_all(const Contest& c) {
-  const Entrants intact = voters_where(c, &Holding::intact);
-  if (!majority_promised(c) || intact.empty()) return false;
-  return std::ranges::any_of(intact, [&](auto* one) { return led_last(c, *one); }) ||
-         are_too_few(c, [&](const Entrant& one) { return is_uncertain(c, one); });
+bool have_all(const Contest& c, bool Holding::*has_kept) {
+  return !voters_where(c, [&](auto& one) { return one.*has_kept && led_last(c, one); }).empty() ||
+         are_too_few(c, [&](auto& one) { return is_uncertain(c, one) && !(one.*has_kept); });
 }
 
 // --- who holds the most data ---------------------------------------------------------------------
@@ -188,7 +186,8 @@ void weigh(Contest& c) {
   const Entrants candidates =
       voters_where(c, [&](const Entrant& one) { return one.answers() && !is_outdone(c, one); });
   for (const Entrant* one : candidates) c.most = std::max(c.most, one->at_least);
-  c.whole = has_all(c);
+  c.whole = majority_promised(c) && !voters_where(c, &Holding::intact).empty() &&
+            have_all(c, &Holding::intact);
   c.best = fullest(c, candidates);
   const Holding to_beat = c.best != nullptr ? Holding(*c.best) : Holding{};
   c.ahead = non_voters_where(c, [&](const Entrant& one) { return one.exceeds(to_beat); });
@@ -227,8 +226,8 @@ bool is_past_quorum_writes(const Contest& c) {
 
 Stake stake_of_absent(const Contest& c) {
   if (!majority_promised(c) || c.best == nullptr) return Stake::kNothing;
-  const bool is_in_files =
-      are_too_few(c, [&](const Entrant& one) { return is_uncertain(c, one) && !one.complete; });
+  if (!c.whole && c.writes.quorum_epoch == kAnyEpoch) return Stake::kQuorumWrite;
+  const bool is_in_files = have_all(c, &Holding::complete);
   if (!c.whole && !is_in_files && !is_past_quorum_writes(c)) return Stake::kQuorumWrite;
   const auto knows_of_disks = [](auto& one) { return one.promise && !one.promise->disk.diskless; };
   if (!c.best->has_data() && voters_where(c, knows_of_disks).empty()) return Stake::kUnsaved;
@@ -258,13 +257,17 @@ Why has_diverged(const Contest& c) {
   return {WhyCode::kBestDiverged, {c.best->node}, {}, Remedy::kForceWithoutDiverged, {next->node}};
 }
 
-// Whether a checkpoint covers every `quorum` write that `c.best` is not known to hold. It is enough
-// to ask the uncertain voters. If a leader wrote without checkpoints, then either that leader is
-// among them, or some candidate is already known to hold all of its writes.
+// Whether a checkpoint covers every `quorum` write that `c.best` is not known to hold. A leader
+// that wrote without checkpoints is uncertain, unless some candidate is known to hold all of its
+// writes. If that leader may be absent, all voters are asked, since a majority has saved the gap.
 bool checkpoints_decide(const Contest& c) {
+  const bool asks_all = !voters_where(c, [&](auto& one) {
+                           return gave_no_promise(one) && is_uncertain(c, one);
+                         }).empty();
   const auto has_gap = [&](const Entrant& one) {
-    return one.promise != nullptr && is_uncertain(c, one) &&
-           c.best->at_least < std::min(one.checkpoints_from, {one.promise->accepted, UINT64_MAX});
+    return one.promise != nullptr && (asks_all || is_uncertain(c, one)) &&
+           c.best->at_least <
+               std::min(one.promise->checkpoints_from, {one.promise->accepted, UINT64_MAX});
   };
   return voters_where(c, has_gap).empty() || defective(Defect::kAnyCheckpointTrusted);
 }
@@ -440,9 +443,10 @@ Choice choose_by_data(Question question) {
     if (one.answers() || (one.promise != nullptr && !may_hold_data(one))) return false;
     return !has_majority || (c.whole ? may_hold_data(one) : is_uncertain(c, one));
   });
+  // Beside release 0.5.0, only the absent leader may have known of a gap in the checkpoints.
+  const bool knows_all = has_majority && c.writes.quorum_epoch != kAnyEpoch;
   Entrants awaited = absent;
-  std::erase_if(awaited,
-                [&](auto* one) { return c.whole || (has_majority && one->holds_nothing); });
+  std::erase_if(awaited, [&](auto* one) { return c.whole || (knows_all && one->holds_nothing); });
 
   const Stake stake = absent.empty() ? Stake::kNothing : stake_of_absent(c);
   const bool goes_on = awaited.empty() || (stake != Stake::kNothing && stake <= c.accepted);

@@ -95,7 +95,8 @@ struct Grant {
   bool reluctant = false;           // the sender asks not to lead; kReluctantText lists why
   std::uint32_t lease_ms = 0;       // how long the grant lasts; older releases send no value
   bool priority_zero = false;       // its Redis has replica-priority 0
-  std::uint64_t quorum_epoch = kAnyEpoch;  // as in the MembersState on its disk
+  // As in the MembersState on its disk. It is 0 while a gap in the checkpoints is not saved yet.
+  std::uint64_t quorum_epoch = kAnyEpoch;
 
   friend bool operator==(const Grant&, const Grant&) = default;
 };

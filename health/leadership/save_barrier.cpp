@@ -123,9 +123,11 @@ bool SaveBarrier::cut_down(Grant& grant, const GroupState& made_from) const {
   if (!has_accepted(state_, grant.epoch) || state_.members.lease_ms < grant.lease_ms) return false;
   grant.granted = grant.granted && !state_.forgetful;
   grant.intact = grant.intact && made_from.intact_run_id == state_.intact_run_id;
-  // A running save may replace kAnyEpoch by any lower number, so that value promises nothing.
-  const std::uint64_t saved = state_.members.quorum_epoch;
-  grant.quorum_epoch = saved == kAnyEpoch ? 0 : saved;
+  // After a crash, the disk holds either the last state or the one that is being saved.
+  for (const GroupState* disk : {&state_, running_ ? &*running_->outbox.save : &state_}) {
+    const bool knows_gap = disk->members.checkpoints_from >= made_from.members.checkpoints_from;
+    grant.quorum_epoch = knows_gap ? std::min(grant.quorum_epoch, disk->members.quorum_epoch) : 0;
+  }
   grant.electorate_epoch = state_.electorate.epoch;
   grant.electorate_version = state_.electorate.version;
   grant.forks_digest = digest(state_.forks);

@@ -38,9 +38,13 @@ enum class Ending : std::uint8_t { kCrash, kOrderly, kPromotion };
 // Which offsets have a checkpoint: all, all but 1, only 0, or none.
 enum class Checkpoints : std::uint8_t { kAll, kResumed, kCeased, kNever };
 
+// What the voters have saved about `quorum` writes. Release 0.5.0 saves nothing.
+enum class Record : std::uint8_t { kOlderRelease, kQuorum, kOnlyAsync };
+
 struct Story {
   Ending ending;
   Checkpoints checkpoints;
+  Record record;
 
   bool ends_with_checkpoints() const { return checkpoints <= Checkpoints::kResumed; }
   // Without checkpoints, the AOF of a leader that stopped in order is assumed to be complete.
@@ -54,12 +58,12 @@ struct Story {
   }
 };
 
-std::vector<Story> all_stories() {
+std::vector<Story> all_stories(Record record) {
   std::vector<Story> stories;
   for (const Ending ending : {Ending::kCrash, Ending::kOrderly, Ending::kPromotion}) {
     for (const Checkpoints checkpoints :
          {Checkpoints::kAll, Checkpoints::kResumed, Checkpoints::kCeased, Checkpoints::kNever})
-      stories.push_back({ending, checkpoints});
+      stories.push_back({ending, checkpoints, record});
   }
   return stories;
 }
@@ -68,6 +72,8 @@ enum class Kind : std::uint8_t {
   kWitness,
   kWitnessAway,
   kAway,
+  kReplaced,    // by a blank machine, which cannot vote
+  kRedisEnded,  // and it saves nothing
   kRedisDown,
   kIntact,
   kLost,
@@ -84,13 +90,14 @@ struct Shown {
   // leader that has stopped in order, it is the record for all other followers.
   int counted_to = kNone;
   int file_offset = kNone;  // of a snapshot whose replication id is in no fork table
+  bool complete = false;    // the file is known to have all that the member had
 
   bool is_member() const { return kind >= Kind::kAway; }
-  bool promises() const { return kind != Kind::kAway && kind != Kind::kWitnessAway; }
+  bool promises() const { return kind == Kind::kWitness || kind > Kind::kReplaced; }
   bool answers() const { return kind > Kind::kRedisDown; }
   friend bool operator<(const Shown& a, const Shown& b) {
-    return std::tie(a.kind, a.known, a.counted_to, a.file_offset) <
-           std::tie(b.kind, b.known, b.counted_to, b.file_offset);
+    return std::tie(a.kind, a.known, a.counted_to, a.file_offset, a.complete) <
+           std::tie(b.kind, b.known, b.counted_to, b.file_offset, b.complete);
   }
 };
 
@@ -114,12 +121,19 @@ std::vector<Voter> states_of(const Story& story, bool leader) {
     shown.counted_to = data.had;
     if (has_record || may_lag) states[shown].push_back(data);
   };
+  const bool has_records = story.record != Record::kOlderRelease;
   const int least = leader && story.checkpoints == Checkpoints::kResumed ? 2 : 0;
   for (int had = least; had <= kShownMax + 1; ++had) {
     add({Kind::kAway}, {had, had});
     add({Kind::kRedisDown}, {had, had});
     add({Kind::kLost}, {had, kNone});
     if (had <= kShownMax) add({Kind::kIntact, had}, {had, had});
+    if (has_records) add({Kind::kReplaced}, {had, kNone}), add({Kind::kRedisEnded}, {had, kNone});
+    if (has_records && had <= kShownMax && !(leader && story.ending == Ending::kPromotion)) {
+      add({.kind = Kind::kSnapshot, .known = had, .complete = true}, {had, had});
+      if (!leader || at(had) >= story.covered_from())
+        add({.kind = Kind::kAof, .known = story.checkpoint_in(had), .complete = true}, {had, had});
+    }
     for (int has = 0; has <= std::min(had, kShownMax); ++has) {
       const int checkpoint = story.checkpoint_in(has);
       add({Kind::kSnapshot, has}, {had, has});
@@ -157,7 +171,7 @@ void add_state(Sight& sight, const std::vector<Data>& state) {
   int acknowledged = kNone, anywhere = kNone, there = kNone;
   for (std::size_t i = 0; i < state.size(); ++i) {
     const auto had_it = [&](const Data& other) { return other.had >= state[i].had; };
-    if (std::ranges::count_if(state, had_it) >= copies)
+    if (std::ranges::count_if(state, had_it) >= copies && sight.story.record != Record::kOnlyAsync)
       acknowledged = std::max(acknowledged, state[i].had);
     anywhere = std::max(anywhere, state[i].has);
     if (sight.voters[i].answers()) there = std::max(there, state[i].has);
@@ -231,6 +245,11 @@ Promise promise_of(const Story& story, const Shown& shown, bool leader) {
   const bool knows_gap = leader || story.checkpoints == Checkpoints::kNever;
   promise.checkpoints_from = knows_gap ? story.covered_from() : at(0);
   if (!leader && !promise.intact) promise.counted_to = at(shown.counted_to);
+  if (story.record == Record::kOlderRelease) return promise;
+  promise.writes.quorum_epoch = story.record == Record::kQuorum ? kEpoch : 0;
+  promise.disk = {.complete = shown.complete, .holds_nothing = shown.kind == Kind::kRedisEnded};
+  if (shown.kind == Kind::kSnapshot && !shown.complete && !story.ends_with_checkpoints())
+    promise.rested = false;
   return promise;
 }
 
@@ -257,21 +276,25 @@ Holdings holdings_of(const Reader& reader) {
 
 class Ballot {
  public:
-  explicit Ballot(const Sight& sight) : story_(sight.story) {
+  Ballot(const Sight& sight, Stake accepted) : story_(sight.story), accepted_(accepted) {
     for (std::size_t i = 0; i < sight.voters.size(); ++i) {
       const Shown& shown = sight.voters[i];
       const std::string& name = electorate_.voters.emplace_back(kNames.at(i));
       if (!shown.is_member()) witnesses_.push_back(name);
+      if (shown.kind == Kind::kReplaced)
+        blanks_[name] = {.kind = Holding::Kind::kEmpty, .keyless = true, .holds_nothing = true};
       if (shown.promises()) promises_[name] = promise_of(story_, shown, i == 0);
+      // Except in release 0.5.0, a bare majority has saved a gap in the checkpoints.
+      if (shown.promises() && story_.record != Record::kOlderRelease &&
+          i <= sight.voters.size() / 2)
+        promises_[name].checkpoints_from = story_.covered_from();
       const int record = shown.counted_to != kNone ? shown.counted_to : sight.voters[0].counted_to;
       if (i != 0 && record != kNone && sight.voters[0].promises())
         promises_["a1"].behind.push_back({name, at(record)});
     }
   }
 
-  Choice decide() const {
-    return test::decide({electorate_, promises_, kForks, {}, {}, false, {}, witnesses_});
-  }
+  Choice decide() const { return decide(promises_, {}, {}); }
 
   // The reader promises too, if it is invited.
   Choice decide(const Reader& reader) const {
@@ -287,12 +310,22 @@ class Ballot {
   Choice decide(const Reader& reader, const Promises& promises) const {
     std::vector<std::string> awaited;
     if (reader.shown.kind == Kind::kAway) awaited = {kReader};
-    return choose({electorate_,
-                   list_entrants(electorate_, promises, holdings_of(reader), witnesses_, awaited),
-                   kForks});
+    return decide(promises, holdings_of(reader), awaited);
+  }
+
+  Choice decide(const Promises& promises, Holdings reports,
+                const std::vector<std::string>& awaited) const {
+    reports.insert(blanks_.begin(), blanks_.end());
+    return choose(
+        {.electorate = electorate_,
+         .entrants = list_entrants(electorate_, promises, std::move(reports), witnesses_, awaited),
+         .forks = kForks,
+         .accepted = accepted_});
   }
 
   Story story_;
+  Stake accepted_;
+  Holdings blanks_;
   Electorate electorate_{1, 1, {}};
   Promises promises_;
   std::vector<std::string> witnesses_;
@@ -311,21 +344,11 @@ bool is_surpassed(const Sight& sight, const Shown& reader, const std::string& no
   return !its.answers() || has_more(reader) || std::ranges::any_of(sight.voters, has_more);
 }
 
-// Whether a1 died during its promotion, and neither an offset nor a checkpoint places its file.
-bool has_unplaced_promotion(const Sight& sight) {
-  const Shown& a1 = sight.voters[0];
-  return sight.story.ending == Ending::kPromotion && at(a1.known) < sight.story.covered_from() &&
-         (a1.kind == Kind::kAof || a1.file_offset != kNone);
-}
-
-// The two ways in which an election without checkpoints is known to erase a `quorum` write. See
-// "Limits without checkpoints" in health/leadership/README.md.
-bool is_known_loss(const Sight& sight, const Shown& winner) {
-  if (sight.story.ends_with_checkpoints()) return false;
-  if (has_unplaced_promotion(sight))
-    return sight.voters[0].kind == Kind::kAof && winner.kind == Kind::kIntact;
-  return sight.story.ending == Ending::kOrderly && sight.voters[0].kind == Kind::kSnapshot &&
-         sight.has(Kind::kAof);
+// The way in which an election without checkpoints is known to erase a `quorum` write. See "Limits"
+// in health/leadership/absent_voters.md.
+bool is_known_loss(const Sight& sight) {
+  return sight.story.record == Record::kOlderRelease && sight.story.trusts_aof() &&
+         sight.voters[0].kind == Kind::kSnapshot && sight.has(Kind::kAof);
 }
 
 const char* judge_winner(const Sight& sight, const Reader& reader, const Choice& choice) {
@@ -342,7 +365,7 @@ const char* judge_winner(const Sight& sight, const Reader& reader, const Choice&
     return "this is no ordinary failover";
   if (!choice.whole && !reader.shown.answers() && sight.story.ending != Ending::kOrderly)
     return "the reader was not awaited";
-  if (!lacks.kept || is_known_loss(sight, sight.voters[index_of(choice.winner)])) return nullptr;
+  if (!lacks.kept || is_known_loss(sight)) return nullptr;
   return "a quorum write is erased";
 }
 
@@ -350,21 +373,49 @@ const char* judge_advice(const Sight& sight, const Reader& reader, const Choice&
   if (!choice.without_absent.empty() && is_surpassed(sight, reader.shown, choice.without_absent))
     return "force_after_ms elects one that is known to hold less";
   const std::vector<std::string>& named = choice.why.candidates;
+  // The checkpoint of a file without a position does not bound that file from above.
+  const Shown& a1 = sight.voters[0];
+  const auto exceeds_file = [&](const Shown& other) { return other.known > a1.file_offset; };
+  if (!named.empty() && named.front() == "a1" && choice.why.code == WhyCode::kUnknownAge &&
+      sight.story.ending == Ending::kPromotion && at(a1.known) < sight.story.covered_from() &&
+      (a1.kind == Kind::kAof ||
+       !(exceeds_file(reader.shown) || std::ranges::any_of(sight.voters, exceeds_file))))
+    return nullptr;
   if (named.empty() || !is_surpassed(sight, reader.shown, named.front())) return nullptr;
   // If no voter has any data, a reader whose Redis is down is the only hope.
   const bool has_data =
       sight.has(Kind::kIntact) || sight.has(Kind::kSnapshot) || sight.has(Kind::kAof);
   if (named.front() == kReader && reader.shown.kind == Kind::kRedisDown && !has_data)
     return nullptr;
-  // A known limit: such a file is advised without a comparison.
-  if (named.front() == "a1" && has_unplaced_promotion(sight) &&
-      choice.why.code == WhyCode::kUnknownAge)
-    return nullptr;
   return "the advice names one that is known to hold less";
 }
 
-// Elections are known to wait without need among five voters, after a gap in the checkpoints, and
-// for the Redis of a leader that stopped in order. Those waits are not judged.
+// Judges a wait that only an operator can end. For each member that could win, there must be a
+// state in which it lacks a `quorum` write that still exists, or an unknown amount of data.
+const char* judge_endless_wait(const Sight& sight) {
+  if (std::ranges::count_if(sight.voters, &Shown::promises) <= std::ssize(sight.voters) / 2)
+    return nullptr;
+  const auto has_unknown_age = [&](const Shown& one) {
+    return (one.kind == Kind::kAof || one.file_offset != kNone) &&
+           at(one.known) < sight.story.covered_from();
+  };
+  if (std::ranges::any_of(sight.voters, has_unknown_age)) return nullptr;
+  // No election sees this record, so the same answers are judged without it.
+  const auto has_unseen_record = [&](const Shown& one) {
+    return one.counted_to != kNone && !one.promises() && !sight.voters[0].promises();
+  };
+  if (std::ranges::any_of(sight.voters, has_unseen_record)) return nullptr;
+  const bool all_are_there = !sight.has(Kind::kAway) && !sight.has(Kind::kRedisDown);
+  for (std::size_t i = 0; i < sight.voters.size(); ++i) {
+    const Shown& one = sight.voters[i];
+    if (one.answers() && (one.known != kNone || all_are_there) && !sight.lacks.at(i).kept)
+      return "it waits for an operator without need";
+  }
+  return nullptr;
+}
+
+// Judges the first ballot. That may wait without need among five voters, after a gap in the
+// checkpoints, and for the Redis of a leader that stopped in order.
 const char* judge_wait(const Sight& sight) {
   if (sight.voters.size() > 3 || sight.story.checkpoints != Checkpoints::kAll) return nullptr;
   if (sight.story.ending == Ending::kOrderly && sight.voters[0].kind == Kind::kRedisDown)
@@ -376,25 +427,27 @@ const char* judge_wait(const Sight& sight) {
 }
 
 std::string text_of(const Shown& shown) {
-  constexpr std::array kKinds{"witness", "absent witness", "away",     "down",
-                              "intact",  "lost",           "snapshot", "AOF"};
+  constexpr std::array kKinds{"witness", "absent witness", "away", "replaced", "ended",
+                              "down",    "intact",         "lost", "snapshot", "AOF"};
   std::string text = kKinds.at(static_cast<std::size_t>(shown.kind));
   if (shown.known != kNone) text += fmt::format(" at {}", shown.known);
   if (shown.file_offset != kNone) text += fmt::format(", file to {}", shown.file_offset);
+  if (shown.complete) text += ", complete";
   if (shown.counted_to != kNone) text += fmt::format(", counted to {}", shown.counted_to);
   return text;
 }
 
 std::string text_of(const Sight& sight, const Reader& reader) {
   std::string text =
-      fmt::format("ending {}, checkpoints {}: ", static_cast<int>(sight.story.ending),
-                  static_cast<int>(sight.story.checkpoints));
+      fmt::format("ending {}, checkpoints {}, record {}: ", static_cast<int>(sight.story.ending),
+                  static_cast<int>(sight.story.checkpoints), static_cast<int>(sight.story.record));
   for (const Shown& one : sight.voters) text += text_of(one) + " | ";
   return text +
          fmt::format("reader {}, heard {}", text_of(reader.shown), static_cast<int>(reader.heard));
 }
 
 struct Trial {
+  Stake accepted = Stake::kNothing;
   std::size_t elected = 0, invited = 0, waiting = 0, advised = 0;
 
   void judge(const Sight& sight, const Reader& reader, const Choice& choice) {
@@ -403,7 +456,8 @@ struct Trial {
     invited += choice.winner == kReader ? 1 : 0;
     advised += choice.why.candidates.empty() ? 0 : 1;
     const char* fault = (waits ? judge_advice : judge_winner)(sight, reader, choice);
-    if (fault == nullptr && waits && reader.shown.kind == Kind::kLost) fault = judge_wait(sight);
+    if (fault == nullptr && waits && reader.shown.kind == Kind::kLost)
+      fault = accepted == Stake::kNothing ? judge_wait(sight) : judge_endless_wait(sight);
     if (fault == nullptr) return;
     FAIL(fault << ": " << text_of(sight, reader) << ": " << choice.winner << choice.why.text());
   }
@@ -411,15 +465,26 @@ struct Trial {
 
 const Reader kNoReader{{Kind::kLost}};  // to the judges, an empty reader is as good as none
 
+void for_all_sights_of_three(Record record, const auto& visit) {
+  for (const Story& story : all_stories(record)) {
+    const std::vector<Voter> followers = states_of(story, false);
+    for (const Voter& a : states_of(story, true)) {
+      for (const Voter& b : followers) {
+        for (const Voter& c : followers)
+          if (const Sight sight = sight_of(story, {&a, &b, &c}); sight.is_possible) visit(sight);
+      }
+    }
+  }
+}
+
 }  // namespace
 
 TEST_CASE("I5: the winner, the advice and the wait are right in all states of three voters") {
   const std::vector<Reader> readers = all_readers();
   std::mt19937 random(3);
   Trial trial;
-  const auto try_sight = [&](const Sight& sight) {
-    if (!sight.is_possible) return;
-    const Ballot ballot(sight);
+  for_all_sights_of_three(Record::kOlderRelease, [&](const Sight& sight) {
+    const Ballot ballot(sight, trial.accepted);
     trial.judge(sight, kNoReader, ballot.decide());
     // The short form tries a tenth of the readers, and after a plain crash also one of each kind.
     const bool is_plain =
@@ -429,32 +494,41 @@ TEST_CASE("I5: the winner, the advice and the wait are right in all states of th
       if (is_drawn || (is_plain && reader.shown.known == 1))
         trial.judge(sight, reader, ballot.decide(reader));
     }
-  };
-  for (const Story& story : all_stories()) {
-    const std::vector<Voter> followers = states_of(story, false);
-    for (const Voter& a : states_of(story, true)) {
-      for (const Voter& b : followers)
-        for (const Voter& c : followers) try_sight(sight_of(story, {&a, &b, &c}));
-    }
-  }
+  });
   CHECK(trial.elected > 100'000);
   CHECK(trial.invited > 1000);
   CHECK(trial.waiting > 10'000);
   CHECK(trial.advised > 10'000);
 }
 
-TEST_CASE("I5: the winner and the advice are right in a sample of the states of five voters") {
+TEST_CASE("I5: three voters wait for an operator only if going on could lose a promised write") {
+  const Record record = GENERATE(Record::kQuorum, Record::kOnlyAsync);
+  const std::vector<Reader> readers = all_readers();
+  std::mt19937 random(4);
+  Trial trial{Stake::kUnsaved};
+  for_all_sights_of_three(record, [&](const Sight& sight) {
+    const Ballot ballot(sight, trial.accepted);
+    trial.judge(sight, kNoReader, ballot.decide());
+    const Reader& reader = readers[random() % readers.size()];
+    if (random() % 10 < cases(10)) trial.judge(sight, reader, ballot.decide(reader));
+  });
+  CHECK(trial.elected > 100'000);
+  CHECK(trial.waiting > 10'000);
+}
+
+TEST_CASE("I5: the winner, the advice and the wait are right in a sample of five voters") {
+  const Record record = GENERATE(Record::kOlderRelease, Record::kQuorum, Record::kOnlyAsync);
   const std::vector<Reader> readers = all_readers();
   std::mt19937 random(5);
   const auto draw = [&](const auto& all) { return &all[random() % all.size()]; };
-  Trial trial;
-  for (const Story& story : all_stories()) {
+  Trial trial{record == Record::kOlderRelease ? Stake::kNothing : Stake::kUnsaved};
+  for (const Story& story : all_stories(record)) {
     const std::vector<Voter> leaders = states_of(story, true), followers = states_of(story, false);
     for (unsigned i = 0; i < cases(5000); ++i) {
       const Sight sight = sight_of(story, {draw(leaders), draw(followers), draw(followers),
                                            draw(followers), draw(followers)});
       if (!sight.is_possible) continue;
-      const Ballot ballot(sight);
+      const Ballot ballot(sight, trial.accepted);
       const Reader& reader = *draw(readers);
       trial.judge(sight, kNoReader, ballot.decide());
       trial.judge(sight, reader, ballot.decide(reader));

@@ -36,7 +36,7 @@ class AbsenceTimer {
   // Call when a voter returns, whose Redis may need time to start. The wait begins anew, unless the
   // voter has returned before and is not needed for a majority: it may be crashing again and again.
   void on_return(std::string_view voter, bool is_needed);
-  void on_leader() { *this = AbsenceTimer(force_after_); }
+  void reset() { *this = AbsenceTimer(force_after_); }
 
   // Returns the highest stake that an election may accept by now.
   Stake accepted(Instant now) const;

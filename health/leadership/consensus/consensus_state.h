@@ -125,6 +125,7 @@ struct ConsensusState {
     Why forced_while;
     bool invited = false;  // this node is no voter, and won only because it held the most data
     bool allows_quorum = false;  // as in GroupView
+    Instant checkpoints_ceased = kLongAgo;
     OffsetTrail offsets;         // of the last kStaleLag
   };
 

@@ -200,7 +200,7 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   pending_.reset();
   search_ = {.next = now};
   ballots_failed_ = 0;
-  absent_since_ = kNever;
+  absence_.reset();
   why = {};
   adopt(electorate);
   forget([&](const std::string& node) { return !alive(node); });

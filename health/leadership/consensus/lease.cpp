@@ -167,7 +167,7 @@ void Consensus::become_ready(Instant now) {
   state.adopted = true;
   state.rested = 0;
   lead->ready = true;
-  absence_.on_leader();
+  absence_.reset();
   reluctant_until_ = kLongAgo;
   lead->next_round = now;
   ballots_failed_ = 0;
@@ -360,7 +360,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // The election is over, so shorten the wait before this node may start an election itself.
     quiet_until_ = earlier_of(quiet_until_, now + times.lease);
     ballots_failed_ = 0;
-    absence_.on_leader();
+    absence_.reset();
     why = {};
     event("follows", std::string(from) + " in epoch " + std::to_string(renew.epoch));
   }

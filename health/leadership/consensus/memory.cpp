@@ -59,14 +59,17 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 // --- checkpoints ---------------------------------------------------------------------------------
 
 // Updates `checkpoints_from` when the primary starts or stops writing checkpoints. The record that
-// it has stopped must reach the disk before any write without a checkpoint is acknowledged.
-// Otherwise an election would trust checkpoints that do not cover all writes.
+// it has stopped must reach a majority's disks before any write without a checkpoint is
+// acknowledged. Otherwise an election would trust checkpoints that do not cover all writes.
 void Consensus::watch_checkpoints(Instant now) {
   Position& from = state.members.checkpoints_from;
   const Position last = redis.last_checkpoint;
   if (from == kNoLimit ? last.epoch != lead->epoch : last != kNoLimit) return;
   from = last;
   lead->next_round = now;
+  if (from != kNoLimit) return;
+  lead->allows_quorum = false;
+  lead->checkpoints_ceased = now;
 }
 
 // --- voters that are behind ----------------------------------------------------------------------

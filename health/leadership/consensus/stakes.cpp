@@ -24,8 +24,8 @@ void Consensus::on_quorum_awaited(Instant now) {
   settle(now);
 }
 
-// Every later election hears one of the majority that has saved `quorum_epoch`. A voter of release
-// 0.5.0 counts without saving it, since that voter always reports kAnyEpoch.
+// Every later election hears one of the majority that has saved `quorum_epoch`, and any gap in the
+// checkpoints. A voter of release 0.5.0 counts without saving, since it always reports kAnyEpoch.
 void Consensus::watch_quorum_use(Instant now) {
   if (lead && defective(Defect::kQuorumUseUnsaved)) lead->allows_quorum = true;
   if (!lead || lead->allows_quorum || in_split()) return;
@@ -38,7 +38,8 @@ void Consensus::watch_quorum_use(Instant now) {
     if (!grant || !grant->granted) continue;
     // This leader may have missed an epoch, and must pass its record on to future voters.
     if (grant->quorum_epoch != kAnyEpoch) own = std::max(own, grant->quorum_epoch);
-    if (grant->quorum_epoch >= lead->epoch) ++saved;
+    if (grant->quorum_epoch >= lead->epoch && known_of(voter).heard > lead->checkpoints_ceased)
+      ++saved;
   }
   lead->allows_quorum = own >= lead->epoch && saved >= state.electorate.majority();
 }
@@ -115,7 +116,9 @@ DiskReport Consensus::disk_report(const Promise& promise) const {
   // A file from before the last `quorum` writes may be an old copy.
   const bool is_synced = redis.forgets_offset && holding.at_least >= own.synced_from &&
                          holding.at_least.epoch >= own.quorum_epoch;
-  const bool is_measured = holding.is_placed() || holding.ends_at_checkpoint();
+  // A leader answers for all writes of its epoch, so its file must be from that epoch.
+  const bool is_measured = holding.at_least.epoch >= promise.led &&
+                           (holding.is_placed() || holding.ends_at_checkpoint());
   return {.complete = promise.restarted && is_measured && !redis.diverged &&
                       (is_synced || holding.at_least >= own.stopped_at),
           .emptied = holding.is_unplaced() && redis.empty,
