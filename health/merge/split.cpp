@@ -221,15 +221,19 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     if (!redis.master) held.end = held.begin;
   } else if (!has_position) {
     // Redis has no known replication id. Its data can still be this group's if it came from a file
-    // that gives no position: an AOF, or any file on Redis 6. Other data must be saved as
-    // `unplaced`, unless Redis is a replica, which only holds a copy of some primary's data.
+    // that gives no position: an AOF, any file on Redis 6, or a snapshot that a restarted Redis has
+    // saved. Other data must be saved as `unplaced`, unless Redis is a replica, which only holds a
+    // copy of some primary's data.
     const bool is_foreign =
         !redis.checkpoints.empty() &&
         std::ranges::count(redis.checkpoints, state.founding, &Checkpoint::founding) == 0;
-    const bool is_own = (redis.forgets_offset || redis.release.major == 6) && !history.empty();
-    if (!is_own || is_foreign || redis.second_offset > 0 || redis.empty)
-      return redis.master ? unplaced : std::nullopt;
     const Checkpoint last = checkpoint_in(history, redis);
+    const bool is_own =
+        redis.second_offset > 0
+            ? last.position >= state.members.checkpoints_from &&
+                  std::cmp_less(redis.offset, redis.second_offset)
+            : (redis.forgets_offset || redis.release.major == 6) && !history.empty();
+    if (!is_own || is_foreign || redis.empty) return redis.master ? unplaced : std::nullopt;
     // The checkpoint in the loaded file is stale if it dates from before checkpoints were written
     // regularly. Any number of writes may follow a stale checkpoint, even beyond the fork. So the
     // data must be saved.
