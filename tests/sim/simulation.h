@@ -121,6 +121,8 @@ class Simulation {
   virtual bool has_sides() const { return false; }
   // Whether several sides of a partition have a primary at this moment.
   virtual bool has_rival_primaries() const { return false; }
+  // In follow mode, whether the Redis on this machine is a replica at this moment.
+  virtual bool is_followed_replica(std::size_t /*machine*/) const { return false; }
   // Returns the maximum staleness of a read with `causal` consistency that is sent to this machine
   // at the time `asked`. The read must show every write that is older than this bound, whichever
   // node the write went through. Returns nullopt if no bound is promised.

@@ -90,6 +90,11 @@ bool FrontWorld::has_rival_primaries() const {
   return mode == Mode::kFollowing && std::ranges::count_if(shards[0].machines(), leads) > 1;
 }
 
+bool FrontWorld::is_followed_replica(std::size_t machine) const {
+  const FakeRedis* const redis = server(machine).redis();
+  return mode == Mode::kFollowing && redis != nullptr && !redis->master();
+}
+
 std::string FrontWorld::name_of(std::size_t machine) const {
   return (machine < kProxiesMax ? "p" : "r") + std::to_string(machine);
 }

@@ -45,6 +45,7 @@ class FrontWorld final : public Simulation {
   std::uint64_t writable_epoch(std::size_t) const override { return epoch_; }
   std::optional<std::size_t> open_primary() const override { return shards[0].primary(); }
   bool has_rival_primaries() const override;
+  bool is_followed_replica(std::size_t machine) const override;
   void on_executed(std::size_t machine, WriteId id, std::uint64_t, const Values& before) override;
   void on_acked(std::size_t machine, WriteId id, bool quorum) override;
   std::shared_ptr<Wire> dial_primary(std::size_t machine, Address primary) override;

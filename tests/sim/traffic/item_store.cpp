@@ -46,8 +46,8 @@ WriteId ItemStore::pop(Key key, WriteId by) {
 
 std::size_t ItemStore::publish(std::size_t machine, std::size_t channel, WriteId id) {
   channels_[id] = channel;
-  messages_[channel].push_back(
-      {id, simulation_.scheduler.now(), simulation_.has_rival_primaries()});
+  messages_[channel].push_back({id, simulation_.scheduler.now(), simulation_.has_rival_primaries(),
+                                simulation_.is_followed_replica(machine)});
   RedisServer& server = simulation_.server(machine);
   if (server.sharding == nullptr) {
     server.redis()->publish(id);

@@ -27,6 +27,8 @@ class ItemStore {
     Time since = 0;
     // True for a message that was published while a network partition had left several primaries.
     bool one_sided = false;
+    // True for a message that was published at a replica in follow mode. No other server gets it.
+    bool at_replica = false;
   };
 
   explicit ItemStore(Simulation& simulation) : simulation_(simulation) {}

@@ -60,6 +60,7 @@ void Ledger::check_context(WriteId id) {
 
 bool Ledger::on_acked(std::size_t machine, WriteId id) {
   if (!has_run(id)) fail(machine, id, "is acknowledged, and has not run");
+  entry(id).acked = true;
   ++acked_;
   return has_run(id);
 }

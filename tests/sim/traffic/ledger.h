@@ -43,6 +43,7 @@ class Ledger {
   bool on_acked(std::size_t machine, WriteId id);
   void on_refused(std::size_t machine, WriteId id);
   bool has_run(WriteId id) { return entry(id).run != 0; }
+  bool is_acked(WriteId id) { return entry(id).acked; }
   // The next three functions are valid only for writes that have run.
   bool ran_before(WriteId first, WriteId second) { return entry(first).run < entry(second).run; }
   std::size_t machine_of(WriteId id) { return entry(id).execution.machine; }
@@ -75,6 +76,7 @@ class Ledger {
     std::optional<Context> expected;
     std::size_t transaction = 0;                  // an index into `transactions_`, or 0 for none
     std::optional<std::size_t> refusing_replica;  // see on_script_refused()
+    bool acked = false;
     bool refused = false;
     bool said_queued = false;
   };

@@ -325,7 +325,11 @@ void StatefulJudge::take_message(const resp::Value& frame) {
 void StatefulJudge::check_heard(Time until) {
   if ((hears_errors_ && !promises_.hears_all) || !state_.channel) return;
   const std::vector<ItemStore::Version>& all = simulation_.items.messages(*state_.channel);
-  while (next_message_ < all.size() && all[next_message_].one_sided) ++next_message_;
+  // A PUBLISH that azimuth has given up may still run at the former primary, after its demotion.
+  const auto may_be_missed = [this](const ItemStore::Version& message) {
+    return message.one_sided || (message.at_replica && !simulation_.ledger.is_acked(message.write));
+  };
+  while (next_message_ < all.size() && may_be_missed(all[next_message_])) ++next_message_;
   if (next_message_ >= all.size() || all[next_message_].since >= until) return;
   simulation_.fail(machine_, "I16",
                    "session " + std::to_string(promises_.session) +
