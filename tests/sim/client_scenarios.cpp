@@ -444,6 +444,33 @@ void script_refuses_after_a_failover(FrontWorld& world) {
   expect_replies(world, client, "-TRYAGAIN");
 }
 
+// A server refuses a script because another shard's primary has failed, which azimuth knows. The
+// cluster recovers while the refusal is in flight. Azimuth must send the script again, instead of
+// taking the refusal for the script's result.
+void script_is_refused_as_outage_ends(FrontWorld& world) {
+  constexpr std::size_t kKey = 2;
+  world.tcp.whole_bytes = 512;
+  world.pass(seconds_of(1));
+  ScriptedClient client(world, 0);
+  run_failing_script(world, client, kKey, "ERR this opens the connection");
+  client.receive();
+  const std::size_t shard = world.sharding->shard_of(kKey);
+  const std::size_t other = (shard + 1) % world.shards.size();
+  world.server(world.shards[other].primary()).kill();
+  world.sharding->set_failed(world.shards[other].primary());
+  world.pass(seconds_of(2));
+  world.network.cut(world.shards[shard].primary(), 0, true);
+  const ScriptedWrite write(world);
+  client.send({{"EVAL", std::string(kSetScript.body), "1", std::string(kItemNames[kKey]),
+                value_of(write.id)}});
+  world.pass(ms(50));
+  world.fail_over(other, world.shards[other].any_replica());
+  world.pass(ms(400));
+  expect_staged(world, !world.ledger.has_run(write.id), "the script is refused");
+  world.network.heal();
+  expect_replies(world, client, ":1");
+}
+
 }  // namespace
 
 std::vector<Scenario> client_scenarios() {
@@ -466,6 +493,7 @@ std::vector<Scenario> client_scenarios() {
       in_front("script_redirects_while_slot_moves", Mode::kShards,
                script_redirects_while_slot_moves),
       in_front("script_refuses_after_a_failover", Mode::kShards, script_refuses_after_a_failover),
+      in_front("script_is_refused_as_outage_ends", Mode::kShards, script_is_refused_as_outage_ends),
   };
 }
 
