@@ -93,4 +93,13 @@ void Ledger::on_run(WriteId id, const Execution& execution) {
   check_context(id);
 }
 
+void Ledger::on_empty_script(const std::vector<std::string>& words) {
+  empty_scripts_[{words.begin() + 2, words.end()}] = simulation_.scheduler.now();
+}
+
+bool Ledger::accepted_empty(const Request& script) const {
+  const auto found = empty_scripts_.find({script.words.begin() + 2, script.words.end()});
+  return found != empty_scripts_.end() && found->second >= script.asked;
+}
+
 }  // namespace azimuth::sim

@@ -8,7 +8,9 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -52,6 +54,9 @@ class Ledger {
     const std::size_t machine = machine_of(id);
     return entry(script).refusing_replica == machine;
   }
+  // Whether a server has accepted an empty script with the keys and arguments of `script`, since
+  // that request was sent.
+  bool accepted_empty(const Request& script) const;
 
   // --- called by Redis servers
   // Call when Redis refuses a MULTI, after which the transaction's commands run one by one. The
@@ -66,6 +71,8 @@ class Ledger {
   void on_run(WriteId id, const Execution& execution);
   // Call when a replica answers a script's write with -READONLY.
   void on_script_refused(std::size_t machine, WriteId id) { entry(id).refusing_replica = machine; }
+  // Call when a server accepts an empty script, with which azimuth checks where an error came from.
+  void on_empty_script(const std::vector<std::string>& words);
 
   std::uint64_t acked() const { return acked_; }
 
@@ -91,6 +98,8 @@ class Ledger {
   std::vector<std::vector<WriteId>> transactions_{1};
   // The index of the first transaction that was registered after the last refused MULTI.
   std::size_t first_atomic_ = 1;
+  // When an empty script was last accepted, by the words that follow the script.
+  std::map<std::vector<std::string>, Time> empty_scripts_;
   std::uint64_t runs_ = 0, acked_ = 0;
 };
 

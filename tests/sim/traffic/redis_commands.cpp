@@ -232,7 +232,10 @@ std::string RedisSession::scan(const Words& words) {
 
 std::string RedisSession::script(const Words& words) {
   const char* const no_script = "-NOSCRIPT No matching script. Please use EVAL.\r\n";
-  if (words.at(1).empty()) return words[0] == "EVAL" ? nil() : no_script;
+  if (words.at(1).empty()) {
+    simulation_.ledger.on_empty_script(words);
+    return words[0] == "EVAL" ? nil() : no_script;
+  }
   const bool loads = words[0] == "SCRIPT";
   const LuaScript* const lua = script_named(words.at(loads ? 2 : 1));
   if (lua == nullptr) return unknown(words);

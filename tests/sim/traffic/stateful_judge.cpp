@@ -145,6 +145,9 @@ bool StatefulJudge::take_error(const Request& request, std::string_view error) {
   if (error.starts_with("WRONGPASS ")) return logs_in(request) && !has_right_password(request);
   if (error.starts_with("NOSCRIPT ")) return request.words[0] == "EVALSHA";
   if (error.starts_with("ERR azimuth: there is no primary")) return request.words[0] == "AZIMUTH";
+  // If the server recovers before azimuth's check, the refusal looks like the script's own result.
+  if (error == "CLUSTERDOWN The cluster is down")
+    return script_in(request) != nullptr && simulation_.ledger.accepted_empty(request);
   return says_not_run(error) || is_from_obstacle(simulation_, error);
 }
 
