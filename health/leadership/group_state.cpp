@@ -180,7 +180,8 @@ bool read_members_line(std::string_view line, MembersState& members) {
   }
   if (what == "quorum_epoch") return read_number(words.back(), members.quorum_epoch);
   members.diskless |= what == "diskless";
-  return what != "lease_ms" || read_number(words.back(), members.lease_ms);
+  return (what != "lease_ms" && what != "exact_lease_ms") ||
+         read_number(words.back(), members.lease_ms);
 }
 
 // If the last epochs in `forks` were led without a majority during a network split, returns the
@@ -307,7 +308,13 @@ std::string encode(const MembersState& members) {
     append_line(out, "behind", {to_string(to.epoch), to_string(to.offset), node});
   for (const auto& [first, last, digest] : members.committed)
     append_line(out, "committed", {to_string(first), to_string(last), to_string(digest)});
-  append_line(out, "lease_ms", {to_string(members.lease_ms)});
+  // Release 0.5.0 knows few of the lines below, and would leave them to become false. It rewrites
+  // the file before it takes part if `lease_ms` is below its setting, so that line is 1 ms short.
+  const bool is_newer = members.quorum_epoch != kAnyEpoch || members.diskless ||
+                        std::min(members.synced_from, members.stopped_at) != kNoLimit;
+  const std::uint32_t short_by = is_newer && members.lease_ms != 0 ? 1 : 0;
+  append_line(out, "lease_ms", {to_string(members.lease_ms - short_by)});
+  if (short_by != 0) append_line(out, "exact_lease_ms", {to_string(members.lease_ms)});
   for (const auto& [name, field] : kPositionLines) {
     if (const Position at = members.*field; at != MembersState{}.*field)
       append_line(out, name, {to_string(at.epoch), to_string(at.offset)});

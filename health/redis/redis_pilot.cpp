@@ -274,6 +274,11 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
       return;
     case Question::kCheckpoint:
       return connection_.checkpoints.on_reply(reply);
+    case Question::kLastCheckpoint:
+      connection_.checkpoints.on_reply(reply);
+      if (connection_.checkpoints.waits()) return;
+      set_fact(facts_.checkpoints, connection_.checkpoints.found());
+      return set_fact(facts_.checkpoints_read_at, facts_.offset);
     case Question::kFormat:
       return format_.on_reply(reply);
     case Question::kRewrite:

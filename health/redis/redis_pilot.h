@@ -173,6 +173,7 @@ class RedisPilot {
     kTry,      // a command whose failure is ignored
     kRewrite,  // CONFIG REWRITE
     kCheckpoint,
+    kLastCheckpoint,
     kFormat,
   };
   struct Asked {

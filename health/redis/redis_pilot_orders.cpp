@@ -321,6 +321,11 @@ void RedisPilot::leave(Instant now) {
     if (!spared && change.name == kLagName && change.value == "0") continue;
     send_setting(now, Question::kCommand, change.name, std::move(change.value));
   }
+  // The last checkpoint will show whether this replica's AOF has all that it has acknowledged.
+  if (!facts_.master && facts_.forgets_offset && !connection_.checkpoints.waits()) {
+    for (auto& words : connection_.checkpoints.ask(known_.info, 1))
+      send(now, std::move(words), {Question::kLastCheckpoint});
+  }
   emit("redis_left",
        spared ? "its settings are as azimuth found them, except repl-backlog-size"
               : "its settings are put back, except repl-backlog-size; min-replicas-to-write "

@@ -274,16 +274,22 @@ TEST_CASE("I3: witnesses that make a majority by themselves do not stand for wha
 
 TEST_CASE("a candidate that lacks much of what the last leader had waits for the others") {
   Promise far = whole({5, 310});
-  far.leader_at = {5, 311 + kElectionLagBytesMax};
+  far.leader_at = {5, 311 + kStaleLagBytes};
   const Choice choice = choose_among({{"b2", far}, {"c3", whole({3, 200})}});
   CHECK(choice.winner.empty());
   CHECK_THAT(choice.why.text(), Catch::Contains("b2 is the most current"));
   CHECK(choose_among({{"a1", whole({1, 1})}, {"b2", far}, {"c3", whole({3, 200})}}).winner == "b2");
-  far.leader_at = {5, 310 + kElectionLagBytesMax};
+  far.leader_at = {5, 310 + kStaleLagBytes};
   CHECK(choose_among({{"b2", far}, {"c3", whole({3, 200})}}).winner == "b2");
+  // At 100 MiB a second, five seconds are the wider bound.
+  far.writes.recent_bytes = 500 * kMiB;
+  far.leader_at = {5, 310 + 500 * kMiB};
+  CHECK(choose_among({{"b2", far}, {"c3", whole({3, 200})}}).winner == "b2");
+  ++far.leader_at.offset;
+  CHECK(choose_among({{"b2", far}, {"c3", whole({3, 200})}}).winner.empty());
   // What lies beyond the fork is lacking however far the old lineage went on.
-  Promise aside = whole({3, 40'000'000});
-  aside.leader_at = {5, 301 + kElectionLagBytesMax};
+  Promise aside = whole({3, 400'000'000});
+  aside.leader_at = {5, 301 + kStaleLagBytes};
   CHECK(choose_among({{"b2", aside}, {"c3", whole({3, 200})}}).winner.empty());
 }
 

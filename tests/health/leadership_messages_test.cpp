@@ -20,15 +20,15 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {14, 13, 11, 10, 9, 3, 1}},
-    {1, {12, 11, 7, 5, 4, 2, 1}},
-    {4, {14, 12, 11, 10, 9, 8, 7, 4, 2}},
+    {0, {18, 17, 15, 14, 13, 7, 5, 4}},
+    {1, {13, 12, 8, 6, 5, 3, 2, 1}},
+    {4, {15, 13, 12, 11, 10, 9, 8, 5, 3, 1}},
     {5, {3, 2, 1}},
-    {6, {2, 3, 4, 10, 24, 30, 31, 32, 35, 36, 37, 38}},
+    {6, {46, 45, 44, 43, 40, 39, 38, 32, 18, 12, 11, 10, 8}},
     {8, {5, 4, 3, 2, 1}},
     {10, {1}},
     {11, {2}},
-    {15, {14, 13, 11, 10, 9, 3, 1}},
+    {15, {18, 17, 15, 14, 13, 7, 5, 4}},
     {19, {1}}};
 
 std::vector<GroupMessage> one_of_each() {
@@ -42,6 +42,7 @@ std::vector<GroupMessage> one_of_each() {
   renew.committed = {{1, 4, 9}};
   renew.checkpoints_from = {2, 58};
   renew.lossless_from = 2;
+  renew.writes = {2, {2, 9}, 30};
   Promise promise;
   promise.epoch = 9;
   promise.known = promise.alive = true;
@@ -58,13 +59,15 @@ std::vector<GroupMessage> one_of_each() {
   promise.checkpoints_from = {2, 58};
   promise.boot = 8;
   promise.round = 2;
+  promise.writes = renew.writes;
+  promise.disk = {true, false, true, true};
   promise.electorate = largest_electorate();
   return {renew,
-          Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,
-                8, 9, 10, false, true,  true, 0,    {},   true,  3},
+          Grant{3,     4,    5,    true, false, 6,    true, true, false, 7,     8, 9,     10,
+                false, true, true, 0,    {},    true, 3,    0,    0,     false, 0, false, 2},
           Refuse{3, 4},
           Probe{3, 2},
-          ProbeReply{3, 4, 5, 600, {2, 90}, true, {}, false, 0, false, {}, 0, {}, "c"},
+          ProbeReply{3, 4, 5, 600, {2, 90}, true, {}, false, 0, false, {}, 0, {}, "c", true},
           Prepare{6, 5, true, false, largest_electorate(), 0, 2},
           promise,
           Reject{6, 7, "c3", RejectReason::kNotReady, 40},

@@ -261,6 +261,7 @@ void World::gossip() {
       facts.redis_ready = peer.redis.alive;
       facts.redis_empty = peer.redis.words.empty();
       facts.redis_loading = peer.redis.alive && peer.redis.loading && peer.redis.copying;
+      facts.keeps_nothing = keeps_nothing;
       facts.boot = peer.boot;
       facts.epoch = peer.machine ? peer.machine->state().accepted : 0;
       facts.bootstrap_expect = peer.settings.bootstrap_expect;
@@ -367,6 +368,8 @@ void World::report_redis(const std::string& id) {
     facts.priority_zero = redis.priority_zero;
     facts.release = redis.release;
     facts.forgets_offset = has_aofs;
+    facts.syncs_each_write = syncs_each_write;
+    facts.keeps_nothing = keeps_nothing;
     if (redis.replid.starts_with("own")) facts.checkpoints = redis.checkpoints;
     if (writes_checkpoints && redis.done.kind == OrderKind::kLead)
       facts.last_checkpoint = {redis.done.epoch, facts.offset};
@@ -430,7 +433,8 @@ void World::check_writes() {
     const auto counted =
         std::count_if(view.counted.begin(), view.counted.end(),
                       [&](const std::string& id) { return id != at.by && has(id, word); });
-    if (1 + static_cast<std::size_t>(counted) < view.quorum_copies) return false;
+    if (1 + static_cast<std::size_t>(counted) < view.quorum_copies || !view.allows_quorum)
+      return false;
     acknowledged_.insert(word);
     return true;
   });
@@ -521,7 +525,10 @@ bool World::write(const std::string& word) {
   if (led.empty() || nodes_.at(led).view().handing_over) return false;
   nodes_.at(led).redis.words.push_back(word);
   written_at_[word] = now_;
+  if (!uses_quorum) return true;
   written_[word] = {led, nodes_.at(led).view().epoch};
+  nodes_.at(led).machine->on_quorum_awaited(Instant{now_});
+  collect(led);
   return true;
 }
 

@@ -132,6 +132,8 @@ class World {
   std::map<std::string, std::int64_t> slow_orders;  // whose Redis needs so long for each order
   std::map<std::string, std::int64_t> lags;         // whose Redis gets each write so many ms late
   bool has_aofs = false;
+  bool syncs_each_write = false, keeps_nothing = false;  // as in LocalRedis
+  bool uses_quorum = true;  // false: no write is ever acknowledged by a quorum
   bool writes_checkpoints = false;
   std::set<std::string> unreached;                  // nobody can replicate from them
   std::set<std::string> impaired;

@@ -92,6 +92,31 @@ TEST_CASE_METHOD(Voter, "I5: an orderly stop does not vouch for a snapshot of un
   CHECK(promise().rested == redis.forgets_offset);
 }
 
+TEST_CASE_METHOD(Voter, "I3: an orderly stop does not vouch for an older snapshot") {
+  disk.leader = "b2";
+  disk.rested = 5;
+  disk.members.stopped_at = {5, 400};
+  redis.replid2 = "r5";
+  redis.offset = GENERATE(399U, 400U);
+  redis.second_offset = static_cast<std::int64_t>(redis.offset) + 1;
+  CHECK(promise().rested == (redis.offset == 400));
+  CHECK(promise().disk.complete == (redis.offset == 400));
+}
+
+TEST_CASE_METHOD(Voter, "I18: a synced file is complete only if nothing speaks against it") {
+  disk.members.checkpoints_from = {3, 0};
+  disk.members.synced_from = {3, 100};
+  disk.members.quorum_epoch = 5;
+  redis.forgets_offset = true;
+  redis.checkpoints = {{disk.founding, {5, 400}, "r5", 400}};
+  REQUIRE(promise().disk.complete);
+  SECTION("it is from an earlier epoch") { redis.checkpoints[0].position = {3, 200}; }
+  SECTION("it ends before syncing began") { disk.members.synced_from = {5, 401}; }
+  SECTION("checkpoints had ceased") { disk.members.checkpoints_from = kNoLimit; }
+  SECTION("Redis has loaded a snapshot instead") { redis.forgets_offset = false; }
+  CHECK_FALSE(promise().disk.complete);
+}
+
 TEST_CASE_METHOD(Voter, "I5: a snapshot keeps its position if the next leader skips its epoch") {
   redis.replid = "r5";
   redis.offset = 400;

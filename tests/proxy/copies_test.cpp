@@ -20,6 +20,7 @@ GroupView view_of_three() {
   view.leading = true;
   view.quorum_copies = 2;
   view.counted = {"a", "b", "c"};
+  view.allows_quorum = true;
   return view;
 }
 
@@ -64,6 +65,17 @@ TEST_CASE("The primary's node asks the voters, and says who is of a release that
   leader.copies.on_grants({{.id = "c", .in_sync = true, .whole = true, .offset = 90}});
   CHECK(leader.safe.get() == Position{kEpoch, 90});
   CHECK_FALSE(leader.copies.on_message(kNow, "b", Probe{}));
+}
+
+TEST_CASE("I3: nothing is safe until a majority knows that the epoch has quorum writes") {
+  End leader;
+  GroupView view = view_of_three();
+  view.allows_quorum = false;
+  leader.copies.lead(view, "a", 80);
+  leader.copies.on_message(kNow, "b", HasApplied{{kEpoch, 80}});
+  CHECK(leader.safe.get() == Position{});
+  leader.copies.lead(view_of_three(), "a", 80);
+  CHECK(leader.safe.get() == Position{kEpoch, 80});
 }
 
 TEST_CASE("I3: a voter confirms no copy that its Redis may have lost") {

@@ -133,24 +133,25 @@ std::vector<GroupMessage> group_messages(Values v) {
   const auto renew = [&v] {
     return Renew{v.n(), v.n(), v.n(), v.n(), v.flag(), v.n(), v.electorate(),
                  {{v.n(), v.text(), v.n()}}, v.n(), v.n(), v.text(), v.n(), v.flag(), v.position(),
-                 {{v.n(), v.n(), v.n()}}, v.position(), v.n()};
+                 {{v.n(), v.n(), v.n()}}, v.position(), v.n(), {v.n(), v.position(), v.n()}};
   };
   add(renew());
   add(SplitRenew{renew()});
   add(Grant{v.n(),    v.n(), v.n(), v.flag(), v.flag(), v.n(),    v.flag(), v.flag(), v.flag(),
             v.n(),    v.n(), v.n(), v.n(),    v.flag(), v.flag(), v.flag(), v.n(),    v.text(),
-            v.flag(), v.n(), v.n(), v.n(),    v.flag(), v.n(),    v.flag()});
+            v.flag(), v.n(), v.n(), v.n(),    v.flag(), v.n(),    v.flag(), v.n()});
   add(Refuse{v.n(), v.n()});
   add(Probe{v.n(), v.n()});
   add(ProbeReply{v.n(), v.n(), v.n(), v.n(), v.position(), v.flag(), v.text(), v.flag(), v.n(),
-                 v.flag(), v.position(), v.n(), v.position(), v.text()});
+                 v.flag(), v.position(), v.n(), v.position(), v.text(), true});
   add(Prepare{v.n(), v.n(), v.flag(), v.flag(), v.electorate(), v.n(), v.n()});
   add(Promise{v.n(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.position(), v.n(), v.n(),
               v.text(), v.flag(), v.flag(), v.position(), v.electorate(), v.n(), v.flag(), v.flag(),
               v.position(), v.n(), v.flag(),
               {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten},
               v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
-              v.flag(), v.n(), v.n(), v.position()});
+              v.flag(), v.n(), v.n(), v.position(), {v.n(), v.position(), v.n()},
+              {v.flag(), v.flag(), v.flag(), v.flag()}});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
   add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n(), v.n()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
@@ -173,7 +174,8 @@ NodeRecord node_record(Values& v) {
           v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.n(),
           v.flag(), v.flag(), v.flag(), v.flag(), v.n(), v.text(), v.text(), v.n(), v.n(), v.n(),
           v.n(), v.n(), v.n(), v.text(), v.n(), v.flag(), v.flag(), {v.n(), v.n(), v.n()}, v.flag(),
-          v.flag(), v.flag(), v.flag(), {35, Impairment::Cause::kLargeLost, v.flag()}, 200, v.n()};
+          v.flag(), v.flag(), false, v.flag(), {35, Impairment::Cause::kLargeLost, v.flag()}, 200,
+          v.n()};
 }
 // clang-format on
 

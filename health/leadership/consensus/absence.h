@@ -1,4 +1,4 @@
-// How long an election waits for absent voters. "Absent voters" in ../README.md has the rule.
+// How long an election waits for absent voters. ../absent_voters.md has the rule.
 //
 // Pure.
 #pragma once

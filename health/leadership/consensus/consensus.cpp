@@ -205,7 +205,8 @@ void Consensus::on_rest(Instant now) {
     }
   }
   end_lead(now, "the node leaves");
-  note_stop();
+  has_stopped_ = true;
+  watch_persistence(now);
   if (whole && is_self(state.leader)) state.rested = state.accepted;
 }
 

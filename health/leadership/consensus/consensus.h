@@ -338,7 +338,6 @@ class Consensus : private ConsensusState {
   void watch_quorum_use(Instant now);
   void watch_staleness(Instant now);
   void watch_persistence(Instant now);
-  void note_stop();
   WriteRecord writes_so_far(Instant now) const;
   void learn_writes(const Renew& renew);
   bool holds_nothing() const;

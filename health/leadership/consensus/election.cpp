@@ -300,9 +300,11 @@ void Consensus::end_without_winner(Instant now, Choice choice) {
   fail_ballot(now, choice.why);
 }
 
-// A voter is not absent while it loads its data, or while it lives and may still promise.
+// A member that loads its data is not absent. One that lives but does not promise is, because its
+// disk may be broken for good.
 Stake Consensus::accepted_stake(Instant now) const {
-  const bool are_absent = all_heard() && lowest_rival().empty() && loading_members().empty();
+  const bool has_asked = all_heard() || now >= ballot_->since + times.hearing;
+  const bool are_absent = has_asked && lowest_rival().empty() && loading_members().empty();
   return are_absent ? absence_.accepted(now) : Stake::kNothing;
 }
 

@@ -170,6 +170,13 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   // (notice_put_back()). Its record of epochs is then outdated, so it reports no position.
   if (state.forgetful && is_self(state.leader)) reply.position = reply.at_least = {};
   reply.unplaced = holds_unplaced();
+  // A node that has lost its state knows no cluster, but its checkpoint names one.
+  if (!in_group() && ready_redis() && !redis.checkpoints.empty()) {
+    const Checkpoint last = std::ranges::max(redis.checkpoints, {}, &Checkpoint::position);
+    reply.founding = last.founding;
+    reply.at_least = last.position;
+    reply.unplaced = true;
+  }
   reply.restarted = settings.has_redis && restarted();
   reply.holds_nothing = holds_nothing();
   reply.leader_at = leader_at_;

@@ -1,5 +1,5 @@
 // Keeps the records from which a later election learns what is at stake if it goes on without
-// absent voters ("Absent voters" in ../README.md). They are in MembersState, and change rarely,
+// absent voters (../absent_voters.md). They are in MembersState, and change rarely,
 // because a save that hangs costs a node its vote.
 #include <algorithm>
 #include <utility>
@@ -12,6 +12,14 @@ namespace {
 // A new leader expects `quorum` writes if it has seen one this recently. It then saves that with
 // its epoch, so that those writes wait for no further save after a failover.
 constexpr Duration kExpectQuorumFor = seconds(30);
+
+// Returns the position that a file must show to hold all that the local Redis has acknowledged. An
+// AOF can show only its last checkpoint, so that is enough if it is known and covers those writes.
+Position acknowledged_to(const ConsensusState& node, Position checkpoint) {
+  const bool is_covered = node.redis.checkpoints_read_at == node.redis.offset &&
+                          checkpoint >= node.state.members.checkpoints_from;
+  return is_covered ? checkpoint : node.own_position().value_or(kNoLimit);
+}
 
 }  // namespace
 
@@ -27,7 +35,8 @@ void Consensus::on_quorum_awaited(Instant now) {
 // Every later election hears one of the majority that has saved `quorum_epoch`, and any gap in the
 // checkpoints. A voter of release 0.5.0 counts without saving, since it always reports kAnyEpoch.
 void Consensus::watch_quorum_use(Instant now) {
-  if (lead && defective(Defect::kQuorumUseUnsaved)) lead->allows_quorum = true;
+  if (lead && defective(in_split() ? Defect::kQuorumInSplit : Defect::kQuorumUseUnsaved))
+    lead->allows_quorum = true;
   if (!lead || lead->allows_quorum || in_split()) return;
   std::uint64_t& own = state.members.quorum_epoch;
   // A restore that has succeeded counts as a `quorum` write.
@@ -65,10 +74,16 @@ void Consensus::learn_writes(const Renew& renew) {
 // stale, all voters save a position that its data does not reach.
 void Consensus::watch_staleness(Instant now) {
   MembersState& own = state.members;
+  const auto place = [&](std::uint64_t offset) {
+    return position_of(state.forks, redis.replid, offset, {}, -1).value_or(Position{});
+  };
   for (const Behind& voter : own.behind) {
     const std::uint64_t lag = std::max(kStaleLagBytes, writes_so_far(now).recent_bytes);
-    if (voter.counted_to >= own.stale_below && voter.counted_to.offset + lag < redis.offset)
-      own.stale_below = {lead->epoch, redis.offset - lag};
+    const std::optional<Grant>& grant = known_of(voter.node).grant;
+    const std::uint64_t reached =
+        std::min(voter.counted_to.offset, grant && grant->intact ? grant->offset : UINT64_MAX);
+    if (reached + lag < redis.offset && place(reached) >= own.stale_below)
+      own.stale_below = place(redis.offset - lag);
   }
 }
 
@@ -77,13 +92,16 @@ void Consensus::watch_staleness(Instant now) {
 // A record about the local files is erased before Redis acknowledges again. SaveBarrier sees to
 // that, since it holds back the order to follow, and the view in which a leader is ready.
 void Consensus::watch_persistence(Instant now) {
-  if (has_stopped_ || (lead ? !lead->ready : !follows(now))) return;
   MembersState& own = state.members;
+  // The pilot reads the last checkpoint only after the stop.
+  if (has_stopped_ && intact() && !redis.spared && !in_split())
+    own.stopped_at = std::min(own.stopped_at, acknowledged_to(read(), checkpoint()));
+  if (has_stopped_ || (lead ? !lead->ready : !follows(now))) return;
   own.stopped_at = kNoLimit;
   if (ready_redis() && !redis.syncs_each_write && !defective(Defect::kAnyAofIsSynced)) {
     own.synced_from = kNoLimit;
-  } else if (own.synced_from == kNoLimit && intact() && !redis.aof_pending && !in_split()) {
-    own.synced_from = own_position().value_or(kNoLimit);
+  } else if (intact() && !redis.aof_pending && !in_split()) {
+    own.synced_from = std::min(own.synced_from, acknowledged_to(read(), checkpoint()));
   }
 
   bool all_known = !settings.has_redis || ready_redis();
@@ -94,15 +112,6 @@ void Consensus::watch_persistence(Instant now) {
     any_disk = any_disk || (its.redis_ready && !its.keeps_nothing);
   }
   own.diskless = !any_disk && (all_known || own.diskless);
-}
-
-void Consensus::note_stop() {
-  has_stopped_ = true;
-  if (!intact() || redis.spared || in_split()) return;
-  // An AOF can show only its last checkpoint, which covers all that this member has acknowledged.
-  const bool is_covered =
-      redis.checkpoints_read_at == redis.offset && checkpoint() >= state.members.checkpoints_from;
-  state.members.stopped_at = is_covered ? checkpoint() : own_position().value_or(kNoLimit);
 }
 
 bool Consensus::holds_nothing() const {
