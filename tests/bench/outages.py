@@ -1,6 +1,6 @@
 """Compares azimuth with plain Redis and Sentinel: the pause and the lost writes in an outage, and a read after a write.
 
-Needs root. A round takes about three minutes; `--only WORD` runs the rows whose names contain WORD.
+Needs root. A round takes about eight minutes; `--only WORD` runs the rows whose names contain WORD.
 Not part of CI. README.md gives the method.
 
     /usr/bin/python3 tests/bench/outages.py --azimuth build/release/azimuth [--rounds 3] [--jobs 4]
@@ -9,14 +9,16 @@ import argparse
 import contextlib
 import itertools
 import json
+import math
 import os
 import pathlib
 import random
+import shutil
 import signal
 import statistics
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -26,6 +28,7 @@ sys.path[:0] = [os.path.join(HERE, "..", "faults"), os.path.join(HERE, "..", "e2
 import disks  # noqa: E402
 import followed  # noqa: E402
 import harness  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from harness import RedisServer, Stage, wait_until  # noqa: E402
 from load import Loop, Loops  # noqa: E402
 from loop_disk import LoopDisk, enter_mount_namespace  # noqa: E402
@@ -40,6 +43,9 @@ BATCH, BATCH_PAUSE_S = 10, 0.02
 # little to the write pause that is measured for Sentinel.
 CLIENT_TIMEOUT_S = 0.25
 READS = 1000
+PATIENCE_S = 80  # A cluster that takes no write for this long counts as waiting for an operator.
+ALWAYS = (*disks.AOF, "--appendfsync", "always")
+SNAPSHOTS = ("--save", "60 1")
 Figures = dict[str, float]  # The keys are the headings of the table's columns.
 
 
@@ -53,7 +59,8 @@ class System(NamedTuple):
 
 
 AZIMUTH = {"azimuth, default settings": System(), "azimuth, `quorum`": System(durability="quorum")}
-USUAL = {**AZIMUTH, "Sentinel, down-after 30 s (default)": System(30_000), "Sentinel, down-after 1 s": System(1000)}
+UNTUNED = {**AZIMUTH, "Sentinel, down-after 30 s (default)": System(30_000)}
+USUAL = {**UNTUNED, "Sentinel, down-after 1 s": System(1000)}
 FENCED = {"Sentinel, down-after 1 s, `min-replicas-to-write 1`, `min-replicas-max-lag 1`":
           System(1000, redis_options=("--min-replicas-to-write", "1", "--min-replicas-max-lag", "1"))}
 READERS = {"azimuth, default settings": System(), "plain Redis, at the primary": System(30_000),
@@ -136,6 +143,11 @@ def lose_primary(stage: Stage, system: System, cut_s: float | None = None) -> Fi
     return {"longest pause outside the primary's zone, s": max(pauses), **lost}
 
 
+def connect_by(sentinel: followed.Sentinel, timeout: float) -> Client:
+    host, port = followed.ask(sentinel, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", followed.NAME)
+    return Client((host.decode(), int(port)), timeout=timeout)
+
+
 class SentinelRack:
     """Three plain servers on disks that can lose power, and three Sentinels. The Sentinels' files always survive."""
 
@@ -155,8 +167,7 @@ class SentinelRack:
             sentinel.watch(primary, self.sentinels, down_after_ms).start()
 
     def connect(self, timeout: float = 20) -> Client:
-        host, port = followed.ask(self.sentinels[0], "SENTINEL", "GET-MASTER-ADDR-BY-NAME", followed.NAME)
-        return Client((host.decode(), int(port)), timeout=timeout)
+        return connect_by(self.sentinels[0], timeout)
 
     def cut(self) -> None:
         for server in self.servers + self.sentinels:
@@ -203,6 +214,139 @@ def power_cut(stage: Stage, system: System, appendfsync: str) -> Figures:
         return time_power_cut(nodes[0].client, partial(rack.cut, nodes), partial(disks.boot, nodes))
 
 
+class AzimuthTrio:
+    """Three members on loopback. Member 0 is the primary, and clients use member 1."""
+
+    def __init__(self, stage: Stage, system: System, options: Sequence[str]) -> None:
+        cluster = Cluster(stage, redis=options, listen=f'durability = "{system.durability}"\n')
+        self.nodes = cluster.nodes
+        self.servers = [node.redis for node in self.nodes]
+        self.connect = self.nodes[1].client
+        cluster.lead_by(self.nodes[0].id)
+
+    def crash(self, *members: int) -> None:
+        disks.cut_power([self.nodes[member] for member in members])
+
+    def shut_down(self) -> None:
+        disks.shut_down(self.nodes[::-1])
+
+    def forget(self, member: int) -> None:
+        shutil.rmtree(self.nodes[member].data_dir)
+
+    def boot(self, member: int) -> None:
+        disks.boot([self.nodes[member]])
+
+
+class SentinelTrio:
+    """Like AzimuthTrio, with a Sentinel beside each plain server."""
+
+    def __init__(self, system: System, options: Sequence[str]) -> None:
+        primary = RedisServer(*followed.QUICK_SYNC, *options)
+        self.servers = [primary, *(RedisServer(*primary.options, "--replicaof", primary.host, str(primary.port))
+                                   for _ in range(2))]
+        followed.wait_in_sync(*self.servers)
+        self.sentinels = [followed.Sentinel() for _ in self.servers]
+        self.files = [pathlib.Path(sentinel.dir, "sentinel.conf") for sentinel in self.sentinels]
+        for sentinel in self.sentinels:
+            sentinel.watch(primary, self.sentinels, system.down_after_ms).start()
+        wait_until(lambda: all(file.read_text().count("known-replica") == 2 for file in self.files))
+
+    def connect(self, timeout: float = 20) -> Client:
+        return connect_by(self.sentinels[1], timeout)
+
+    def crash(self, *members: int) -> None:
+        for member in members:
+            self.sentinels[member].kill()
+            self.servers[member].kill()
+
+    def shut_down(self) -> None:
+        for server in self.sentinels + self.servers[::-1]:
+            server.kill(signal.SIGTERM)
+
+    def forget(self, member: int) -> None:
+        self.files[member].write_text("\n".join(self.sentinels[member].lines))
+
+    def boot(self, member: int) -> None:
+        self.servers[member].restart()
+        self.sentinels[member].lines = self.files[member].read_text().splitlines()
+        self.sentinels[member].restart()
+
+
+Trio = AzimuthTrio | SentinelTrio
+Mishap = Callable[[Trio], set[int]]  # It returns the members that start again.
+EVERYONE = {0, 1, 2}
+
+
+def crash_without(away: int, trio: Trio) -> set[int]:
+    trio.crash(*EVERYONE)
+    return EVERYONE - {away}
+
+
+def stop_without(away: int, trio: Trio) -> set[int]:
+    trio.shut_down()
+    return EVERYONE - {away}
+
+
+def crash_and_replace(member: int, trio: Trio) -> set[int]:
+    trio.crash(*EVERYONE)
+    trio.forget(member)
+    shutil.rmtree(trio.servers[member].dir)
+    os.mkdir(trio.servers[member].dir)
+    return EVERYONE
+
+
+def restart_twice(trio: Trio) -> set[int]:
+    for server in trio.servers[:2]:
+        wait_until(lambda: followed.ask(server, "SAVE") == "OK")
+    trio.crash(*EVERYONE)
+    for server in trio.servers[:2]:
+        server.restart().kill(signal.SIGTERM)
+    return EVERYONE
+
+
+def die_during_import(trio: Trio) -> set[int]:
+    primary, *replicas = trio.servers
+    for replica in replicas:
+        replica.freeze()
+    assert followed.ask(primary, "SET", "import", os.urandom(30 << 20)) == "OK"
+    time.sleep(1)
+    trio.crash(0)
+    for replica in replicas:
+        replica.thaw()
+    return set()
+
+
+def come_back(options: Sequence[str], mishap: Mishap, stage: Stage, system: System) -> Figures:
+    """Measures how long a cluster takes no write if no operator helps. The time is infinite if it keeps waiting."""
+    trio: Trio = SentinelTrio(system, options) if system.down_after_ms else AzimuthTrio(stage, system, options)
+    with Loops([Writer("before", trio.connect)]) as load:
+        warm_up(load)
+        load.stop()
+    returning = mishap(trio)
+    began, writer, heading = time.monotonic(), Writer("after", trio.connect), "until the first write, s"
+    for member in returning:
+        trio.boot(member)
+    with Loops([writer]), contextlib.suppress(harness.Late):
+        wait_until(lambda: writer.done, PATIENCE_S)
+    if not writer.done:
+        return {heading: math.inf}
+    return {heading: min(writer.acknowledged.values()) - began, **losses(load, trio.connect())}
+
+
+ROLES = {"a replica": 2, "the primary": 0}
+MISHAPS: dict[str, tuple[Sequence[str], Mishap]] = {
+    **{f"all crash with {kind}, and {role} stays away": (options, partial(crash_without, member))
+       for kind, options in (("no persistence", ()), ("`everysec`", disks.AOF), ("`always`", ALWAYS))
+       for role, member in ROLES.items()},
+    **{f"all stop in order with snapshots, and {role} stays away": (SNAPSHOTS, partial(stop_without, member))
+       for role, member in ROLES.items()},
+    **{f"all crash with `everysec`, and {role} returns empty": (disks.AOF, partial(crash_and_replace, member))
+       for role, member in ROLES.items()},
+    "all crash with snapshots, and two restart twice": (SNAPSHOTS, restart_twice),
+    "the primary dies while both replicas lack 30 MiB": ((), die_during_import),
+}
+
+
 def read_own_write(stage: Stage, system: System) -> Figures:
     """A client in a replica's zone reads each of its writes as soon as the write is acknowledged."""
     world = three_zones(stage, system)
@@ -227,6 +371,7 @@ def read_own_write(stage: Stage, system: System) -> Figures:
 # Maps each scenario's name to the function that measures it and the systems to compare. The slow scenarios come first,
 # so that the quick ones can run in parallel with them.
 ROWS: dict[str, tuple[Callable[[Stage, System], Figures], dict[str, System]]] = {
+    **{f"unattended: {name}": (partial(come_back, *mishap), UNTUNED) for name, mishap in MISHAPS.items()},
     **{f"the primary is cut off for {seconds} s": (partial(lose_primary, cut_s=seconds), USUAL | FENCED)
        for seconds in (40, 10)},
     "the primary's machine is lost": (lose_primary, USUAL),
@@ -243,9 +388,9 @@ def report(name: str, by_system: dict[str, list[Figures]]) -> None:
     for system, rounds in by_system.items():
         cells = []
         for column in columns:
-            values = [round(figures[column], 2) for figures in rounds]
+            values = [round(figures[column], 2) for figures in rounds if column in figures]
             cells.append(f"{statistics.median(values):,g} ({min(values):,g} to {max(values):,g})" if values
-                         else "failed")
+                         else "-" if rounds else "failed")
         print(f"| {' | '.join([system, str(len(rounds)), *cells])} |")
 
 
