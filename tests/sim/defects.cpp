@@ -38,6 +38,8 @@ constexpr auto kRows = std::to_array<Row>({
     {Defect::kRestedSnapshotWins, "rested_snapshot_wins", "leader_is_killed_before_it_saves", 1},
     {Defect::kCheckpointsIgnored, "checkpoints_ignored", "leaders_file_is_shorter", 1},
     {Defect::kUncoveredIsSafe, "uncovered_is_safe", "checkpoint_is_late", 1},
+    {Defect::kQuorumUseUnsaved, "quorum_use_unsaved", "first_quorum_write_is_the_last", 1},
+    {Defect::kAnyAofIsSynced, "any_aof_is_synced", "unsynced_files_are_not_enough", 1},
     {Defect::kAnyCheckpointTrusted, "any_checkpoint_trusted", "crash_without_checkpoints", 1},
     {Defect::kForceNamesLastLeader, "force_names_last_leader", "advice_is_followed", 1},
     {Defect::kReadersForgotten, "readers_forgotten", "voters_return_before_the_reader", 1},

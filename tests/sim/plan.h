@@ -62,6 +62,7 @@ struct Plan {
   std::vector<SickLine> lines;   // from the start
   bool refuses_checkpoints = false;  // at times, in one form or in all
   bool leases_differ = false;
+  bool has_quorum_writers = true;  // if false, they begin only when the trouble has ended
   bool has_strong_reads = false;
   bool has_stateful_sessions = false;
   bool has_single_workers = false;

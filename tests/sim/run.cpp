@@ -117,7 +117,8 @@ class Run {
             stage_.write_bytes_most > 0 ? stage_.write_bytes_most : plan_.write_bytes_most;
         const auto bytes = static_cast<std::uint64_t>(random.between(30, static_cast<Time>(most)));
         const std::size_t origin = stage_.origin ? *stage_.origin : random.below(world_.size());
-        world_.writers.write(origin, random.chance(0.5), bytes);
+        const bool quorum = random.chance(0.5) && (plan_.has_quorum_writers || healed_);
+        world_.writers.write(origin, quorum, bytes);
       }
       next_write();
     });

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tests/sim/absence_scenarios.h"
 #include "tests/sim/client_scenarios.h"
 #include "tests/sim/disk_scenarios.h"
 #include "tests/sim/gray_scenarios.h"
@@ -538,6 +539,7 @@ const std::vector<Scenario>& scenarios() {
     std::ranges::copy(client_scenarios(), std::back_inserter(joined));
     std::ranges::copy(subscriber_scenarios(), std::back_inserter(joined));
     std::ranges::copy(gray_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(absence_scenarios(), std::back_inserter(joined));
     return joined;
   }();
   return all;
