@@ -56,6 +56,17 @@ void async_only_without_disks(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
 }
 
+void async_only_and_a_witness(Plan& plan, Random& random) {
+  append_only(plan, random);
+  give_shape(plan, Shape::kTwoAndAWitness);
+  plan.has_quorum_writers = false;
+}
+
+void snapshots_and_a_witness(Plan& plan, Random& random) {
+  async_only_and_a_witness(plan, random);
+  for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kRdb;
+}
+
 // --- steps ---------------------------------------------------------------------------------------
 
 // Waits until all machines vote, and until each file has some writes. A witness comes last.
@@ -274,6 +285,39 @@ void checkpoints_end_before_the_cut(Stage& stage) {
   stage.set_writing(true);
 }
 
+// The power fails over five seconds after an import of 56 MiB, which only the leader's file has.
+// The others forget the leader's offset, but must still know that their data is stale.
+void import_and_lose_the_leader(Stage& stage, const Stage::Cast& cast) {
+  World& world = stage.world;
+  stage.set_writing(false);
+  constexpr std::uint64_t kWrites = 14;
+  const std::uint64_t goal = world.checker.acked() + kWrites;
+  for (std::uint64_t i = 0; i < kWrites; ++i) world.writers.write(cast.leader, false, 4 * kMiB);
+  stage.pass(seconds_of(8));
+  expect_staged(world, world.checker.acked() >= goal, "the import has ended");
+  world.server(cast.leader).save();
+  cut_all_power(world, cast);
+  start_without(stage, {cast.leader});
+  expect_to_wait(stage, kLongWaitEnds);
+  let_all_return(stage);
+}
+
+// The only replica keeps its link, but applies nothing of the import.
+void stale_one_is_left_with_the_witness(Stage& stage) {
+  const auto cast = settled_cast(stage);
+  if (!cast) return;
+  stage.world.delay_stream(cast->others[0], seconds_of(60));
+  import_and_lose_the_leader(stage, *cast);
+}
+
+// The only replica applies the import, but its snapshot is older.
+void stale_snapshot_is_left(Stage& stage) {
+  const auto cast = settled_cast(stage);
+  if (!cast) return;
+  stage.world.server(cast->others[0]).save();
+  import_and_lose_the_leader(stage, *cast);
+}
+
 // One member returns with a disk that takes no writes. It is heard, but can never promise.
 void one_returns_unable_to_save(Stage& stage) {
   World& world = stage.world;
@@ -296,6 +340,9 @@ std::vector<Scenario> list() {
       {"unsynced_files_are_not_enough", 5, everysec, unsynced_files_are_not_enough},
       {"stopped_files_are_enough", 5, everysec, stopped_files_are_enough},
       {"checkpoints_end_before_the_cut", 5, always, checkpoints_end_before_the_cut},
+      {"stale_one_is_left_with_the_witness", 3, async_only_and_a_witness,
+       stale_one_is_left_with_the_witness},
+      {"stale_snapshot_is_left", 3, snapshots_and_a_witness, stale_snapshot_is_left},
       {"one_returns_unable_to_save", 5, async_only, one_returns_unable_to_save},
   };
 }
