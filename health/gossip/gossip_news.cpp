@@ -31,6 +31,7 @@ constexpr Duration kSlowRound = seconds(3);
 constexpr unsigned kAskedMax = 5;
 // Once this node has joined, the interval between attempts to reach seeds grows by this factor.
 constexpr std::int64_t kSeedPatience = 5;
+constexpr std::size_t kSeedsAtOnce = 3;
 
 // Copies the fields that describe a node's health. They need special care, because an older release
 // (one without `answers_probes`) drops them when it forwards a record. Returns true if `to` has
@@ -265,7 +266,8 @@ void Gossip::check_contest(Instant now) {
 void Gossip::on_namesake(Instant now, std::string_view from, const GossipPacket& packet) {
   const NodeRecord& other = packet.sender;
   if (other.boot == self_.boot) {  // we sent this packet: our own address is among the seeds
-    if (!pull_ || packet.head.kind != GossipKind::kPull) return;
+    if (!pull_ || packet.head.kind != GossipKind::kPull || packet.head.number != pull_->number)
+      return;
     for (Seed& seed : seeds_) {
       if (seed.address == pull_->to) seed.id = self_.id;
     }
@@ -361,6 +363,17 @@ void Gossip::meet(Instant now) {
   }
   pull_ = std::move(next);
   ask_page(now);
+  if (!alone) return;
+  // Any seed may be down, so a node that knows nobody also asks the next few for their first page.
+  const auto turn = seed_turn_;
+  std::vector<std::string> asked = {pull_->to};
+  while (asked.size() < kSeedsAtOnce) {
+    std::optional<std::string> seed = unmet_seed();
+    if (!seed || std::ranges::count(asked, *seed) != 0) break;
+    send(*seed, {GossipKind::kPull, ++numbers_, {}, {}});
+    asked.push_back(std::move(*seed));
+  }
+  seed_turn_ = turn;
 }
 
 // Returns the next seed, skipping this node and the nodes that are known to be alive.

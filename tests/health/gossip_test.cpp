@@ -45,6 +45,13 @@ TEST_CASE("a seed that starts late, or is down, does not keep the others apart")
   CHECK(network.run_until(seconds(3), [&] { return network.alive_everywhere(); }));
 }
 
+TEST_CASE("a node that knows nobody does not wait for seeds that are down") {
+  Network network(1);
+  network.start("c", {});
+  network.start("d", {Network::address("a"), Network::address("b"), Network::address("c")});
+  CHECK(network.run_until(milliseconds(200), [&] { return network.alive_everywhere(); }));
+}
+
 TEST_CASE("two groups that formed apart become one when a seed joins them") {
   Network network(2);
   for (const char* id : {"a", "b"}) network.start(id, {Network::address("a")});
