@@ -32,6 +32,7 @@ void Group::start_redis(const TlsContexts& tls) {
   };
   hooks.on_applied = std::bind_front(&Group::on_applied, this);
   hooks.on_want_tunnel = hooks_.want_tunnel;
+  hooks.forks = [this] { return std::span<const Fork>(state().forks); };
   hooks.before_commands = [this] { leave_.found().add(redis_.control().pilot().found()); };
   redis_.start(turns_.loop(), membership_.clients, *membership_.file, tls, std::move(hooks));
   if (redis_.started()) redis_.control().pilot().set_found(leave_.found().values());

@@ -29,6 +29,9 @@ AOF = ("--appendonly", "yes")
 UNBUFFERED_AOF = (*AOF, "--appendfsync", "no")
 # With these options, the RDB file dates from the last full resync, SAVE or orderly stop.
 OLD_RDB = ("--save", "3600 1")
+# As the value of rdb-key-save-delay or key-load-delay, this makes Redis pause for ten minutes at each key. A SIGTERM
+# ends only the current pause.
+FOR_EVER_US = "600000000"
 
 
 class OwnRedis:
@@ -128,6 +131,21 @@ def boot(members: Sequence[ClusterNode]) -> None:
     for node in members:
         node.redis.restart()
         node.start()
+
+
+def ask(node: ClusterNode, *command: Any) -> Any:
+    with node.redis.connect() as client:
+        return client.cmd(*command)
+
+
+def wait_info(node: ClusterNode, **fields: str) -> None:
+    def shown() -> bool:
+        try:
+            info = ask(node, "INFO").decode()
+        except (OSError, Closed):
+            return False
+        return all(f"\n{name}:{value}\r" in info for name, value in fields.items())
+    wait_until(shown, 40, f"INFO shows {fields}")
 
 
 def save(node: ClusterNode) -> None:

@@ -11,39 +11,19 @@ import os
 import pathlib
 import signal
 from collections.abc import Iterator
-from typing import Any
 
-from disks import OwningNode, boot, cut_power, owning_cluster, wait_checkpointed, wait_written, with_quorum
+from disks import (FOR_EVER_US, OwningNode, ask, boot, cut_power, owning_cluster, wait_checkpointed,
+                   wait_info, wait_written, with_quorum)
 from writers import Writers
 
 import harness
 from cluster import Cluster, ClusterNode
 from harness import Stage, only_azimuth, wait_until
 from load import reply_or_disconnect
-from resp import Closed
-
-# As the value of rdb-key-save-delay or key-load-delay, this makes Redis pause for ten minutes at each key. A SIGTERM
-# ends only the current pause.
-FOR_EVER_US = "600000000"
 
 
 def long_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--long", action="store_true", help="also wait until a save is given up")
-
-
-def ask(node: ClusterNode, *command: Any) -> Any:
-    with node.redis.connect() as client:
-        return client.cmd(*command)
-
-
-def wait_info(node: ClusterNode, **fields: str) -> None:
-    def shown() -> bool:
-        try:
-            info = ask(node, "INFO").decode()
-        except (OSError, Closed):
-            return False
-        return all(f"\n{name}:{value}\r" in info for name, value in fields.items())
-    wait_until(shown, 40, f"INFO shows {fields}")
 
 
 def wait_for_aof(node: ClusterNode) -> None:

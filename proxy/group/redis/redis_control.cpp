@@ -69,7 +69,8 @@ RedisControl::RedisControl(uv_loop_t* loop, const RedisSettings& settings,
       pilot_(std::move(announce_host), announce_port, clock_now()),
       random_(std::random_device{}()),
       client_(loop, client_hooks(), kControlReplyBytesMax, kElementsMax),
-      tap_(loop, tap_hooks()) {
+      tap_(loop, tap_hooks()),
+      stand_in_(loop, [this] { after_stand_in(); }) {
   pilot_.set_login(settings.username, settings.password);
   client_.set_login(settings.username, settings.password);
 }
@@ -126,6 +127,7 @@ Tap::Hooks RedisControl::tap_hooks() {
 void RedisControl::start(const TlsContexts& tls) {
   tls_ = tls.target(settings_.address);
   tap_.set_tls(tls_);
+  stand_in_.set_tls(tls.tunnel);
   if (tls.redis) pilot_.set_tls_replication(tls.tunnel != nullptr);
   if (tls.redis && !tls.tunnel) {
     log_warning(
@@ -139,11 +141,32 @@ void RedisControl::start(const TlsContexts& tls) {
 }
 
 void RedisControl::set_order(const RedisOrder& order) {
-  pilot_.set_order(clock_now(), order);
+  const Instant now = clock_now();
+  order_ = order;
+  if (stand_in_.active()) pilot_.on_tunnel_port(now, {});
+  stand_in_.cancel();
+  // The pilot hears the real order in any case, because it notes which process was elected.
+  pilot_.set_order(now, order);
+  const bool has_backlog = pilot_.numbers().backlog_first != 0;
+  const std::uint16_t port =
+      running_ ? stand_in_.prepare(order, pilot_.facts(), has_backlog, hooks_.forks())
+               : std::uint16_t{0};
+  if (port != 0) {
+    // An order without a replication id is never reported as carried out.
+    pilot_.set_order(now, {OrderKind::kFollow, order.epoch, "the stand-in", {}});
+    pilot_.on_tunnel_port(now, {order.epoch, port});
+  }
+  carry_out();
+}
+
+void RedisControl::after_stand_in() {
+  pilot_.on_tunnel_port(clock_now(), {});
+  pilot_.set_order(clock_now(), order_);
   carry_out();
 }
 
 void RedisControl::on_tunnel_port(const TunnelPort& port) {
+  if (stand_in_.active()) return;
   pilot_.on_tunnel_port(clock_now(), port);
   carry_out();
 }
@@ -199,6 +222,7 @@ void RedisControl::close() {
   drop_connection();
   client_.stop();
   tap_.close();
+  stand_in_.cancel();
 }
 
 // --- carrying out the pilot's decisions --------------------------------------------------------
@@ -253,8 +277,8 @@ void RedisControl::carry_out(bool only_offset) {
     // for a full resync.
     if (!tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
     tap_.set_wanted(outbox.want_tap);
-    if (outbox.want_tunnel_epoch != wanted_tunnel_)
-      hooks_.on_want_tunnel(wanted_tunnel_ = outbox.want_tunnel_epoch);
+    const std::uint64_t tunnel = stand_in_.active() ? 0 : outbox.want_tunnel_epoch;
+    if (tunnel != wanted_tunnel_) hooks_.on_want_tunnel(wanted_tunnel_ = tunnel);
     if (outbox.repointed && hooks_.on_repointed) hooks_.on_repointed(*outbox.repointed);
     for (const Event& event : outbox.events) hooks_.on_event(event);
     if (outbox.rewritten && on_rewritten_) std::exchange(on_rewritten_, {})(*outbox.rewritten);

@@ -22,6 +22,7 @@
 #include "health/redis/process_pulse.h"
 #include "health/redis/redis_pilot.h"
 #include "proxy/group/redis/redis_client.h"
+#include "proxy/group/redis/stand_in.h"
 #include "proxy/group/redis/tap.h"
 
 namespace azimuth {
@@ -54,6 +55,8 @@ class RedisControl {
     std::function<void()> before_commands;
     // Optional. Called when a client has bypassed azimuth and sent REPLICAOF to Redis.
     std::function<void(const std::string& warning)> on_repointed = {};
+    // Returns the fork table.
+    std::function<std::span<const Fork>()> forks = [] { return std::span<const Fork>(); };
   };
 
   // The primary lists this node's replica under `announce_host` and `announce_port`.
@@ -121,6 +124,7 @@ class RedisControl {
   RedisClient::Hooks client_hooks();
   Tap::Hooks tap_hooks();
   void on_timer();
+  void after_stand_in();
   // Processes the pilot's outbox until it stays empty.
   void carry_out(bool only_offset = false);
   void look_at_process();
@@ -141,6 +145,8 @@ class RedisControl {
   RedisClient client_;
   TlsTarget tls_;
   Tap tap_;
+  StandIn stand_in_;
+  RedisOrder order_;  // the pilot has another while the stand-in is active
   std::string tap_replid_;
   bool tap_lost_ = false;  // the tap has disconnected, and on_facts has not reported that yet
   std::uint64_t wanted_tunnel_ = 0;

@@ -18,6 +18,7 @@ namespace {
 // Redis would refuse writes. It is also far below repl-timeout.
 constexpr Duration kAckInterval = milliseconds(300);
 constexpr Duration kStartInterval = milliseconds(20);
+constexpr Duration kAskAgainAfter = milliseconds(100);
 // Batching starts when two reads are at most this far apart. With rarer writes, the batch timer
 // would cost more than batching saves.
 constexpr Duration kBatchGapMax = milliseconds(4);
@@ -116,6 +117,9 @@ void Tap::stop_batching() {
 void Tap::on_timer() {
   if (!wanted_) return;
   if (phase_ == Phase::kAway) return connect();
+  // A primary's first PSYNC creates the backlog under a new replication id, and then waits for any
+  // running save or rewrite. A second PSYNC with that id is answered at once.
+  if (phase_ == Phase::kAsking) return known_replid_ != replid_ ? end() : arm_timer(kAskAgainAfter);
   if (phase_ != Phase::kStream) return;
   settled_ = !awaiting_start_;
   acknowledge();
@@ -189,6 +193,7 @@ void Tap::on_line(const std::string& line) {
   // Remember the position sent in PSYNC, because set_lineage() may be called before the reply.
   replid_ = known_replid_;
   applied_ = known_offset_;
+  arm_timer(kAskAgainAfter);
   if (known_replid_.empty()) return command({"PSYNC", "?", "-1"});
   command({"PSYNC", known_replid_, std::to_string(known_offset_ + 1)});
 }

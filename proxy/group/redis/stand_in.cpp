@@ -1,0 +1,125 @@
+#include "proxy/group/redis/stand_in.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "conf/letters.h"
+#include "conf/limits.h"
+#include "health/redis/parked.h"
+#include "proxy/net/socket.h"
+#include "session/request_framer.h"
+
+namespace azimuth {
+namespace {
+
+// Redis 6.0 dials up to a second after REPLICAOF. A promotion must end within two seconds.
+constexpr std::uint64_t kStandInMs = 1300;
+constexpr std::size_t kStandInRequestBytesMax = 64 * kKiB;
+// Every write is longer than this, so a gap of this length in a stream is a ping.
+constexpr std::string_view kStreamPing = "*1\r\n$4\r\nPING\r\n";
+
+}  // namespace
+
+StandIn::StandIn(uv_loop_t* loop, std::function<void()> on_done)
+    : loop_(loop), on_done_(std::move(on_done)) {}
+
+std::optional<StandIn::Plan> StandIn::plan_for(const RedisOrder& order, const LocalRedis& redis,
+                                               bool has_backlog,
+                                               std::span<const Fork> forks) const {
+  if (!redis.alive || redis.diverged) return std::nullopt;
+  const bool parked = redis.primary == kParkedPrimary;
+  Plan plan{redis.replid, redis.offset, redis.replid};
+  if (order.kind == OrderKind::kLead && parked && !has_backlog) return plan;
+  if (order.kind != OrderKind::kFollow) return std::nullopt;
+
+  // With a backlog, any change since the load would have moved the offset.
+  const bool is_as_loaded = redis.master && has_backlog &&
+                            std::cmp_equal(redis.offset + 1, redis.second_offset) &&
+                            std::ranges::count(forks, redis.replid, &Fork::replid) == 0;
+  if (is_as_loaded) plan.new_replid = redis.replid2;
+  // Such a Redis has forgotten which database the stream had selected. So it may resume only where
+  // the primary's own stream begins, since that selects one anew.
+  const auto fork = std::ranges::find(forks, order.replid, &Fork::replid);
+  if (fork != forks.end() && fork != forks.begin() && std::prev(fork)->replid == plan.new_replid) {
+    plan.pings = redis.offset + kStreamPing.size() == fork->begin;
+    if (plan.pings && (parked || is_as_loaded)) return plan;
+    if (redis.offset == fork->begin) return is_as_loaded ? std::optional(plan) : std::nullopt;
+  }
+  // For the same reason, it gives the id back if another primary has come before it could resume.
+  if (redis.replid != renamed_.new_replid || redis.replid2 != renamed_.replid) return std::nullopt;
+  return Plan{redis.replid, redis.offset, redis.replid2};
+}
+
+std::uint16_t StandIn::prepare(const RedisOrder& order, const LocalRedis& redis, bool has_backlog,
+                               std::span<const Fork> forks) {
+  std::optional<Plan> plan = plan_for(order, redis, has_backlog, forks);
+  const int fd = plan ? listen_on(*numeric_address(tcp_endpoint("127.0.0.1", 0)), 0) : -1;
+  if (fd < 0) return 0;
+  plan_ = std::move(*plan);
+  if (redis.master) renamed_ = plan_;
+  listener_.open(loop_, fd, [this](int accepted) { on_accept(accepted); });
+  deadline_.open(loop_, [this] { finish(); });
+  deadline_.start(kStandInMs);
+  return local_address(fd).port();
+}
+
+void StandIn::cancel() {
+  deadline_.close();
+  listener_.close();
+  socket_.close();
+}
+
+void StandIn::finish() {
+  cancel();
+  on_done_();
+}
+
+void StandIn::on_accept(int fd) {
+  listener_.close();
+  input_.clear();
+  continued_ = false;
+  connecting_ = tls_ != nullptr;
+  tune(fd, 0);
+  socket_.open(loop_, fd, this);
+  socket_->accept_tls(tls_, nullptr);
+  socket_.watch(connecting_ ? Wire::kWritable : Wire::kReadable, on_poll);
+}
+
+void StandIn::on_poll(void* owner, int status, int /*events*/) {
+  auto* const self = static_cast<StandIn*>(owner);
+  if (std::exchange(self->connecting_, false)) {
+    if (self->socket_->take_error(status) != 0) return self->finish();
+    return self->socket_.watch(Wire::kReadable, on_poll);
+  }
+  if (status < 0 || !self->answer()) self->finish();
+}
+
+// Returns false when the connection is over. Redis closes it once it has read all that was sent.
+bool StandIn::answer() {
+  char block[4096];
+  const ssize_t n = socket_->read(block, sizeof block);
+  if (n <= 0) return n == -EAGAIN;
+  input_.append(block, static_cast<std::size_t>(n));
+  while (!continued_ && !input_.empty()) {
+    RequestFrame frame;
+    ProtocolError error;
+    const FrameStatus status = frame_request(input_.data(), input_.data() + input_.size(),
+                                             kAuthenticatedLimits, frame, error);
+    if (status == FrameStatus::kNeedMore) break;
+    if (status != FrameStatus::kComplete) return false;
+    std::string reply = "+OK\r\n";
+    if (frame.stored >= 3 && equal_ignoring_case(frame.args[0], "psync")) {
+      if (frame.args[1] != plan_.replid || frame.args[2] != std::to_string(plan_.offset + 1))
+        return false;
+      reply = "+CONTINUE " + plan_.new_replid + "\r\n";
+      if (plan_.pings) reply += kStreamPing;
+      continued_ = true;
+    }
+    if (std::cmp_not_equal(socket_->write(reply), reply.size())) return false;
+    if (continued_) socket_->hang_up();
+    input_.erase(0, frame.size);
+  }
+  return input_.size() <= kStandInRequestBytesMax;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,65 @@
+// The "stand-in" plays the primary of a Redis that has loaded a snapshot, for one handshake without
+// data. No command can do what that handshake does: it gives Redis a backlog under its present
+// replication id, or another id. health/redis/README.md says why that spares full copies.
+//
+// Invariants: listens on 127.0.0.1 only. Accepts only a PSYNC for exactly the planned position, and
+// sends no write. After any failure Redis is as it was, and takes a full copy if it needs one.
+// Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+
+#include "health/leadership/group_state.h"
+#include "health/redis/local_redis.h"
+#include "proxy/base/event_loop.h"
+#include "proxy/net/acceptor.h"
+
+namespace azimuth {
+
+class StandIn {
+ public:
+  // `on_done` is called when a handshake has ended, in whatever way, unless cancel() came first.
+  StandIn(uv_loop_t* loop, std::function<void()> on_done);
+  void set_tls(std::shared_ptr<const TlsContext> tls) { tls_ = std::move(tls); }
+
+  // Returns the port that `redis` should replicate from before it carries out `order`, or 0.
+  std::uint16_t prepare(const RedisOrder& order, const LocalRedis& redis, bool has_backlog,
+                        std::span<const Fork> forks);
+  bool active() const { return deadline_.is_open(); }
+  void cancel();
+
+ private:
+  struct Plan {
+    std::string replid;  // Redis must ask for this id, and be at `offset`
+    std::uint64_t offset = 0;
+    std::string new_replid;
+    bool pings = false;
+  };
+
+  std::optional<Plan> plan_for(const RedisOrder& order, const LocalRedis& redis, bool has_backlog,
+                               std::span<const Fork> forks) const;
+  void on_accept(int fd);
+  static void on_poll(void* owner, int status, int events);
+  bool answer();
+  void finish();
+
+  uv_loop_t* loop_;
+  std::function<void()> on_done_;
+  std::shared_ptr<const TlsContext> tls_;
+  Plan plan_;
+  Plan renamed_;  // the last plan that gave Redis the id of its snapshot
+  Timer deadline_;
+  Acceptor listener_;
+  PolledSocket socket_;
+  std::string input_;
+  bool connecting_ = false, continued_ = false;
+};
+
+}  // namespace azimuth
