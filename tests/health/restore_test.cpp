@@ -29,6 +29,7 @@ struct Restoring {
     if (world.leader() != primary) REQUIRE(world.switch_over(world.leader(), primary).ok());
     REQUIRE(world.run_until([&] { return world.leader() == primary; }));
     REQUIRE(world.write("old"));
+    REQUIRE(world.run_until([&] { return world.is_acknowledged("old"); }));
     REQUIRE(world.run_until_settled());
     REQUIRE(machine().begin_restore(now()).ok());
     REQUIRE(reaches(Stage::kFenced));
