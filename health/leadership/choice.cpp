@@ -417,14 +417,17 @@ Choice await(const Contest& c, const Entrants& absent) {
                 without);
 }
 
-// Decides among the members that answer. Stale data does not win while a voter is `absent`.
-Choice choose_among_present(const Contest& c, const Entrants& absent) {
+Choice choose_among_present(const Contest& c) {
   if (c.best == nullptr || (!c.best->has_data() && disobeys(*c.best))) return nobody_can_lead(c);
   const Why doubt = doubt_about(c);
   if (doubt.code == WhyCode::kNonVoterAhead) return invite_or_ask_operator(c, doubt);
   if (!doubt.empty()) return nobody(doubt);
-  if (absent.empty() || !c.best->has_data() || !is_stale(c))
-    return {with_most_writes(c).node, {}, c.whole};
+  return {with_most_writes(c).node, {}, c.whole};
+}
+
+// Returns a Choice without a winner, for an ordinary failover whose best data is stale.
+Choice refuse_stale(const Contest& c, const Entrants& absent) {
+  if (const Why doubt = doubt_about(c); !doubt.empty()) return nobody(doubt);
   const std::uint64_t lag = behind(c, c.best->at_least);
   const std::string bytes =
       lag > kStaleLagBytes ? std::to_string(lag) : fmt::format("over {}", kStaleLagBytes);
@@ -439,20 +442,23 @@ Choice choose_by_data(Question question) {
   // Once a majority has promised, no absent voter can know of a later leader. Absent voters then
   // matter only for their data.
   const bool has_majority = majority_promised(c);
+  // Beside release 0.5.0, only a lost leader may have known of a gap in the checkpoints.
+  const bool has_records = c.writes.quorum_epoch != kAnyEpoch;
   const Entrants absent = voters_where(c, [&](const Entrant& one) {
-    if (one.answers() || (one.promise != nullptr && !may_hold_data(one))) return false;
-    return !has_majority || (c.whole ? may_hold_data(one) : is_uncertain(c, one));
+    if (one.answers()) return false;
+    if (!has_majority) return gave_no_promise(one) || may_hold_data(one);
+    if (one.holds_nothing && has_records) return false;
+    return c.whole ? may_hold_data(one) : is_uncertain(c, one);
   });
-  // Beside release 0.5.0, only the absent leader may have known of a gap in the checkpoints.
-  const bool knows_all = has_majority && c.writes.quorum_epoch != kAnyEpoch;
-  Entrants awaited = absent;
-  std::erase_if(awaited, [&](auto* one) { return c.whole || (knows_all && one->holds_nothing); });
+  if (absent.empty() || (c.whole && !is_stale(c))) return choose_among_present(c);
 
-  const Stake stake = absent.empty() ? Stake::kNothing : stake_of_absent(c);
-  const bool goes_on = awaited.empty() || (stake != Stake::kNothing && stake <= c.accepted);
-  Choice choice = goes_on ? choose_among_present(c, absent) : await(c, awaited);
-  choice.absent = entrant_names(awaited);
-  if (!awaited.empty() || choice.why.code == WhyCode::kBestLags) choice.stake = stake;
+  const Stake stake = stake_of_absent(c);
+  const bool goes_on = stake != Stake::kNothing && stake <= c.accepted;
+  Choice choice = goes_on   ? choose_among_present(c)
+                  : c.whole ? refuse_stale(c, absent)
+                            : await(c, absent);
+  choice.absent = entrant_names(absent);
+  choice.stake = stake;
   return choice;
 }
 

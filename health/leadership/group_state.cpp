@@ -149,7 +149,6 @@ Result<std::vector<std::string_view>> lines_of(std::string_view text, std::strin
 // Returns false if a line of a known kind is malformed. Unknown lines are skipped.
 constexpr std::pair<std::string_view, Position MembersState::*> kPositionLines[] = {
     {"checkpoints_from", &MembersState::checkpoints_from},
-    {"stale_below", &MembersState::stale_below},
     {"synced_from", &MembersState::synced_from},
     {"stopped_at", &MembersState::stopped_at},
 };

@@ -23,7 +23,7 @@ namespace azimuth {
 // without some voters would put at stake. The defaults stand for release 0.5.0, which sends none.
 struct WriteRecord {
   std::uint64_t quorum_epoch = kAnyEpoch;  // as in MembersState
-  Position stale_below = {};               // as in MembersState
+  Position stale_below = {};               // data that ends before this position is stale
   std::uint64_t recent_bytes = 0;  // written in the kStaleLag before the leader's reported offset
 
   friend bool operator==(const WriteRecord&, const WriteRecord&) = default;

@@ -79,6 +79,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       barrier_(membership_.saved.value_or(GroupState{})),
       back_pressure_(settings.back_pressure),
       participation_(*membership_.file, barrier_),
+      stale_mark_(*membership_.file, barrier_.state().founding),
       messenger_(
           settings.cluster->name, settings.peer->address,
           KeyRing(std::move(membership_.keys), std::exchange(membership_.former_keys, {}), now),
@@ -108,6 +109,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       leave_(settings, membership_, messenger_, keys_, hooks_.config.ask),
       takeover_(loop, settings, *membership_.file, messenger_, redis_, config_),
       stateful_set_(StatefulSet::of(loop, settings, now, [this] { turns_.run(); })) {
+  leadership_.raise_stale_below(stale_mark_.saved());
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
@@ -269,6 +271,7 @@ void Group::take_leadership(Instant now) {
   barrier_.add(leadership_.take_outbox(), leadership_.view());
   const Instant other_save = earlier_of(config_.saving_since(), merges_.saving_since());
   participation_.save(now, other_save);
+  stale_mark_.follow(now, barrier_.state().founding, leadership_.stale_below());
   const LeadershipOutbox outbox = barrier_.take();
   // A promotion waits for the other saves too (order()).
   const bool waits =

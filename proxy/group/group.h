@@ -35,6 +35,7 @@
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/config/config_keeper.h"
+#include "proxy/group/data_dir/stale_mark.h"
 #include "proxy/group/key/key_change.h"
 #include "proxy/group/leave/leave_driver.h"
 #include "proxy/group/membership.h"
@@ -289,6 +290,7 @@ class Group {
 
   // The components that feed input to the state machines and carry out their decisions.
   Participation participation_;
+  StaleMark stale_mark_;
   Messenger messenger_;
   KeyChange keys_;
   GossipLog gossip_log_;

@@ -139,8 +139,10 @@ TEST_CASE_METHOD(Outage, "a stale member is not elected, even after all voters h
   pass(3);
   node("a1").redis.offset_before = kStaleLagBytes + 1;
   pass(7);
+  const Position saved = machine("b2").stale_below();
   cut_power();
   boot({"b2", "c3"});
+  node("b2").machine->raise_stale_below(saved);
   start_redis("b2");
   CHECK_FALSE(leads_after(120));
   CHECK_THAT(why(), Catch::Contains("far more than a failover"));

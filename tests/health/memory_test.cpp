@@ -148,7 +148,7 @@ TEST_CASE("a crash between the saves of the two files leaves no contradiction") 
 
 TEST_CASE("what a node remembers of the others is read whole or not at all") {
   const MembersState members{
-      {"b2", "d4"}, {"w3"}, {{"b2", {5, 310}}}, {{1, 4, 77}}, 4000, {5, 1}, 3, {5, 2}, true,
+      {"b2", "d4"}, {"w3"}, {{"b2", {5, 310}}}, {{1, 4, 77}}, 4000, {5, 1}, 3, true,
       {5, 3},       {5, 4}};
   const std::string text = encode(members);
   CHECK_THAT(text, Catch::Contains("\nlease_ms 3999\n"));  // so that 0.5.0 rewrites the file

@@ -53,6 +53,10 @@ class Consensus : private ConsensusState {
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
   // Call while a `quorum` write or a `strong` read waits, at this leader or for this voter's copy.
   void on_quorum_awaited(Instant now);
+  // Data that ends before this position is stale (kStaleLagBytes). The owner saves the position now
+  // and then, and passes it to raise_stale_below() after a restart.
+  Position stale_below() const { return stale_below_; }
+  void raise_stale_below(Position position) { stale_below_ = std::max(stale_below_, position); }
   // Call when this node begins to shut down, so that no leader picks it as a successor.
   void on_leaving(Instant now);
   // Records that this node has shut down cleanly, and where its data ends. Call this last, when no
@@ -150,6 +154,7 @@ class Consensus : private ConsensusState {
   std::uint64_t followed_ = 0;              // the highest epoch that a client node has followed
   bool all_ports_tried_ = true;
   Instant next_era_news_ = kLongAgo;
+  Position stale_below_;
   Instant quorum_awaited_ = kLongAgo;  // the last call of on_quorum_awaited()
 
   // --- slow disks ---
@@ -336,7 +341,7 @@ class Consensus : private ConsensusState {
   // --- stakes.cpp ---
 
   void watch_quorum_use(Instant now);
-  void watch_staleness(Instant now);
+  void note_leader_offset(std::uint64_t offset, std::uint64_t recent_bytes);
   void watch_persistence(Instant now);
   WriteRecord writes_so_far(Instant now) const;
   void learn_writes(const Renew& renew);

@@ -179,7 +179,10 @@ void Consensus::become_ready(Instant now) {
 void Consensus::send_rounds(Instant now) {
   if (!lead) return;
   if (now >= lead->next_round) {
-    if (lead->ready) lead->offsets.add(now, redis.offset, kStaleLag);
+    if (lead->ready) {
+      lead->offsets.add(now, redis.offset, kStaleLag);
+      note_leader_offset(redis.offset, writes_so_far(now).recent_bytes);
+    }
     lead->round = now;
     lead->next_round = now + lead->pace.renew;
     lead->next_again = now + lead->pace.again;

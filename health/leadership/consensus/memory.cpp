@@ -31,7 +31,6 @@ void Consensus::memory_progress(Instant now) {
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_checkpoints(now);
   if (lead->ready) watch_behind(now);
-  if (lead->ready) watch_staleness(now);
   // note_committed() causes a disk write, which would delay the failover. So a new leader first
   // waits until it has `settled`. That takes one round of Renews after the election's last save.
   const bool settled = state.electorate.voters.size() == 1 ||

@@ -354,7 +354,7 @@ Promise Consensus::stated(bool shown) const {
     promise.committed = state.members.committed;
   }
   promise.boot = boot_;
-  promise.writes = {state.members.quorum_epoch, state.members.stale_below, recent_bytes_};
+  promise.writes = {state.members.quorum_epoch, stale_below_, recent_bytes_};
   promise.disk = disk_report(promise);
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
   if (!fits(promise)) promise.writes = {}, promise.disk = {};

@@ -1,5 +1,5 @@
 // Keeps the records from which a later election learns what is at stake if it goes on without
-// absent voters (../absent_voters.md). They are in MembersState, and change rarely,
+// absent voters (../absent_voters.md). Those in MembersState change rarely,
 // because a save that hangs costs a node its vote.
 #include <algorithm>
 #include <utility>
@@ -56,8 +56,7 @@ void Consensus::watch_quorum_use(Instant now) {
 WriteRecord Consensus::writes_so_far(Instant now) const {
   const std::uint64_t before =
       lead->offsets.last() != nullptr ? lead->offsets.at({now.ms - kStaleLag.ms}) : redis.offset;
-  return {state.members.quorum_epoch, state.members.stale_below,
-          redis.offset - std::min(before, redis.offset)};
+  return {state.members.quorum_epoch, stale_below_, redis.offset - std::min(before, redis.offset)};
 }
 
 void Consensus::learn_writes(const Renew& renew) {
@@ -65,26 +64,18 @@ void Consensus::learn_writes(const Renew& renew) {
   // After an upgrade the past is unknown, but the leader knows its own epoch.
   if (own.quorum_epoch == kAnyEpoch) own.quorum_epoch = renew.epoch - 1;
   own.quorum_epoch = std::max(own.quorum_epoch, std::min(renew.writes.quorum_epoch, renew.epoch));
-  own.stale_below = std::max(own.stale_below, renew.writes.stale_below);
+  raise_stale_below(renew.writes.stale_below);
+  if (renew.ready) note_leader_offset(renew.offset, renew.writes.recent_bytes);
 }
 
 // --- which data is stale -------------------------------------------------------------------------
 
-// Voters forget the leader's offset when they restart. So once a voter that is behind has become
-// stale, all voters save a position that its data does not reach.
-void Consensus::watch_staleness(Instant now) {
-  MembersState& own = state.members;
-  const auto place = [&](std::uint64_t offset) {
-    return position_of(state.forks, redis.replid, offset, {}, -1).value_or(Position{});
-  };
-  for (const Behind& voter : own.behind) {
-    const std::uint64_t lag = std::max(kStaleLagBytes, writes_so_far(now).recent_bytes);
-    const std::optional<Grant>& grant = known_of(voter.node).grant;
-    const std::uint64_t reached =
-        std::min(voter.counted_to.offset, grant && grant->intact ? grant->offset : UINT64_MAX);
-    if (reached + lag < redis.offset && place(reached) >= own.stale_below)
-      own.stale_below = place(redis.offset - lag);
-  }
+void Consensus::note_leader_offset(std::uint64_t offset, std::uint64_t recent_bytes) {
+  const std::uint64_t lag = std::max(kStaleLagBytes, recent_bytes);
+  const Fork* const fork = fork_of(state.accepted);
+  if (fork == nullptr || in_split() || offset <= lag) return;
+  raise_stale_below(
+      position_of(state.forks, fork->replid, offset - lag, {}, -1).value_or(Position{}));
 }
 
 // --- what the disks hold -------------------------------------------------------------------------

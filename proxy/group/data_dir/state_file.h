@@ -44,6 +44,7 @@ inline constexpr SavedFile kState{
     "back that is known to be the latest; or, if there is none, move the file away: the node then "
     "joins as one that knows nothing"};
 inline constexpr SavedFile kMembers{"group.members"};
+inline constexpr SavedFile kStaleBelow{"stale.below"};
 // Holds the other members' last addresses (health/gossip/address_book.h).
 inline constexpr SavedFile kAddresses{"peer.addresses", 128 * kKiB};
 // Holds the cluster's users and settings (health/config/store.h). It also records which users and
@@ -71,9 +72,9 @@ inline constexpr SavedFile kLeaveState{
 // The files that are valid only for the node's current cluster. After `azimuth leave`, a node
 // removes them before it joins another cluster. kLeaveState must come last. As long as that file
 // exists, the next start resumes an interrupted removal.
-inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
-                                       kAofReached, kAofSize,     kDivergence, kReign,
-                                       kPast,       kSourceUsers, kAddresses,  kLeaveState};
+inline constexpr std::array kOfCluster{kState,     kMembers,    kConfig,    kAofMark, kAofReached,
+                                       kAofSize,   kDivergence, kReign,     kPast,    kSourceUsers,
+                                       kAddresses, kStaleBelow, kLeaveState};
 
 }  // namespace saved
 
