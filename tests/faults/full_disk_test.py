@@ -40,6 +40,9 @@ def fill_disk(node: ClusterNode) -> None:
 
 
 def fail_snapshots(node: ClusterNode) -> None:
+    # From Redis 7 on, such a server would otherwise end itself at the first write that it receives as a replica.
+    with node.redis.connect() as client:
+        client.cmd("CONFIG", "SET", "replica-ignore-disk-write-errors", "yes")
     shutil.rmtree(node.redis.dir)
     at_redis(node, "BGSAVE")
     wait_until(lambda: node.redis_info("rdb_last_bgsave_status") == "err", what="a failed snapshot")
