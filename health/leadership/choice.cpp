@@ -25,7 +25,7 @@ struct Contest : Question {
   // The latest epoch that any promise has accepted. If a majority has promised, no later epoch can
   // have had a lease.
   std::uint64_t last_epoch = 1;
-  Position leader_at = {};          // the last position that a leader has reported
+  Position leader_at = {};                   // the last position that a leader has reported
   WriteRecord writes = {.quorum_epoch = 0};  // the latest that any promise knows
   const Entrant* rested = nullptr;  // the last leader, if it stopped in order and has its data
   Position most = {};               // the highest lower bound among the voters that may win

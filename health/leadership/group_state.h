@@ -123,7 +123,7 @@ struct MembersState {
   // The last epoch that may have had a `quorum` write or a `strong` read, or 0. A majority saves it
   // before the first such request of an epoch is answered.
   std::uint64_t quorum_epoch = kAnyEpoch;
-  bool diskless = false;      // no member's Redis saves anything
+  bool diskless = false;  // no member's Redis saves anything
   // If the local Redis loads data that reaches one of these positions, it has lost no write that it
   // acknowledged. It has synced each write since the first, and the node has stopped at the second.
   Position synced_from = kNoLimit, stopped_at = kNoLimit;

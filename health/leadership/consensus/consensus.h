@@ -182,11 +182,11 @@ class Consensus : private ConsensusState {
 
   // --- this node's state as a follower ---
 
-  Instant held_until_{};    // the end of the lease that this node granted to state.leader
-  Position leader_at_;      // the epoch and offset that a leader last reported to this node
-  Instant leader_heard_{};  // when `leader_at_` was received
+  Instant held_until_{};            // the end of the lease that this node granted to state.leader
+  Position leader_at_;              // the epoch and offset that a leader last reported to this node
+  Instant leader_heard_{};          // when `leader_at_` was received
   std::uint64_t recent_bytes_ = 0;  // as in WriteRecord, for `leader_at_`
-  struct Carried {          // the node that this node replicates from, as told to on_source()
+  struct Carried {  // the node that this node replicates from, as told to on_source()
     std::uint64_t epoch = 0;
     std::string node;
   } carried_;

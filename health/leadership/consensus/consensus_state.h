@@ -126,7 +126,7 @@ struct ConsensusState {
     bool invited = false;  // this node is no voter, and won only because it held the most data
     bool allows_quorum = false;  // as in GroupView
     Instant checkpoints_ceased = kLongAgo;
-    OffsetTrail offsets;         // of the last kStaleLag
+    OffsetTrail offsets;  // of the last kStaleLag
   };
 
   // A proposed change of the electorate (the list of voters) that has not been saved yet.

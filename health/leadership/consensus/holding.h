@@ -25,10 +25,10 @@ struct Holding {
     kPlaced,    // the data ends at `at_least`
   };
   Kind kind = Kind::kAway;
-  Position at_least = {};    // the data is known to reach this position
-  Position checkpoint = {};  // the last checkpoint in the data, if the member has reported it
-  bool restarted = false;    // Redis has only the data from its disk
-  bool keyless = false;      // Redis has no keys, although it may have a position
+  Position at_least = {};      // the data is known to reach this position
+  Position checkpoint = {};    // the last checkpoint in the data, if the member has reported it
+  bool restarted = false;      // Redis has only the data from its disk
+  bool keyless = false;        // Redis has no keys, although it may have a position
   bool holds_nothing = false;  // the member is known to have no data, even if it cannot answer
 
   // Only a Promise tells the rest.

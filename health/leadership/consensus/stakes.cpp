@@ -1,6 +1,6 @@
 // Keeps the records from which a later election learns what is at stake if it goes on without
-// absent voters (../absent_voters.md). Those in MembersState change rarely,
-// because a save that hangs costs a node its vote.
+// absent voters (../absent_voters.md). Those in MembersState change rarely, because a save that
+// hangs costs a node its vote.
 #include <algorithm>
 #include <utility>
 
