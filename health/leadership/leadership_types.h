@@ -83,9 +83,9 @@ struct PeerFacts {
 };
 
 // The cluster's leadership state, as published to the other components of this node.
-struct GroupView {
-  std::uint64_t epoch = 0;    // the current leader's epoch; if there is none, the last leader's
-  std::string leader;         // the leader's node id; empty if there is no leader
+struct GroupView {          // NOLINT(clang-analyzer-optin.performance.Padding): grouped by subject
+  std::uint64_t epoch = 0;  // the current leader's epoch; if there is none, the last leader's
+  std::string leader;       // the leader's node id; empty if there is no leader
   bool leader_ready = false;  // the leader's Redis is promoted, and takes commands
   std::string replid;         // the primary's replication id in this epoch; empty until known
   bool leading = false;       // this node is the leader
