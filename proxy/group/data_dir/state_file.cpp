@@ -149,7 +149,10 @@ Outcome StateFile::save(const GroupState& state) {
   const auto write = [&](const SavedFile& file, const std::string& text) -> Outcome {
     return !all && read(file) == text ? Done{} : replace(file, text);
   };
-  if (Outcome written = write(saved::kMembers, encode(state.members)); !written.ok()) {
+  Outcome members = write(saved::kMembers, encode(state.members));
+  // If the save fails, nothing acts on the new state, so the old group.members stays true.
+  if (Outcome written = write(saved::kState, encode(state)); !written.ok()) return written;
+  if (!members.ok()) {
     const auto unlink = [this] {
       return (::unlinkat(directory_.fd, saved::kMembers.name, 0) == 0 || errno == ENOENT) &&
              ::fsync(directory_.fd) == 0;
@@ -161,12 +164,11 @@ Outcome StateFile::save(const GroupState& state) {
     // an fsync of the directory.
     const bool may_stay = old.ok() && is_still_true(decode_members(*old), state.members) &&
                           (!all || ::fsync(directory_.fd) == 0);
-    if (!may_stay && !unlink()) return written;
+    if (!may_stay && !unlink()) return members;
   }
-  Outcome written = write(saved::kState, encode(state));
-  in_doubt_ = !written.ok();
-  if (written.ok()) keep_spares(directory_.fd);
-  return written;
+  in_doubt_ = false;
+  keep_spares(directory_.fd);
+  return Done{};
 }
 
 Outcome StateFile::rewrite_state() const {

@@ -86,8 +86,8 @@ class StateFile {
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
   // Writes group.state and group.members if they have changed. Preallocated spare files allow these
-  // writes on a full disk. If writing group.members still fails, save() removes the old
-  // group.members, and goes on to write group.state. The old file is kept only if its content is
+  // writes on a full disk. If writing group.members still fails, save() writes group.state, and
+  // then removes the old group.members. The old file is kept only if its content is
   // still correct (see is_still_true()).
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by rewriting the state file.
