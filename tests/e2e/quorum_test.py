@@ -434,7 +434,7 @@ def a_primary_that_never_says_how_many_copies(stage):
                 pass
         with primary.client(timeout=30) as client:
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-            assert client.cmd("SET", "e", "1") == "OK"  # its own node knows
+            assert within_hold(client, ["SET", "e", "1"], hold_ms=HOLD_MS) == ["OK"]  # its own node knows
         told = node.events("quorum_not_said")
         assert len(told) == 1 and f"node={primary.id} " in told[0] + " ", told
         # A newer release in its place.

@@ -9,6 +9,7 @@ from writers import Writers
 import harness
 from cluster import Cluster
 from harness import only_azimuth, wait_until
+from holding import within_hold
 from load import DISCONNECTED, ask_anew
 
 AOF = ("--appendonly", "yes", "--appendfsync", "no")
@@ -176,7 +177,7 @@ def a_quorum_of_two_members_is_both_of_them(stage):
         other = next(node for node in cluster.members() if node is not primary)
         with primary.client() as client:
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-            assert client.cmd("SET", "k", "1") == "OK"
+            assert within_hold(client, ["SET", "k", "1"], hold_ms=1500) == ["OK"]
             other.redis.kill()
             reply = client.cmd("SET", "k", "2")
             assert str(reply).startswith("UNCERTAIN"), reply
