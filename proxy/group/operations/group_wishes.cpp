@@ -107,6 +107,8 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
   std::string* const last = kind <= OperationKind::kForce ? &last_switchover_ : &last_change_;
   *last = progress_text({});
   wish.id = random() | 1;
+  // Voters are given up only once gossip suspects each of them, which is slow across regions.
+  if (wish.gives_up_voters()) retry_for = seconds(11);
   operations_.add(
       clock_now(), kind, std::move(wish), [this](const Wish& due) { return send_wish(due); },
       [last, answer = std::move(answer)](const OperationResult& result) {
