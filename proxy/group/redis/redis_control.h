@@ -145,7 +145,7 @@ class RedisControl {
   RedisClient client_;
   TlsTarget tls_;
   Tap tap_;
-  StandIn stand_in_;
+  StandInPrimary stand_in_;
   RedisOrder order_;  // the pilot has another while the stand-in is active
   std::string tap_replid_;
   bool tap_lost_ = false;  // the tap has disconnected, and on_facts has not reported that yet

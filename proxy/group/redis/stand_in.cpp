@@ -20,12 +20,13 @@ constexpr std::string_view kStreamPing = "*1\r\n$4\r\nPING\r\n";
 
 }  // namespace
 
-StandIn::StandIn(uv_loop_t* loop, std::function<void()> on_done)
+StandInPrimary::StandInPrimary(uv_loop_t* loop, std::function<void()> on_done)
     : loop_(loop), on_done_(std::move(on_done)) {}
 
-std::optional<StandIn::Plan> StandIn::plan_for(const RedisOrder& order, const LocalRedis& redis,
-                                               bool has_backlog,
-                                               std::span<const Fork> forks) const {
+std::optional<StandInPrimary::Plan> StandInPrimary::plan_for(const RedisOrder& order,
+                                                             const LocalRedis& redis,
+                                                             bool has_backlog,
+                                                             std::span<const Fork> forks) const {
   if (!redis.alive || redis.diverged) return std::nullopt;
   const bool parked = redis.primary == kParkedPrimary;
   Plan plan{redis.replid, redis.offset, redis.replid};
@@ -50,8 +51,8 @@ std::optional<StandIn::Plan> StandIn::plan_for(const RedisOrder& order, const Lo
   return Plan{redis.replid, redis.offset, redis.replid2};
 }
 
-std::uint16_t StandIn::prepare(const RedisOrder& order, const LocalRedis& redis, bool has_backlog,
-                               std::span<const Fork> forks) {
+std::uint16_t StandInPrimary::prepare(const RedisOrder& order, const LocalRedis& redis,
+                                      bool has_backlog, std::span<const Fork> forks) {
   std::optional<Plan> plan = plan_for(order, redis, has_backlog, forks);
   const int fd = plan ? listen_on(*numeric_address(tcp_endpoint("127.0.0.1", 0)), 0) : -1;
   if (fd < 0) return 0;
@@ -63,18 +64,18 @@ std::uint16_t StandIn::prepare(const RedisOrder& order, const LocalRedis& redis,
   return local_address(fd).port();
 }
 
-void StandIn::cancel() {
+void StandInPrimary::cancel() {
   deadline_.close();
   listener_.close();
   socket_.close();
 }
 
-void StandIn::finish() {
+void StandInPrimary::finish() {
   cancel();
   on_done_();
 }
 
-void StandIn::on_accept(int fd) {
+void StandInPrimary::on_accept(int fd) {
   listener_.close();
   input_.clear();
   continued_ = false;
@@ -85,8 +86,8 @@ void StandIn::on_accept(int fd) {
   socket_.watch(connecting_ ? Wire::kWritable : Wire::kReadable, on_poll);
 }
 
-void StandIn::on_poll(void* owner, int status, int /*events*/) {
-  auto* const self = static_cast<StandIn*>(owner);
+void StandInPrimary::on_poll(void* owner, int status, int /*events*/) {
+  auto* const self = static_cast<StandInPrimary*>(owner);
   if (std::exchange(self->connecting_, false)) {
     if (self->socket_->take_error(status) != 0) return self->finish();
     return self->socket_.watch(Wire::kReadable, on_poll);
@@ -95,7 +96,7 @@ void StandIn::on_poll(void* owner, int status, int /*events*/) {
 }
 
 // Returns false when the connection is over. Redis closes it once it has read all that was sent.
-bool StandIn::answer() {
+bool StandInPrimary::answer() {
   char block[4096];
   const ssize_t n = socket_->read(block, sizeof block);
   if (n <= 0) return n == -EAGAIN;

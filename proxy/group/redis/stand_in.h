@@ -23,10 +23,10 @@
 
 namespace azimuth {
 
-class StandIn {
+class StandInPrimary {
  public:
   // `on_done` is called when a handshake has ended, in whatever way, unless cancel() came first.
-  StandIn(uv_loop_t* loop, std::function<void()> on_done);
+  StandInPrimary(uv_loop_t* loop, std::function<void()> on_done);
   void set_tls(std::shared_ptr<const TlsContext> tls) { tls_ = std::move(tls); }
 
   // Returns the port that `redis` should replicate from before it carries out `order`, or 0.
