@@ -148,9 +148,8 @@ void RedisControl::set_order(const RedisOrder& order) {
   // The pilot hears the real order in any case, because it notes which process was elected.
   pilot_.set_order(now, order);
   const bool has_backlog = pilot_.numbers().backlog_first != 0;
-  const std::uint16_t port =
-      running_ ? stand_in_.prepare(order, pilot_.facts(), has_backlog, hooks_.forks())
-               : std::uint16_t{0};
+  const auto plan = resume_.plan(order, pilot_.facts(), has_backlog, hooks_.forks());
+  const std::uint16_t port = running_ && plan ? stand_in_.open(*plan) : std::uint16_t{0};
   if (port != 0) {
     // An order without a replication id is never reported as carried out.
     pilot_.set_order(now, {OrderKind::kFollow, order.epoch, "the stand-in", {}});

@@ -145,6 +145,7 @@ class RedisControl {
   RedisClient client_;
   TlsTarget tls_;
   Tap tap_;
+  ResumePlanner resume_;
   StandInPrimary stand_in_;
   RedisOrder order_;  // the pilot has another while the stand-in is active
   std::string tap_replid_;

@@ -1,11 +1,9 @@
 #include "proxy/group/redis/stand_in.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "conf/letters.h"
 #include "conf/limits.h"
-#include "health/redis/parked.h"
 #include "proxy/net/socket.h"
 #include "session/request_framer.h"
 
@@ -15,49 +13,16 @@ namespace {
 // Redis 6.0 dials up to a second after REPLICAOF. A promotion must end within two seconds.
 constexpr std::uint64_t kStandInMs = 1300;
 constexpr std::size_t kStandInRequestBytesMax = 64 * kKiB;
-// Every write is longer than this, so a gap of this length in a stream is a ping.
-constexpr std::string_view kStreamPing = "*1\r\n$4\r\nPING\r\n";
 
 }  // namespace
 
 StandInPrimary::StandInPrimary(uv_loop_t* loop, std::function<void()> on_done)
     : loop_(loop), on_done_(std::move(on_done)) {}
 
-std::optional<StandInPrimary::Plan> StandInPrimary::plan_for(const RedisOrder& order,
-                                                             const LocalRedis& redis,
-                                                             bool has_backlog,
-                                                             std::span<const Fork> forks) const {
-  if (!redis.alive || redis.diverged) return std::nullopt;
-  const bool parked = redis.primary == kParkedPrimary;
-  Plan plan{redis.replid, redis.offset, redis.replid};
-  if (order.kind == OrderKind::kLead && parked && !has_backlog) return plan;
-  if (order.kind != OrderKind::kFollow) return std::nullopt;
-
-  // With a backlog, any change since the load would have moved the offset.
-  const bool is_as_loaded = redis.master && has_backlog &&
-                            std::cmp_equal(redis.offset + 1, redis.second_offset) &&
-                            std::ranges::count(forks, redis.replid, &Fork::replid) == 0;
-  if (is_as_loaded) plan.new_replid = redis.replid2;
-  // Such a Redis has forgotten which database the stream had selected. So it may resume only where
-  // the primary's own stream begins, since that selects one anew.
-  const auto fork = std::ranges::find(forks, order.replid, &Fork::replid);
-  if (fork != forks.end() && fork != forks.begin() && std::prev(fork)->replid == plan.new_replid) {
-    plan.pings = redis.offset + kStreamPing.size() == fork->begin;
-    if (plan.pings && (parked || is_as_loaded)) return plan;
-    if (redis.offset == fork->begin) return is_as_loaded ? std::optional(plan) : std::nullopt;
-  }
-  // For the same reason, it gives the id back if another primary has come before it could resume.
-  if (redis.replid != renamed_.new_replid || redis.replid2 != renamed_.replid) return std::nullopt;
-  return Plan{redis.replid, redis.offset, redis.replid2};
-}
-
-std::uint16_t StandInPrimary::prepare(const RedisOrder& order, const LocalRedis& redis,
-                                      bool has_backlog, std::span<const Fork> forks) {
-  std::optional<Plan> plan = plan_for(order, redis, has_backlog, forks);
-  const int fd = plan ? listen_on(*numeric_address(tcp_endpoint("127.0.0.1", 0)), 0) : -1;
+std::uint16_t StandInPrimary::open(const ResumePlan& plan) {
+  const int fd = listen_on(*numeric_address(tcp_endpoint("127.0.0.1", 0)), 0);
   if (fd < 0) return 0;
-  plan_ = std::move(*plan);
-  if (redis.master) renamed_ = plan_;
+  plan_ = plan;
   listener_.open(loop_, fd, [this](int accepted) { on_accept(accepted); });
   deadline_.open(loop_, [this] { finish(); });
   deadline_.start(kStandInMs);

@@ -12,12 +12,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
-#include <span>
 #include <string>
 
-#include "health/leadership/group_state.h"
-#include "health/redis/local_redis.h"
+#include "health/leadership/resume_plan.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/net/acceptor.h"
 
@@ -29,22 +26,12 @@ class StandInPrimary {
   StandInPrimary(uv_loop_t* loop, std::function<void()> on_done);
   void set_tls(std::shared_ptr<const TlsContext> tls) { tls_ = std::move(tls); }
 
-  // Returns the port that `redis` should replicate from before it carries out `order`, or 0.
-  std::uint16_t prepare(const RedisOrder& order, const LocalRedis& redis, bool has_backlog,
-                        std::span<const Fork> forks);
+  // Returns the port that Redis should replicate from, or 0 if none can be opened.
+  std::uint16_t open(const ResumePlan& plan);
   bool active() const { return deadline_.is_open(); }
   void cancel();
 
  private:
-  struct Plan {
-    std::string replid;  // Redis must ask for this id, and be at `offset`
-    std::uint64_t offset = 0;
-    std::string new_replid;
-    bool pings = false;
-  };
-
-  std::optional<Plan> plan_for(const RedisOrder& order, const LocalRedis& redis, bool has_backlog,
-                               std::span<const Fork> forks) const;
   void on_accept(int fd);
   static void on_poll(void* owner, int status, int events);
   bool answer();
@@ -53,8 +40,7 @@ class StandInPrimary {
   uv_loop_t* loop_;
   std::function<void()> on_done_;
   std::shared_ptr<const TlsContext> tls_;
-  Plan plan_;
-  Plan renamed_;  // the last plan that gave Redis the id of its snapshot
+  ResumePlan plan_;
   Timer deadline_;
   Acceptor listener_;
   PolledSocket socket_;

@@ -1,0 +1,39 @@
+#include "health/leadership/resume_plan.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "health/redis/parked.h"
+
+namespace azimuth {
+
+std::optional<ResumePlan> ResumePlanner::plan(const RedisOrder& order, const LocalRedis& redis,
+                                              bool has_backlog, std::span<const Fork> forks) {
+  if (!redis.alive || redis.diverged) return std::nullopt;
+  const bool parked = redis.primary == kParkedPrimary;
+  ResumePlan next{redis.replid, redis.offset, redis.replid};
+  if (order.kind == OrderKind::kLead && parked && !has_backlog) return next;
+  if (order.kind != OrderKind::kFollow) return std::nullopt;
+
+  // With a backlog, any change since the load would have moved the offset.
+  const bool is_as_loaded = redis.master && has_backlog &&
+                            std::cmp_equal(redis.offset + 1, redis.second_offset) &&
+                            std::ranges::count(forks, redis.replid, &Fork::replid) == 0;
+  if (is_as_loaded) next.new_replid = redis.replid2;
+  // Such a Redis has forgotten which database the stream had selected. So it may resume only where
+  // the primary's own stream begins, since that selects one anew.
+  const auto fork = std::ranges::find(forks, order.replid, &Fork::replid);
+  if (fork != forks.end() && fork != forks.begin() && std::prev(fork)->replid == next.new_replid) {
+    const bool is_level = redis.offset == fork->begin;
+    next.pings = redis.offset + kStreamPing.size() == fork->begin;
+    if (is_as_loaded && (is_level || next.pings)) return renamed_ = next;
+    if (parked && next.pings) return next;
+    if (is_level) return std::nullopt;
+  }
+  // For the same reason, it gives the id back if another primary has come before it could resume.
+  if (redis.replid != renamed_.new_replid || redis.replid2 != renamed_.replid) return std::nullopt;
+  return ResumePlan{redis.replid, redis.offset, redis.replid2};
+}
+
+}  // namespace azimuth

@@ -1,0 +1,39 @@
+// Decides whether a Redis that has loaded a snapshot needs a handshake with the stand-in primary,
+// so that it or its replicas resume without a full copy. "After an orderly stop" in
+// health/redis/README.md has the three cases. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "health/leadership/group_state.h"
+#include "health/redis/local_redis.h"
+
+namespace azimuth {
+
+// Every write is longer than this, so a gap of this length in a stream is a ping.
+inline constexpr std::string_view kStreamPing = "*1\r\n$4\r\nPING\r\n";
+
+struct ResumePlan {
+  std::string replid;  // Redis must ask for this id, and be at `offset`
+  std::uint64_t offset = 0;
+  std::string new_replid;
+  bool pings = false;  // kStreamPing follows the handshake
+
+  friend bool operator==(const ResumePlan&, const ResumePlan&) = default;
+};
+
+class ResumePlanner {
+ public:
+  // Returns the handshake that `redis` needs before it carries out `order`, if any.
+  std::optional<ResumePlan> plan(const RedisOrder& order, const LocalRedis& redis, bool has_backlog,
+                                 std::span<const Fork> forks);
+
+ private:
+  ResumePlan renamed_;  // the last plan that gave Redis the id of its snapshot
+};
+
+}  // namespace azimuth
