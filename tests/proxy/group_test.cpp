@@ -183,6 +183,11 @@ TEST_CASE("a record of the members that cannot be replaced stays only while it i
   CHECK(file->save(state).ok());
   CHECK(on_disk() == first);  // also after a save that failed
   state.members.behind.clear();
+  fs::create_directories(directory.file("group.state.new"));
+  ++state.promised;
+  CHECK_FALSE(file->save(state).ok());
+  CHECK(on_disk() == first);  // nothing acts on a state that was not saved
+  fs::remove(directory.file("group.state.new"));
   CHECK(file->save(state).ok());
   CHECK(on_disk() == MembersState{});
 }
