@@ -43,6 +43,7 @@ struct LeadershipSettings {
   bool splits = false;  // whether all sides of a network split take writes
   Preference prefer = {};
   std::string stateful_set = {};  // this pod's StatefulSet; empty if there is none
+  bool expects_quorum = false;    // a listener has `quorum` writes or `strong` reads by default
 };
 
 // The size of the Kubernetes StatefulSet, as far as this pod knows it. A value of 0 means unknown.

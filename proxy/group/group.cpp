@@ -52,6 +52,10 @@ LeadershipSettings leadership_settings(const Settings& settings, const NodeRecor
   wanted.prefer = {settings.cluster->prefer, milliseconds(settings.cluster->prefer_after_ms)};
   const std::string& set = settings.cluster->stateful_set;
   if (self.member && pod_ordinal(set, self.id)) wanted.stateful_set = set;
+  wanted.expects_quorum = std::ranges::any_of(settings.listen, [](const auto& listener) {
+    return listener.durability == Durability::kQuorum ||
+           listener.consistency == Consistency::kStrong;
+  });
   return wanted;
 }
 

@@ -77,6 +77,16 @@ TEST_CASE_METHOD(Outage, "I3: the first quorum write waits until a majority has 
         epoch());
 }
 
+TEST_CASE_METHOD(Outage, "with a quorum listener, the first quorum write waits for no save") {
+  for (const char* id : {"a1", "b2", "c3"}) add(id).settings.expects_quorum = true;
+  for (const char* id : {"a1", "b2", "c3"}) start(id);
+  REQUIRE(leads_after(5));
+  for (const char* id : {"a1", "b2", "c3"}) slow_down_disk(id, 3000);
+  REQUIRE(write("x"));
+  run(500);
+  CHECK(is_acknowledged("x"));
+}
+
 TEST_CASE_METHOD(Outage, "I18: two synced disks of three go on after ten seconds") {
   syncs_each_write = true;
   begin();

@@ -39,8 +39,9 @@ void Consensus::watch_quorum_use(Instant now) {
     lead->allows_quorum = true;
   if (!lead || lead->allows_quorum || in_split()) return;
   std::uint64_t& own = state.members.quorum_epoch;
+  const bool expects = settings.expects_quorum || now < quorum_awaited_ + kExpectQuorumFor;
   // A restore that has succeeded counts as a `quorum` write.
-  if (now < quorum_awaited_ + kExpectQuorumFor || is_restoring()) own = lead->epoch;
+  if (expects || is_restoring()) own = lead->epoch;
   std::size_t saved = state.electorate.has(settings.node) ? 1 : 0;
   for (const std::string& voter : state.electorate.voters) {
     const std::optional<Grant>& grant = known_of(voter).grant;
