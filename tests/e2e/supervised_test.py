@@ -412,6 +412,20 @@ def a_former_redis_on_tcp_is_asked_again_to_end(stage: Stage) -> None:
 
 
 @only_azimuth
+def the_file_of_an_interrupted_save_is_removed(stage: Stage) -> None:
+    node = Alone(stage, "redis-server", "--appendonly", "no", "--rdb-key-save-delay", "600000000").start()
+    assert node.ask("MSET", *range(100)) == "OK"
+    unfinished = f"{node.data}/redis/temp-{redis_pid(node.data)}.rdb"
+    node.process.terminate()
+    wait_until(lambda: os.path.exists(unfinished), what="the save")
+    node.process.terminate()
+    assert node.process.wait(20) == 1
+    node.start()
+    assert not os.path.exists(unfinished)
+    node.stop()
+
+
+@only_azimuth
 def a_redis_that_cannot_save_is_waited_for_until_a_second_signal(stage: Stage) -> None:
     node = Alone(stage, "redis-server", "--appendonly", "no").start()
     os.mkdir(f"{node.data}/redis/dump.rdb")

@@ -190,6 +190,15 @@ def a_save_that_only_azimuth_wants_does_not_hold_up_the_stop(stage: Stage) -> No
         snapshot = pair.folder / "dump.rdb"
         if stage.options.long:
             for number in range(50):
+                cluster.write(pair.primary, f"key{number}", os.urandom(4096).hex())
+            pair.write()
+            with pair.no_full_copy():  # This save takes 25 s, but never stands still.
+                assert ask(pair.node, "CONFIG", "SET", "rdb-key-save-delay", 500_000) == "OK"
+                pair.node.end()
+                assert not pair.node.events("redis_save_given_up")
+                wait_in_sync(cluster, pair.node.start())
+            wait_for_aof(pair.node)
+            for number in range(50):  # Such small values stay in Redis's buffer, so the file does not grow.
                 cluster.write(pair.primary, f"key{number}", "value")
             pair.write()
             assert ask(pair.node, "CONFIG", "SET", "rdb-key-save-delay", FOR_EVER_US) == "OK"

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <fstream>
 #include <optional>
+#include <utility>
 
 #include "conf/quoted.h"
 #include "proxy/control/reload/reload.h"
@@ -145,6 +146,24 @@ DataSignatures data_signatures(const RedisConf& conf) {
   return signatures;
 }
 
+std::filesystem::path unfinished_snapshot(const RedisConf& conf, int pid) {
+  return data_directory(conf) / ("temp-" + std::to_string(pid) + ".rdb");
+}
+
+SaveWatch::SaveWatch(const RedisConf& conf, Instant now)
+    : directory_(data_directory(conf)), changed_at_(now) {}
+
+Duration SaveWatch::still_for(Instant now) {
+  std::uint64_t total = 0;
+  std::error_code error, gone;
+  for (fs::directory_iterator file(directory_, error), end; file != end; file.increment(error)) {
+    if (!file->path().filename().string().starts_with("temp-")) continue;
+    if (const std::uintmax_t size = file->file_size(gone); !gone) total += size;
+  }
+  if (std::exchange(bytes_, total) != total) changed_at_ = now;
+  return now - changed_at_;
+}
+
 std::filesystem::path data_directory(const RedisConf& conf) {
   std::filesystem::path directory;
   for (const Directive& line : conf) {
@@ -168,10 +187,15 @@ int lock_redis_files(const std::string& directory) {
   return -error;
 }
 
+int last_redis_pid(const std::string& directory) {
+  int pid = 0;
+  std::ifstream(directory + kRedisLockName) >> pid;
+  return pid;
+}
+
 int redis_lock_holder(const std::string& directory) {
   const std::string lock = directory + kRedisLockName;
-  int pid = 0;
-  std::ifstream(lock) >> pid;
+  const int pid = last_redis_pid(directory);
   const fs::path process = "/proc/" + std::to_string(pid);
   std::error_code error, ignored;
   for (fs::directory_iterator fd(process / "fd", error), end; fd != end; fd.increment(error)) {

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "conf/instant.h"
 #include "conf/result.h"
 #include "health/config/redis_conf.h"
 
@@ -59,6 +60,24 @@ struct DataSignatures {
 };
 DataSignatures data_signatures(const RedisConf& conf);
 
+// The file into which the Redis process `pid` writes a snapshot, until that is complete.
+std::filesystem::path unfinished_snapshot(const RedisConf& conf, int pid);
+
+// Tells a long save from one that stands still. Redis answers nothing while it saves at its exit,
+// so only the growth of its temporary files shows progress.
+class SaveWatch {
+ public:
+  SaveWatch(const RedisConf& conf, Instant now);
+  // Looks at the files. Returns how long ago their size last changed, or the watch began.
+  Duration still_for(Instant now);
+  std::uint64_t bytes() const { return bytes_; }  // as of the last still_for()
+
+ private:
+  std::filesystem::path directory_;
+  std::uint64_t bytes_ = 0;
+  Instant changed_at_;
+};
+
 std::filesystem::path data_directory(const RedisConf& conf);
 
 struct DataPaths {
@@ -72,6 +91,8 @@ DataPaths data_paths(const RedisConf& conf);
 inline constexpr const char* kRedisLockName = "/redis.pid";
 // Locks redis.pid in `directory`. Returns the descriptor that holds the lock, or -errno.
 int lock_redis_files(const std::string& directory);
+// Returns the PID in redis.pid, or 0 if there is none.
+int last_redis_pid(const std::string& directory);
 // Returns the PID in redis.pid, or 0 if that process does not hold the lock (the PID is stale).
 int redis_lock_holder(const std::string& directory);
 

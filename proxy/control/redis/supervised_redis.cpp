@@ -38,16 +38,15 @@ constexpr std::size_t kRedisLogPipeBytes = 1 * kMiB;
 constexpr std::size_t kLastLinesMax = 10;
 constexpr std::uint32_t kAwaitTurnMs = 10;
 constexpr Duration kRedisListensWithin = seconds(30);
-constexpr Duration kFormerRedisEndsWithin = seconds(60);
+constexpr Duration kFormerRedisStillMax = seconds(60);
 // Once Redis has run this long, its start counts as successful and the restart backoff is reset.
 constexpr Duration kRedisSteadyAfter = seconds(10);
 // SIGTERM is repeated at this interval, because Redis ignores the signal when unable to save at
 // that moment.
 constexpr Duration kAskToEndEvery = seconds(2);
-// The time limit for the SHUTDOWN SAVE that azimuth sends to a Redis configured with `save ""`. The
-// operator of such a Redis expects no save at exit, so the service's stop timeout may be too short
-// for a long one.
-constexpr Duration kRequestedSaveWithin = seconds(20);
+// How long the save of a Redis with `save ""` may stand still. Only azimuth has asked for that
+// save, so it must not make the stop hang.
+constexpr Duration kRequestedSaveStillMax = seconds(20);
 constexpr std::uint32_t kRefusalWaitMs = 500;
 constexpr std::uint32_t kLastLookWaitMs = 1000;
 
@@ -312,6 +311,8 @@ Outcome SupervisedRedis::spawn() {
                         "redis.address");
   }
   if (Outcome written = write_conf(); !written.ok()) return written;
+  // A Redis that was killed while it saved has left a file that may be as large as the data.
+  ::unlink(unfinished_snapshot(conf_, last_redis_pid(plan_.directory)).c_str());
   repair_.before_start(conf_, has_aof(conf_) && !awaits_aof_);
   started_at_ = clock_now();
   std::vector<std::string> words = command_.program;
@@ -340,16 +341,17 @@ Outcome SupervisedRedis::spawn() {
 // Waits until no earlier Redis holds the files. If the previous azimuth was killed, its Redis may
 // still be saving. Returns false if SIGTERM or SIGINT arrives first.
 Result<bool> SupervisedRedis::await_former(const HeldSignals& signals) {
-  const Instant since = clock_now();
-  for (Instant ask_at = since; files_in_use();) {
-    if (clock_now() - since > kFormerRedisEndsWithin) {
-      return system_fault("the redis-server of an earlier azimuth still uses " +
-                          printable(plan_.directory) + ", where redis.pid names it. It may be " +
-                          "unable to save. Start azimuth again when it has ended");
-    }
+  SaveWatch save(planned_conf(command_.conf, plan_), clock_now());
+  for (Instant ask_at = clock_now(); files_in_use();) {
     if (clock_now() >= ask_at) {
-      log_warning("redis_still_running",
-                  {{"dir", plan_.directory}, {"advice", "it is given time to save and end"}});
+      if (save.still_for(clock_now()) > kFormerRedisStillMax) {
+        return system_fault("the redis-server of an earlier azimuth still uses " +
+                            printable(plan_.directory) + ", where redis.pid names it. It may be " +
+                            "unable to save. Start azimuth again when it has ended");
+      }
+      log_warning("redis_still_running", {{"dir", plan_.directory},
+                                          {"saved_bytes", save.bytes()},
+                                          {"advice", "it is given time to save and end"}});
       ask_to_end();
       ask_at = clock_now() + kAskToEndEvery;
     }
@@ -522,23 +524,24 @@ bool SupervisedRedis::stop() {
   const Instant since = clock_now();
   const std::string snapshot_before = data_signatures(conf_).snapshot;
   bool killed = false, ended_well = false;
-  Instant save_by = kNever;
+  SaveWatch save(conf_, since);
+  Instant requested_at = kNever;
   for (Instant ask_at = since; child_.running() || (!killed && files_in_use());) {
-    if (clock_now() >= ask_at) {
-      log_event(ask_at == since ? LogLevel::kInfo : LogLevel::kWarn, "redis_stopping",
+    if (const Instant now = clock_now(); now >= ask_at) {
+      const Duration still = save.still_for(now);
+      log_event(still < kAskToEndEvery ? LogLevel::kInfo : LogLevel::kWarn, "redis_stopping",
                 {{"pid", child_.pid()},
-                 {"waited_ms", (clock_now() - since).ms},
+                 {"waited_ms", (now - since).ms},
+                 {"saved_bytes", save.bytes()},
                  {"advice", "it saves its data; a further signal kills it"}});
-      save_by =
-          takes_save_request() ? earlier_of(save_by, clock_now() + kRequestedSaveWithin) : kNever;
+      requested_at = takes_save_request() ? earlier_of(requested_at, now) : kNever;
+      if (requested_at != kNever && std::min(still, now - requested_at) >= kRequestedSaveStillMax) {
+        log_warning("redis_save_given_up", {{"advice", "it will restart from its AOF"}});
+        child_.signal(SIGKILL);
+        ::unlink(unfinished_snapshot(conf_, child_.pid()).c_str());
+      }
       ask_to_end();
       ask_at = clock_now() + kAskToEndEvery;
-    }
-    if (clock_now() >= save_by) {
-      log_warning("redis_save_given_up", {{"advice", "it will restart from its AOF"}});
-      child_.signal(SIGKILL);
-      ::unlink((data_directory(conf_) / ("temp-" + std::to_string(child_.pid()) + ".rdb")).c_str());
-      save_by = kNever;
     }
     if (asks_to_end(signals.take(kAwaitTurnMs))) {
       child_.signal(SIGKILL);

@@ -3,7 +3,7 @@
 // Invariants: Redis inherits a lock on redis.pid. No second Redis starts while that lock is held,
 // even after azimuth was killed. Redis gets SIGTERM when azimuth dies. Redis gets SIGKILL in only
 // two cases: the operator sends a second signal during the shutdown, or a SHUTDOWN SAVE that
-// azimuth has sent takes too long.
+// azimuth has sent stands still.
 //
 // A member's Redis may start "parked", that is, as a replica that keeps its replication offset but
 // has no primary yet (health/redis/parked.h). A parked start is possible only if the previous Redis
