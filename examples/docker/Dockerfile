@@ -79,7 +79,9 @@ RUN azimuth help wrap >/dev/null \
  && ln -s /usr/local/bin/azimuth-entrypoint /opt/azimuth/redis-server \
  && ln -s /usr/local/bin/azimuth-entrypoint /opt/azimuth/valkey-server
 ENV PATH=/opt/azimuth:$PATH
-HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["azimuth", "status", "--ready"]
+# The check fails while Redis loads, and Swarm replaces an unhealthy container. So the start period must outlast the load of
+# tens of gigabytes. It ends with the first check that passes.
+HEALTHCHECK --interval=5s --timeout=3s --start-period=1h --retries=3 CMD ["azimuth", "status", "--ready"]
 ENTRYPOINT ["azimuth-entrypoint"]
 CMD ["redis-server"]
 

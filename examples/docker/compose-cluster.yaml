@@ -18,8 +18,8 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   ulimits:
     nofile: 20000
-  # A primary hands over (5 s at most), clients drain (10 s at most), then Redis saves.
-  stop_grace_period: 60s
+  # A primary hands over (5 s at most), clients drain (10 s at most), then Redis saves: 25 GB take 17 minutes at 25 MB/s.
+  stop_grace_period: 20m
 
 name: azimuth-cluster
 services:

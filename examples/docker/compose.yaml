@@ -15,6 +15,9 @@ services:
       interval: 5s
       timeout: 3s
       retries: 5
+      start_period: 1h                  # for Redis to load; it ends with the first check that passes
+    # Redis saves before it exits: 25 GB take 17 minutes at 25 MB/s.
+    stop_grace_period: 20m
 
   azimuth:
     build:

@@ -105,6 +105,15 @@ def check_unit():
     check(not faults, "systemd understands every line of the unit", "\n".join(faults))
 
 
+def check_time_for_large_data():
+    for file, key in (("systemd/azimuth.service", "TimeoutStopSec="), ("systemd/azimuth.service", "TimeoutStartSec="),
+                      ("docker/compose.yaml", "stop_grace_period: "), ("docker/compose-cluster.yaml", "stop_grace_period: "),
+                      ("docker/Dockerfile", "AS azimuth-redis.*--start-period=")):
+        found = re.search(key + r"(\d+)([mh]?)", (EXAMPLES / file).read_text(), re.S)
+        seconds = int(found[1]) * {"": 1, "m": 60, "h": 3600}[found[2]] if found else 0
+        check(seconds > 25e9 / 25e6, f"{file} lets Redis save or load 25 GB at 25 MB/s: {key}{seconds} s")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--azimuth", required=True, help="path of the binary")
@@ -114,6 +123,7 @@ def main():
     check_compose()
     check_cluster_compose(azimuth)
     check_unit()
+    check_time_for_large_data()
     print(f"{passed} passed, {failed} failed")
     sys.exit(1 if failed else 0)
 

@@ -136,7 +136,8 @@ runtimeClassName: ""                    # such as gvisor
 # Each probe takes any of initialDelaySeconds, periodSeconds, timeoutSeconds, successThreshold and failureThreshold.
 readinessProbe: {}                      # empty: every second, and unready after 5 failures
 livenessProbe: {}                       # empty: every 5 s with a timeout of 5 s, and a restart after 3 failures
-terminationGracePeriodSeconds: 120      # time for a primary to hand over, and then for Redis to save
+# The time for a primary to hand over, and then for Redis to save.
+terminationGracePeriodSeconds:          # empty: 20 s and 40 s for each GB of maxmemory, and at least 120 s
 
 podLabels: {}
 podAnnotations: {}

@@ -93,7 +93,6 @@ already hold more data than that, so its data gets 75 %.
 memoryLimit: "{{ $limit }}"
 maxmemoryPercent: "{{ $percent }}"
 maxmemory: "{{ $maxmemory }}"
-replicaBuffer: "{{ div $room 10 }}"
 
 {{- /* $data is the most that Redis may hold, or 0 if nothing limits it. A --maxmemory in redis.args overrides the chart's. */}}
 {{- $options := include "azimuth.redisOptions" . | fromJson }}
@@ -102,6 +101,9 @@ replicaBuffer: "{{ div $room 10 }}"
 {{- $quantity := regexFind "^[0-9]+([KMG]B?)?$" (upper .) | replace "B" "i" }}
 {{- $data = regexReplaceAll "K$" $quantity "k" | include "azimuth.bytes" | int64 | default $limit }}
 {{- end }}
+
+{{- /* If the data gets less than its 45 %, the replica's buffer also gets the memory that the data and a fork leave unused. */}}
+replicaBuffer: "{{ sub (div (mul $room 45) 100) $data | max 0 | mul 2 | add (div $room 10) }}"
 
 {{- /*
 Sizes the volumes. Redis needs twice the data's size, because it writes a new snapshot beside the old one. An AOF needs as much
@@ -168,6 +170,12 @@ appendonly: {{ $aof }}
 {{- $_ := set (get $claims $claim) "needs" (toString $bytes) }}
 {{- end }}
 claims: {{ toJson $claims }}
+
+{{- /*
+The seconds that a pod may need to stop. The preStop hook, the hand-over and the drain take 20, and Redis then saves at 25 MB/s
+or more. If nothing limits the data, a snapshot can fill half of the volume.
+*/}}
+stopSeconds: "{{ div ($data | default (div (include "azimuth.bytes" $volume) 2)) 25000000 | add 20 }}"
 
 {{- /*
 Early images cannot read the cluster key from a Secret's volume, so an init container named `key` copied it for them. An

@@ -32,7 +32,7 @@ spec:
       {{- include "azimuth.pod" . | nindent 6 }}
       serviceAccountName: {{ include "azimuth.account" . }}
       # This time covers the preStop hook, the primary's hand-over, the draining of clients and Redis's last save.
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 120 }}
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default (max 120 $plan.stopSeconds) }}
       topologySpreadConstraints:
         {{- with .Values.topologySpreadConstraints }} {{ toJson . }}
         {{- else }}
