@@ -369,7 +369,7 @@ Step CopyCount::begin(const Command& command) {
   command.worker.record_command(&command.row, CommandRoute::kLocal);
   std::vector<std::string_view> words(command.args.begin(), command.args.end());
   if (copies) words[1] = "0";
-  const bool as_it_is = written_.empty() && is_wait_probe(command.args);
+  const bool as_it_is = last_write_ns_ == kNoWriteNs && is_wait_probe(command.args);
   Call& call = context_.pipeline.make(command.row, Call::kNoSlot, encode_request(words));
   call.writes = false;
   call.then = [this, question, as_it_is](const Call& last, std::string_view reply) {
@@ -392,7 +392,7 @@ bool CopyCount::is_suspect(const Written& written) const {
 WriteFate::Verdict CopyCount::judge_writes() {
   using enum WriteFate::Verdict;
   WriteFate::Verdict worst = kKept;
-  for (const Written& each : written_) {
+  for (const Written& each : written_.all()) {
     if (!is_suspect(each)) continue;
     Server& server = *each.server;
     const uint64_t suspect_ns = context_.pipeline.account().suspect_ns(server);
@@ -411,8 +411,8 @@ WriteFate::Verdict CopyCount::judge_writes() {
 std::vector<Server*> CopyCount::primaries() const {
   Servers& servers = context_.shards.servers();
   std::vector<Server*> found;
-  for (const Written& each : written_) {
-    if (each.server == nullptr || (each.confirmed && !each.server->has_slots)) continue;
+  for (const Written& each : written_.all()) {
+    if (each.confirmed && !each.server->has_slots) continue;
     const bool replaced = !each.server->has_slots && is_suspect(each);
     found.push_back(replaced ? servers.owner(each.slot) : each.server);
   }
@@ -423,14 +423,10 @@ std::vector<Server*> CopyCount::primaries() const {
 // Ends a WAIT. Writes that were reported as lost, or whose primary was replaced, are forgotten, so
 // that they do not affect the client's next WAIT.
 void CopyCount::settle(bool lost, bool copied) {
-  for (Written& each : written_) {
-    if (each.confirmed) continue;
-    if (lost || (!each.server->has_slots && is_suspect(each))) {
-      each = {};
-    } else {
-      each.confirmed = copied;
-    }
-  }
+  written_.forget_if([&](const Written& each) {
+    return !each.confirmed && (lost || (!each.server->has_slots && is_suspect(each)));
+  });
+  if (copied) written_.confirm_all();
 }
 
 void CopyCount::check() {

@@ -23,6 +23,7 @@
 #include "proxy/shards/call.h"
 #include "proxy/shards/commands.h"
 #include "proxy/shards/servers.h"
+#include "proxy/shards/written_servers.h"
 
 namespace azimuth::shards {
 
@@ -178,9 +179,7 @@ class CopyCount {
   explicit CopyCount(ClientContext& context) : context_(context) {}
 
   void note_write(Server& server, uint16_t slot, uint64_t now_ns) {
-    if (server.index >= written_.size()) written_.resize(server.index + 1);
-    Written& written = written_[server.index];
-    written = {&server, {written.confirmed ? now_ns : written.span.first_ns, now_ns}, slot, false};
+    written_.add(server, slot, now_ns);
     server.writes.on_write(now_ns);
     last_write_ns_ = now_ns;
   }
@@ -196,13 +195,9 @@ class CopyCount {
     // When WAIT began waiting to learn whether a write was lost; else 0.
     uint64_t open_since_ms = 0;
   };
-  // The client's writes at one server.
-  struct Written {
-    Server* server = nullptr;  // Null if the client has no writes at this server.
-    WriteSpan span;            // The time span of the writes since the last confirmation.
-    uint16_t slot = 0;         // The slot of the last write.
-    bool confirmed = true;     // A WAIT has found all these writes at a replica.
-  };
+  using Written = WrittenServers::Written;
+  // A time so early that any proof suffices.
+  static constexpr uint64_t kNoWriteNs = 1;
 
   bool is_suspect(const Written& written) const;
   WriteFate::Verdict judge_writes();
@@ -210,8 +205,8 @@ class CopyCount {
   std::vector<Server*> primaries() const;
 
   ClientContext& context_;
-  std::vector<Written> written_;  // by Server::index
-  uint64_t last_write_ns_ = 1;    // Starts at 1, so that any proof suffices before the first write.
+  WrittenServers written_;
+  uint64_t last_write_ns_ = kNoWriteNs;
   std::optional<Question> question_;
 };
 
