@@ -18,6 +18,8 @@ namespace {
 // The size limit of one reply or one replicated command.
 constexpr std::size_t kMessageBytesMax = 2 * kValueBytesMax;
 constexpr std::size_t kMessageElementsMax = kMessageBytesMax / std::string_view(":0\r\n").size();
+// With Redis's default repl-timeout, this keeps a Feed connected down to about 4 KiB/s.
+constexpr std::size_t kFeedAckEveryBytes = 256 * kKiB;
 
 Reply reply_of(ParsedReply from) {
   using enum ParsedReply::Kind;
@@ -218,15 +220,27 @@ Feed::Feed(const Server& server, const std::string& replid, std::uint64_t offset
   used_ = buffer_.find('\n') + 1;
 }
 
-void Feed::receive() {
+// Returns the number of new bytes.
+std::size_t Feed::receive() {
   buffer_.erase(0, std::exchange(used_, 0));
   check_size(buffer_.size());
-  buffer_ += channel_->receive();
+  const std::string bytes = channel_->receive();
+  buffer_ += bytes;
+  return bytes.size();
+}
+
+void Feed::acknowledge() {
+  bytes_since_ack_ = 0;
+  channel_->send(encode({"REPLCONF", "ACK", "0"}));
+}
+
+void Feed::keep_alive(std::size_t bytes) {
+  bytes_since_ack_ += bytes;
+  if (bytes_since_ack_ >= kFeedAckEveryBytes) acknowledge();
 }
 
 void Feed::read_commands(std::uint64_t end, const TakeCommand& take) {
-  // Without an acknowledgement, Redis would disconnect after repl-timeout.
-  channel_->send(encode({"REPLCONF", "ACK", "0"}));
+  acknowledge();
   Words words;
   while (offset_ < end) {
     const std::size_t size = parse_command(std::string_view(buffer_).substr(used_), words);
@@ -234,7 +248,7 @@ void Feed::read_commands(std::uint64_t end, const TakeCommand& take) {
       throw LastingFailure("no command begins behind offset " + std::to_string(offset_));
     }
     if (size == 0) {
-      receive();
+      keep_alive(receive());
       continue;
     }
     command_ = std::string_view(buffer_).substr(used_, size);
@@ -245,7 +259,7 @@ void Feed::read_commands(std::uint64_t end, const TakeCommand& take) {
 }
 
 std::string Feed::read_bytes(std::size_t count) {
-  while (buffer_.size() - used_ < count) receive();
+  while (buffer_.size() - used_ < count) keep_alive(receive());
   offset_ += count;
   return buffer_.substr(std::exchange(used_, used_ + count), count);
 }

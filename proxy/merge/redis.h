@@ -146,14 +146,19 @@ class Feed {
   // Returns the raw bytes of the current command. Valid only inside the callback `take`.
   std::string_view command() const { return command_; }
   std::string read_bytes(std::size_t count);
+  // Call during other long work, with the number of bytes handled since the last call. Redis
+  // disconnects a Feed that is silent for repl-timeout.
+  void keep_alive(std::size_t bytes);
 
  private:
-  void receive();
+  std::size_t receive();
+  void acknowledge();
 
   std::unique_ptr<Channel> channel_;
   std::string buffer_;
   std::string_view command_;
   std::size_t used_ = 0;
+  std::size_t bytes_since_ack_ = 0;
   std::uint64_t offset_;  // the replication offset of the last byte consumed
 };
 

@@ -258,8 +258,15 @@ bool Winner::read_history(bool timed) {
                          [&](const Words&, std::uint64_t) { spool_.append(feed_->command()); });
     spool_.flush();
   }
+  const auto replay = [this](const TakeCommand& take) {
+    std::uint64_t reached = spool_.begin();
+    spool_.replay([&](const Words& words, std::uint64_t end) {
+      if (feed_) feed_->keep_alive(end - std::exchange(reached, end));
+      take(words, end);
+    });
+  };
   Survey survey;
-  spool_.replay([&](const Words& words, std::uint64_t) { survey.add(words); });
+  replay([&](const Words& words, std::uint64_t) { survey.add(words); });
   if (notes.first_db == kUnknownDb) {
     std::optional<int> db = survey.find_database(server_, spool_.begin());
     if (!db) db = survey.guess_database(server_);
@@ -273,7 +280,7 @@ bool Winner::read_history(bool timed) {
   const Timeline& timeline = survey.timeline();
   const std::uint64_t timed_until = timed ? std::min(notes.met, timeline.end()) : 0;
   touches_.begin_in(notes.first_db);
-  spool_.replay([&](const Words& words, std::uint64_t end) {
+  replay([&](const Words& words, std::uint64_t end) {
     note(words, end, end <= timed_until ? timeline.at(end, kBeforeClockRecords) : kLatest);
   });
   catch_up();

@@ -171,6 +171,29 @@ class PlayedRedis final : public Channel {
   std::string unread_;
 };
 
+TEST_CASE("merge: a long stream is read although Redis disconnects a silent replica") {
+  // This Redis's repl-timeout ends after 300 commands, unless an acknowledgement renews it.
+  const std::string write = encode(Command{"SET", "key", std::string(1000, 'v')});
+  struct ImpatientRedis final : Channel {
+    void send(std::string_view) override { sent_since_ack = 0; }
+    std::string receive() override {
+      if (++sent_since_ack > 300) throw Failure("the connection is closed");
+      return std::exchange(next, repeated);
+    }
+    std::string next = "+CONTINUE\r\n", repeated;
+    int sent_since_ack = 0;
+  };
+  const auto open = [&] {
+    auto redis = std::make_unique<ImpatientRedis>();
+    redis->repeated = write;
+    return redis;
+  };
+  std::size_t commands = 0;
+  Feed feed(Server{open, "", ""}, "b", 0);
+  feed.read_commands(1000 * write.size(), [&](const Words&, std::uint64_t) { ++commands; });
+  CHECK(commands == 1000);
+}
+
 // Returns the INFO reply of a primary with the replication id "b", whose backlog holds the whole
 // stream up to `offset`.
 std::string info_reply(std::uint64_t offset) {

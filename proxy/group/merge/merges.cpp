@@ -20,12 +20,9 @@
 namespace azimuth {
 namespace {
 
-// A member with unreplicated writes (a "tail") delays following the primary. kSaveWithin limits the
-// wait for saving the tail. kMergeWithin limits the further wait for the merge, which can also
-// continue after the member follows. The shorter ...IfNeeded limits apply if `quorum` writes cannot
-// complete without this member.
-constexpr Duration kSaveWithin = seconds(60);
-constexpr Duration kSaveWithinIfNeeded = seconds(5);
+// A member with unreplicated writes (a "tail") delays following the primary until the tail is
+// saved. kMergeWithin limits the further wait for the merge, which can also continue after the
+// member follows. The shorter limit applies if `quorum` writes cannot complete without this member.
 constexpr Duration kMergeWithin = seconds(10);
 constexpr Duration kMergeWithinIfNeeded = seconds(1);
 
@@ -41,10 +38,7 @@ constexpr Duration kSnapshotRetryMax = seconds(60);
 constexpr Duration kStretchAfter = seconds(1);
 
 constexpr Duration kMergePoll = milliseconds(20);
-// After n consecutive failures, a job is retried in n times kMergeRetryStep. So kMergeAttemptsMax
-// attempts take about five minutes in total.
-constexpr Duration kMergeRetryStep = milliseconds(250);
-constexpr int kMergeAttemptsMax = 50;
+constexpr Duration kPromotionShowsAfter = milliseconds(250);
 
 constexpr const char* kReignNotSavedEvent = "merge_state_not_saved";
 
@@ -293,7 +287,7 @@ bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
   if (rejoin_.epoch != epoch || rejoin_.run_id != redis.run_id) {
     if (job_ != Job::kApply) stop_.request_stop();
     rejoin_ = {epoch, redis.run_id};
-    failures_ = 0;
+    failures_ = {};
     retry_at_ = sight.now;
   }
   if (!rejoin_.allowed) {
@@ -342,13 +336,14 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   if (redis.loading || !redis.fenced) return false;
   rejoin_.found = earlier_of(rejoin_.found, sight.now);
   const bool will_merge =
-      failures_ == 0 && !quorum_only_ && split->evidence != merge::Evidence::kNone;
-  const Duration within = !will_merge && is_needed(sight) ? kSaveWithinIfNeeded : kSaveWithin;
+      !failures_.any() && !quorum_only_ && split->evidence != merge::Evidence::kNone;
+  const merge::SaveEffort effort{sight.now - rejoin_.found, thread_.valid(), is_needed(sight),
+                                 will_merge};
   if (redis.master && split->evidence == merge::Evidence::kUnplaced) {
     give_up_saving(sight.now, "the local Redis holds data that the primary may lack");
-  } else if (redis.master && sight.now - rejoin_.found > within) {
+  } else if (redis.master && effort.is_overdue()) {
     give_up_saving(sight.now,
-                   failures_ == 0 ? "saving the unreplicated writes took too long" : last_error_);
+                   failures_.any() ? last_error_ : "saving the unreplicated writes took too long");
   }
   if (may_start(sight.now)) start_saving(*split, sight);
   return false;
@@ -394,7 +389,7 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       notes_.seen.replid == split.replid ? notes_.seen.offset : 0};
   if (!sight.redis.pilot().facts().master) {
     // Leave time for the promotion to show in Redis's reported state.
-    retry_at_ = sight.now + kMergeRetryStep;
+    retry_at_ = sight.now + kPromotionShowsAfter;
     start(Job::kPromote, sight, [loser] {
       merge::Redis(loser.server).ask({"REPLICAOF", "NO", "ONE"});
     });
@@ -427,12 +422,11 @@ void Merges::start_applying(const Sight& sight) {
   merge::Primary primary{server_at("the primary", sight.redis.settings(), stop_.get_token(), open),
                          sight.forks, std::max<std::size_t>(sight.view.quorum_copies, 1) - 1,
                          keys_};
-  start(Job::kApply, sight,
-        [this, primary = std::move(primary), last = failures_ >= kMergeAttemptsMax] {
-          for (const auto& file : merge::pending_tails(data_dir_)) {
-            merge::apply_tail(file, primary, last, progress_);
-          }
-        });
+  start(Job::kApply, sight, [this, primary = std::move(primary), last = failures_.exhausted()] {
+    for (const auto& file : merge::pending_tails(data_dir_)) {
+      merge::apply_tail(file, primary, last, progress_);
+    }
+  });
 }
 
 void Merges::start(Job job, const Sight& sight, std::function<void()> work) {
@@ -464,7 +458,7 @@ void Merges::collect(Instant now) {
   const bool is_for_rejoin = saves && job_epoch_ == rejoin_.epoch && rejoin_.found != kNever;
   pending_ = !merge::pending_tails(data_dir_).empty();
   if (outcome.ok()) {
-    failures_ = 0;
+    failures_ = {};
     if (saves) custody_.on_saved(job_end_);
     if (is_for_rejoin) rejoin_.saved = now;
     return;
@@ -486,11 +480,12 @@ void Merges::collect(Instant now) {
 }
 
 void Merges::on_failure(Instant now, const std::string& why) {
-  if (std::exchange(last_error_, why) != why || failures_ == 0) {
+  if (std::exchange(last_error_, why) != why || !failures_.any()) {
     log_warning("merge_delayed", {{"reason", why}});
   }
-  failures_ = std::min(failures_ + 1, kMergeAttemptsMax);
-  retry_at_ = now + Duration{kMergeRetryStep.ms * failures_};
+  const merge::MergeStatus last = progress_.get().last;
+  failures_.add(last.stage == merge::Stage::kMerging ? last.keys - last.keys_left : 0);
+  retry_at_ = now + failures_.pause();
 }
 
 }  // namespace azimuth

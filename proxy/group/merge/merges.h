@@ -31,6 +31,7 @@
 #include "conf/settings.h"
 #include "health/gossip/gossip.h"
 #include "health/leadership/leadership.h"
+#include "health/merge/attempts.h"
 #include "health/merge/news.h"
 #include "health/merge/split.h"
 #include "health/operations/findings.h"
@@ -168,7 +169,7 @@ class Merges {
   Job job_ = Job::kSave;
   std::uint64_t job_epoch_ = 0;
   std::uint64_t job_end_ = 0;  // the end offset of the tail that is being saved
-  int failures_ = 0;           // the number of consecutive failed jobs
+  merge::FailedAttempts failures_;
   std::string last_error_;
   Instant retry_at_{};
   std::stop_source stop_;

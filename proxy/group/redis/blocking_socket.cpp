@@ -95,7 +95,13 @@ void BlockingSocket::flush() {
 }
 
 void BlockingSocket::wait_until(const std::function<bool()>& ready) {
-  loop_.run_until(patience_, [&] { return stop_.stop_requested() || ready() || !error_.empty(); });
+  // A peer cannot answer a large request before it has all of it, so sending counts as progress.
+  const auto is_over = [&] { return stop_.stop_requested() || ready() || !error_.empty(); };
+  for (bool advances = true; advances && !is_over();) {
+    const std::size_t queued = socket_.queued_bytes();
+    advances =
+        loop_.run_until(patience_, [&] { return is_over() || socket_.queued_bytes() < queued; });
+  }
   // On purpose, a stop request throws something other than merge::Failure. The caller's work, such
   // as a merge, must count as interrupted and not as failed.
   if (stop_.stop_requested()) throw std::runtime_error("interrupted by an election");

@@ -55,7 +55,8 @@ struct ConnectionFailure : merge::Failure {
 
 class BlockingSocket final : public merge::Channel {
  public:
-  // `peer` names the other side in error messages. `patience` is the timeout of each call.
+  // `peer` names the other side in error messages. A call fails once the peer has neither sent nor
+  // taken a byte for `patience`.
   BlockingSocket(std::string peer, std::stop_token stop, const Opener& open, Duration patience);
 
   void send(std::string_view bytes) override;

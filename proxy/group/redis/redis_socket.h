@@ -53,6 +53,8 @@ class RedisSocket {
   bool connected() const { return connected_; }
   // Whether bytes passed to send() are still buffered in this process.
   bool has_unsent() const { return connected_ && (!out_.empty() || socket_->backlog() != 0); }
+  // Returns how many of the bytes given to send() have yet to be written to the socket.
+  std::size_t queued_bytes() const { return out_.size(); }
   // Whether TCP has connected but the TLS handshake is still in progress.
   bool handshaking() const;
   // Returns the descriptor, or -1 while the socket is closed. Use it only for socket options, not
