@@ -6,8 +6,11 @@
 namespace azimuth::impairment {
 namespace {
 
-constexpr Duration kWindow = seconds(10);
 constexpr Duration kLateBy = milliseconds(50);
+// The longest delay that is put down to the queue of a full link. A path is far too slow once all
+// its answers have been later than that for kFarTooSlowAfter.
+constexpr Duration kLinkQueueMost = milliseconds(250);
+constexpr Duration kFarTooSlowAfter = seconds(3);
 constexpr Duration kStoppedAfter = seconds(2);
 constexpr Duration kDay = seconds(86'400);
 // The time after which an unanswered large (packet-sized) probe is repeated. A path with recent bad
@@ -19,7 +22,7 @@ constexpr Duration kLargeAgain = milliseconds(400);
 }  // namespace
 
 void Path::on_sent(Instant now, std::uint16_t number, bool large) {
-  while (!sent_.empty() && now - sent_.front().at >= kWindow) sent_.pop_front();
+  while (!sent_.empty() && now - sent_.front().at >= kTallyWindow) sent_.pop_front();
   sent_.push_back({now, number, large});
   if (large) large_sent_ = now;
   owes_large_ |= large;
@@ -39,6 +42,8 @@ void Path::on_answer(Instant now, std::uint16_t number, Usual told) {
   const Instant asked = probe->at;
   note_round_trip(now, now - asked);
   probe->answer = is_late(now - asked) ? Sent::Answer::kLate : Sent::Answer::kInTime;
+  const bool far_too_late = now - asked > milliseconds(usual().round_trip_ms) + kLinkQueueMost;
+  far_too_late_since_ = far_too_late ? earlier_of(far_too_late_since_, now) : kNever;
   carries_large_ |= probe->large;
   owes_large_ &= !probe->large;
   answered_ = later_of(answered_, asked);
@@ -70,7 +75,7 @@ Tally Path::count(Instant now, Instant lost_before) const {
   std::int64_t last_bad_second = -1;
   for (const Sent& probe : sent_) {
     const Duration age = now - probe.at;
-    if (age >= kWindow || (probe.large && !carries_large_)) continue;
+    if (age >= kTallyWindow || (probe.large && !carries_large_)) continue;
     const bool unanswered = probe.answer == Sent::Answer::kNone;
     if (unanswered && (!is_late(age) || probe.at >= lost_before)) continue;
     ++tally.probes;
@@ -89,6 +94,8 @@ bool Path::is_doubtful(Instant now) const {
   const Tally all = count(now, kNever);
   return all.bad() != 0 && 20 * all.bad() >= all.probes;
 }
+
+bool Path::is_far_too_slow() const { return heard_ >= far_too_late_since_ + kFarTooSlowAfter; }
 
 bool Path::needs_large(Instant now) const {
   return large_sent_ == kNever ||

@@ -37,6 +37,8 @@ class Path {
   // Whether at least 5 % of the recent probes are bad or overdue. The caller should then probe this
   // path more often.
   bool is_doubtful(Instant now) const;
+  // Whether the answers have for some seconds been later than the queue of a full link explains.
+  bool is_far_too_slow() const;
   // Whether an extra large probe is due, because none was sent yet or the last one was lost.
   bool needs_large(Instant now) const;
   // Returns the time at which the last large probe was sent, or kNever if none was sent yet.
@@ -67,6 +69,7 @@ class Path {
   // baseline.
   Duration shortest_today_ = kUnmeasured, shortest_yesterday_ = kUnmeasured;
   Instant day_ends_{};
+  Instant far_too_late_since_ = kNever;
   Instant large_sent_ = kNever;
   bool carries_large_ = false, owes_large_ = false;
 };

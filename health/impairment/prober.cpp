@@ -140,6 +140,15 @@ void Prober::probe_all(Instant now, bool doubtful) {
     if (target.alive) outbox_.sends.push_back({id, report});
 }
 
+// A transfer does not excuse a member that is impaired already. Replicas fall behind a sick zone,
+// so the transfer may be the result of the trouble.
+int Prober::excused_seconds(Instant now) const {
+  const auto slow_paths = std::ranges::count_if(targets_, [](const auto& each) {
+    return each.second.alive && each.second.votes && each.second.path.is_far_too_slow();
+  });
+  return impairment_ || slow_paths >= 2 ? 0 : transfers_.busy_seconds(now);
+}
+
 void Prober::judge_self(Instant now) {
   std::vector<Voter> voters;
   if (votes_) voters.push_back({id_, zone_});
@@ -148,7 +157,7 @@ void Prober::judge_self(Instant now) {
     voters.push_back({id, target.zone, target.alive});
     if (now < target.report_ends) voters.back().tallies = target.report;
   }
-  const auto [found, seen_by] = judge(id_, voters);
+  const auto [found, seen_by] = judge(id_, voters, excused_seconds(now));
   accused_since_ = found ? earlier_of(accused_since_, now) : kNever;
   if (now >= accused_since_ + kConfirmedAfter) {
     impaired_until_ = now + kVerdictLasts;

@@ -19,6 +19,7 @@
 #include "conf/instant.h"
 #include "health/base/event.h"
 #include "health/gossip/node_record.h"
+#include "health/impairment/own_transfers.h"
 #include "health/impairment/path.h"
 #include "health/impairment/verdict.h"
 
@@ -59,6 +60,8 @@ class Prober {
   // Passes on the setting cluster.avoid_impaired, which says whether the cluster should avoid this
   // node while it is impaired.
   void set_avoided(bool avoided) { avoided_ = avoided; }
+  // The caller reports this member's transfers here, so that they do not make it impaired.
+  OwnTransfers& transfers() { return transfers_; }
   void on_message(Instant now, std::string_view from, const Message& message);
   void on_tick(Instant now);
 
@@ -83,11 +86,13 @@ class Prober {
   void probe(Instant now, const std::string& id, Path& path, bool large);
   void probe_one(Instant now);
   void probe_all(Instant now, bool doubtful);
+  int excused_seconds(Instant now) const;
   void judge_self(Instant now);
 
   std::string id_, zone_;
   bool member_ = false, votes_ = false, avoided_ = true;
   std::map<std::string, Target, std::less<>> targets_;
+  OwnTransfers transfers_;
   Outbox outbox_;
 
   std::uint16_t number_ = 0;

@@ -40,7 +40,7 @@ Impairment::Cause main_cause(const Tally& tally) {
 
 }  // namespace
 
-Verdict judge(const std::string& member, std::span<const Voter> voters) {
+Verdict judge(const std::string& member, std::span<const Voter> voters, int busy_seconds) {
   // Count complaints by zone, not by voter. Voters in one impaired zone reach each other well and
   // everybody else badly, so together they could have healthy members declared impaired. With fewer
   // than three zones, no zone could be outvoted, so each voter then counts as its own zone.
@@ -54,7 +54,8 @@ Verdict judge(const std::string& member, std::span<const Voter> voters) {
   std::vector<std::pair<const Voter*, Tally>> complaints;
   for (const Voter& voter : voters) {
     if (voter.alive) living.insert(zone_of(voter));
-    const std::optional<Tally> tally = tally_of(voter, member);
+    std::optional<Tally> tally = tally_of(voter, member);
+    if (tally && tally->bad_seconds < kBadSecondsLeast + busy_seconds) tally->late = 0;
     if (!tally || bad_percent(*tally) < kBadPercentLeast || tally->bad_seconds < kBadSecondsLeast)
       continue;
     complaining.insert(zone_of(voter));

@@ -15,9 +15,12 @@
 #include <span>
 #include <string>
 
+#include "conf/instant.h"
 #include "health/base/impairment.h"
 
 namespace azimuth::impairment {
+
+inline constexpr Duration kTallyWindow = seconds(10);
 
 // What has become of one voter's probes to one node in the last ten seconds.
 struct Tally {
@@ -44,6 +47,8 @@ struct Verdict {
   std::string seen_by = {};    // names the two complaining voters, as in "a1 and b2"
 };
 
-Verdict judge(const std::string& member, std::span<const Voter> voters);
+// `busy_seconds` is the number of seconds in kTallyWindow in which the member's own transfers may
+// have made probes late. Lost probes still count, because TCP backs off before it loses many.
+Verdict judge(const std::string& member, std::span<const Voter> voters, int busy_seconds);
 
 }  // namespace azimuth::impairment

@@ -64,7 +64,6 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   if (missing.empty()) unanswered_before_.clear();
   for (const std::string& node : missing)
     unanswered_before_.emplace(node, core_.known_of(node).unanswered);
-  impaired_since_ = core_.impaired && core_.lead ? earlier_of(impaired_since_, now) : kNever;
 
   if (!core_.leads_undisturbed(now) || core_.change || members_change || core_.leaving ||
       core_.restore || core_.is_pledged()) {
@@ -151,12 +150,7 @@ std::optional<Move> Mover::impaired_move(Instant now) const {
     return Move{{}, event, Move::Cause::kCutOff};
   }
   const Successors::Need need = Successors::Need::kWell;
-  const std::string to = successors_.best(now, need, Successors::Lag::kAllowed).node;
-  // If the successor was recently impaired too, the cause may be the clients' load, which impairs
-  // whichever member is the primary. Moving would not help then. So the wait before the move
-  // doubles with each relapse of the successor, from 7.5 s up to four minutes.
-  const Duration wait{successors_.recovery_of(now, to).ms / 8};
-  if (to.empty() || now < impaired_since_ + wait) return std::nullopt;
+  if (successors_.best(now, need, Successors::Lag::kAllowed).node.empty()) return std::nullopt;
   return Move{.to = {}, .event = event, .need = need};
 }
 
@@ -172,10 +166,6 @@ std::optional<Move> Mover::preferred_move(Instant now) {
     const std::size_t rank = place_rank(core_, node);
     if (rank >= own_rank || !core_.known_of(node).facts.member) continue;
     Placement::Candidate each{node, rank, successors_.unfit(now, node, Successors::Need::kWell), 0};
-    if (const Duration wait = successors_.recovery_of(now, node);
-        each.obstacle.empty() && wait.ms != 0)
-      each.obstacle =
-          node + " was impaired, and must be well for " + std::to_string(wait.ms / 1000) + " s";
     if (each.obstacle.empty()) {
       const Grant& its = *core_.peers.at(node).grant;
       each.digest = its.prefer_digest;

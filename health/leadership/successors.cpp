@@ -160,6 +160,10 @@ std::string Successors::unfit(Instant now, const std::string& node, Need need, L
   if (known.grant && known.grant->priority_zero && !core_.redis.priority_zero && !must_go)
     return "the Redis of " + node + " has replica-priority 0";
   if (need == Need::kWell && known.facts.impaired) return node + " is impaired";
+  // The clients' load can impair whichever member is the primary. Without this wait, the primary
+  // would then move in circles.
+  if (const Duration wait = recovery_of(now, node); need == Need::kWell && wait.ms != 0)
+    return node + " was impaired, and must be well for " + std::to_string(wait.ms / 1000) + " s";
   if (core_.state.electorate.has(node)) return unready(now, node, lag);
   if (!is_outside(core_, node)) return node + " does not vote";
   return node + " does not vote, as the primary region is " + core_.state.electorate.region +

@@ -118,6 +118,8 @@ class Group {
   void set_waits(bool waits);
   // Reports that the Redis of `node` has asked the local Redis for a full sync.
   void on_copy_wanted(const std::string& node);
+  // Takes reports of the copies and backups that this node sends, which delay its probes.
+  impairment::OwnTransfers& own_transfers() { return probes_.transfers(); }
   // The other members that have no vote and want none.
   std::set<std::string> readers() const;
   // Whether this node leads, and too few voters are in sync for a `quorum` write.

@@ -62,7 +62,7 @@ TEST_CASE("I17: an impaired member comes last, but still takes over if no other 
   }
 }
 
-TEST_CASE("I17: trouble that follows the primary moves it less and less often") {
+TEST_CASE("I17: trouble that follows the primary moves it only to members that have recovered") {
   World world;
   three(world);
   const auto moves_in_a_minute = [&] {
@@ -72,10 +72,10 @@ TEST_CASE("I17: trouble that follows the primary moves it less and less often") 
       world.impaired = {world.leader()};
     return world.count("hand_over") - before;
   };
-  CHECK(moves_in_a_minute() >= 3);
-  moves_in_a_minute();
-  moves_in_a_minute();
-  CHECK(moves_in_a_minute() <= 1);
+  // The two other members take over in turn. The next move waits until a1 has recovered.
+  CHECK(moves_in_a_minute() == 2);
+  CHECK(moves_in_a_minute() == 2);
+  CHECK(moves_in_a_minute() + moves_in_a_minute() <= 3);
 }
 
 TEST_CASE("I17: the primary leaves its zone although only its impaired neighbour has all writes") {

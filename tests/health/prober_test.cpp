@@ -67,6 +67,7 @@ class Zones {
   std::map<char, Line> lines;
   // The id of a node whose process is paused, if any. Datagrams for that node are queued, not lost.
   std::string stopped;
+  std::string sending;  // the id of a node that sends a copy or a backup, if any
   std::size_t sent = 0;
 
  private:
@@ -76,6 +77,7 @@ class Zones {
       prober.on_message(now_, from, impairment::decode(bytes).value());
       inbox.erase(inbox.begin());
     }
+    if (id == sending && now_.ms % 1000 == 0) prober.transfers().on_transfer(now_);
     prober.on_tick(now_);
     for (const auto& [to, message] : prober.take_outbox().sends) {
       ++sent;
@@ -125,6 +127,57 @@ TEST_CASE("I17: the members of a sick zone are found impaired, and no others") {
   CHECK(zones.run(5000).empty());
   // In each of the 5 seconds, there are four datagrams per node: two probes and their two answers.
   CHECK(zones.sent == all.size() * 5 * 4);
+}
+
+TEST_CASE("I17: a member is not impaired by the link that its own transfer fills") {
+  Zones zones({"a", "b", "c"});
+  zones.run(5000);
+  zones.sending = "a";
+  zones.lines['a'] = {.delay_ms = 50, .loss_percent = 1};
+  CHECK(zones.run(GENERATE(4000, 30'000)).empty());
+  zones.sending.clear();
+  CHECK(zones.run(2000).empty());
+  SECTION("the link drains") {
+    zones.lines.clear();
+    CHECK(zones.run(15'000).empty());
+  }
+  SECTION("the delay stays, and a further transfer does not excuse it") {
+    CHECK(zones.run(9000) == Ids{"a"});
+    zones.sending = "a";
+    zones.run(25'000);
+    CHECK(zones.run(100) == Ids{"a"});
+  }
+}
+
+TEST_CASE("I17: a sick zone is found as quickly during a transfer") {
+  const auto [line, within_ms] =
+      GENERATE(table<Line, std::int64_t>({{{.delay_ms = 200}, 9000},
+                                          {{.loss_percent = 18}, 12'000},
+                                          {{.drops_large = true}, 20'000}}));
+  Zones zones({"a", "b", "c"});
+  zones.sending = "a";
+  zones.run(5000);
+  zones.lines['a'] = line;
+  CHECK(zones.run(within_ms) == Ids{"a"});
+}
+
+TEST_CASE("I17: a full copy and the catch-up after it are transfers, but a later lag is none") {
+  impairment::OwnTransfers transfers;
+  Instant now{};
+  const auto is_transfer = [&](const std::string& replica) {
+    now = now + seconds(20);
+    transfers.on_info(now, InfoFields("slave_priority:100\r\nslave0:ip=b,port=1," + replica +
+                                      "\r\nmaster_repl_offset:9000000\r\n"));
+    return transfers.busy_seconds(now) != 0;
+  };
+  CHECK(is_transfer("state=wait_bgsave,offset=0"));
+  CHECK(is_transfer("state=send_bulk,offset=0"));
+  CHECK_FALSE(is_transfer("state=online,offset=0"));
+  CHECK_FALSE(is_transfer("state=online,offset=1000000"));
+  CHECK(is_transfer("state=online,offset=5000000"));
+  CHECK(is_transfer("state=online,offset=9000000"));
+  CHECK_FALSE(is_transfer("state=online,offset=1000000"));
+  CHECK_FALSE(is_transfer("state=online,offset=5000000"));
 }
 
 TEST_CASE("I17: a member without a vote is judged too, and so is one where no zones are set") {

@@ -24,6 +24,7 @@ class PathProbes {
   // probes.
   void set_voters(const Electorate& electorate);
   void set_avoided(bool avoided) { prober_.set_avoided(avoided); }
+  impairment::OwnTransfers& transfers() { return prober_.transfers(); }
   void on_datagram(Instant now, const Envelope& envelope);
   void close() { timer_.close(); }
 
