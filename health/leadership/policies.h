@@ -38,7 +38,7 @@ class Successors {
     kOrdinary,
     kMustGo,  // the primary is being removed, so a member with replica-priority 0 may take over
     kInside,  // the successor must be in the primary region, and healthy (not Grant::reluctant)
-    kWell,    // the successor must be healthy, and not impaired
+    kWell,    // the successor must be healthy, and have recovered from any impairment
   };
   // Whether a member that lags may be picked. It must then catch up before the hand-over.
   enum class Lag : std::uint8_t { kRefused, kAllowed };
@@ -195,7 +195,7 @@ class Mover {
 
   const Core& core_;
   const Successors& successors_;
-  Instant cut_off_since_ = kNever, impaired_since_ = kNever;
+  Instant cut_off_since_ = kNever;
   // For each node that reports that it cannot reach this primary by TCP: how many lease renewals
   // the node had left unanswered (Peer::unanswered) at its first report. If that number has risen
   // since, the network path loses datagrams too.

@@ -144,6 +144,8 @@ class RedisPilot {
   RedisNumbers numbers() const;
   // Returns the settings that the pilot may change, each with the first value that was read.
   const std::map<std::string, std::string>& found() const { return first_values_; }
+  // Returns Redis's last reply to INFO, which is outdated unless facts().alive.
+  const InfoFields& last_info() const { return known_.info; }
   // Whether Redis is a replica that is known to be close to its primary's offset.
   bool abreast(Instant now) const;
   // Returns why the pilot cannot control Redis (an ACL, a renamed command, a protected setting),

@@ -6,6 +6,7 @@
 #include "conf/units.h"
 #include "proxy/backup/jobs.h"
 #include "proxy/base/clock.h"
+#include "proxy/group/group.h"
 #include "proxy/merge/redis.h"
 
 namespace azimuth::backup {
@@ -124,6 +125,8 @@ std::string send_backup(const Job& job, bool from_primary) {
     job.client.send_file(piece);
     bytes += piece.size();
     if (!job.client.is_report_due()) return;
+    if (job.around.post)
+      job.around.post([](Group& group) { group.own_transfers().on_transfer(clock_now()); });
     if (const Instant asked = clock_now(); asked >= ask_at) {
       percent =
           std::clamp<std::uint64_t>(percent_copied(observer, bytes, copy.size()), percent, 99);

@@ -50,6 +50,8 @@ void GroupWiring::on_tick() {
   syncs_.set_short_of_replicas(group_.is_short_of_replicas());
   syncs_.on_tick(clock_now(), group_.pilot());
   group_.set_waits(syncs_.waits(clock_now()));
+  if (const RedisPilot* const pilot = group_.pilot(); pilot != nullptr && pilot->facts().alive)
+    group_.own_transfers().on_info(clock_now(), pilot->last_info());
   if (tunnel_to_retry_ != 0) want_tunnel(tunnel_to_retry_);
 }
 
