@@ -129,6 +129,18 @@ std::string RedisState::version_text() const {
   return "version " + version + own;
 }
 
+void RedisWork::read(const InfoFields& info) {
+  info.read_flag("rdb_bgsave_in_progress", saves);
+  info.read_flag("aof_rewrite_in_progress", rewrites);
+  info.read_flag("aof_last_bgrewrite_status", rewrite_failed, "err");
+  info.read("current_save_keys_processed", saved_keys);
+  info.read("current_save_keys_total", save_keys);
+  info.read("loading_loaded_bytes", loaded_bytes);
+  info.read("loading_total_bytes", load_bytes);
+  info.read("master_sync_read_bytes", copied_bytes);
+  info.read("master_sync_total_bytes", copy_bytes);
+}
+
 void apply_info(RedisState& state, std::string_view text) {
   const InfoFields info(text);
   info.read("redis_version", state.version);
@@ -142,6 +154,7 @@ void apply_info(RedisState& state, std::string_view text) {
   info.read_flag("async_loading", state.async_loading);
   info.read_flag("rdb_last_bgsave_status", state.snapshot_failed, "err");
   info.read_flag("aof_last_write_status", state.append_failed, "err");
+  state.work.read(info);
 
   info.read("maxmemory", state.memory_max);
   if (const std::string policy = info.text("maxmemory_policy"); !policy.empty()) {

@@ -17,6 +17,8 @@
 
 namespace azimuth {
 
+class InfoFields;
+
 enum class RedisRole : uint8_t { kUnknown, kMaster, kReplica };
 
 // The state of a replica's link to its master, in ROLE's words.
@@ -46,6 +48,19 @@ struct RedisReplica {
   uint16_t port = 0;         // 0 for azimuth's own replica connection, which announces no port
   int64_t acked_offset = 0;  // the offset in the replica's last ACK, up to a second old
   friend bool operator==(const RedisReplica&, const RedisReplica&) = default;
+};
+
+// How far Redis is with work that takes long on large data. Each pair holds the amount done and the
+// total. A total may be 0 or too small if Redis does not know it.
+struct RedisWork {
+  bool saves = false, rewrites = false;       // a child writes a snapshot, or the append-only file
+  bool rewrite_failed = false;                // the last rewrite has failed
+  uint64_t saved_keys = 0, save_keys = 0;     // of either child
+  uint64_t loaded_bytes = 0, load_bytes = 0;  // valid during a load
+  uint64_t copied_bytes = 0, copy_bytes = 0;  // valid while a full copy arrives
+
+  // Updates the fields that `info` has.
+  void read(const InfoFields& info);
 };
 
 struct RedisState {
@@ -88,6 +103,7 @@ struct RedisState {
   // The error with which Redis has answered PING. The probe sends PING only after a disk failure,
   // to learn whether that failure blocks writes.
   RedisRefusal ping = RedisRefusal::kNone;
+  RedisWork work = {};
 
   uint64_t offset_or_zero() const { return offset > 0 ? static_cast<uint64_t>(offset) : 0; }
   ServerRelease release() const { return server_release(version, server_name, valkey_version); }

@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "session/own_command.h"
@@ -93,6 +94,13 @@ void Job::check_operator(const Way& way, const char* what) const {
 void Job::pause() const {
   if (stop.stop_requested()) throw Failure("the node is stopping");
   std::this_thread::sleep_for(std::chrono::milliseconds(10));
+}
+
+void Job::follow_step(const std::string& name, StepMeter& meter, const StepSample& sample) const {
+  meter.on_sample(clock_now(), sample);
+  const LongStep step = meter.step(clock_now());
+  if (step.stalled_s != 0) throw Failure(name + " is " + step.text());
+  if (step.moves()) client.report(name + " is " + step.activity(), step.percent);
 }
 
 OperationResult Job::operate(const std::function<void(Group&, const Operations::Answer&)>& start,

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "health/operations/operations.h"
+#include "health/replication/long_step.h"
 #include "proxy/backup/conversation.h"
 #include "proxy/group/redis/redis_socket.h"
 #include "proxy/merge/redis.h"
@@ -57,6 +58,8 @@ struct Surroundings {
   std::shared_ptr<const TlsContext> tunnel;
   // Runs a task on the control thread, or drops it if the node is stopping.
   std::function<void(std::function<void(Group&)>)> post;
+  // Returns the members' long steps as they are now. Any thread may call this.
+  std::function<StepsByMember()> steps;
 };
 
 // One backup or restore. Errors are thrown as exceptions, whose text is shown to the operator.
@@ -75,6 +78,9 @@ struct Job {
   void check_operator(const Way& way, const char* what) const;
   // Sleeps for 10 ms, for use in polling loops. Throws if the node is stopping.
   void pause() const;
+  // Gives `sample` to `meter`, and reports the step of the Redis `name` to the client. Throws if
+  // the step stands still, or if the client has disconnected.
+  void follow_step(const std::string& name, StepMeter& meter, const StepSample& sample) const;
   // Starts an operation on the control thread, and waits for the result. If `step` is given, the
   // wait reports `step` to the client, and throws if the client has disconnected.
   OperationResult operate(const std::function<void(Group&, const Operations::Answer&)>& start,

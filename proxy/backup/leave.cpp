@@ -1,6 +1,7 @@
 // Serves `azimuth leave` at the node that received the command. This job checks the operator's
 // rights and talks to the client in the same way as a restore. The work itself is done by the
 // primary's node (health/operations/leave.h), and continues there even if this job's thread ends.
+#include <algorithm>
 #include <random>
 
 #include "proxy/backup/jobs.h"
@@ -26,6 +27,14 @@ OperationResult await_verdict(const Job& job, Question::Kind kind) {
   }
 }
 
+// Whether a replica is taking a full copy, which has to end before its Redis is handed back.
+bool is_copy_moving(const Job& job) {
+  return std::ranges::any_of(job.around.steps(), [](const auto& each) {
+    const LongStep& step = each.second;
+    return step.moves() && step.stage != StepStage::kSave && step.stage != StepStage::kRewrite;
+  });
+}
+
 }  // namespace
 
 std::string leave_cluster(const Job& job) {
@@ -40,7 +49,9 @@ std::string leave_cluster(const Job& job) {
   job.client.say({"ready", job.around.cluster, preview.text});
   job.client.hear();
 
-  const OperationResult end = await_verdict(job, Question::Kind::kWish);
+  OperationResult end = await_verdict(job, Question::Kind::kWish);
+  while (end.kind == Verdict::kUnfinished && is_copy_moving(job))
+    end = await_verdict(job, Question::Kind::kWish);
   if (end.done()) return end.text;
   if (end.kind == Verdict::kRefused) throw Failure(end.text + unchanged);
   if (end.kind == Verdict::kUnknown) {

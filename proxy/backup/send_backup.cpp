@@ -1,6 +1,8 @@
 // Takes a backup: requests a full resync with the operator's login, normally from a replica, and
 // streams the RDB file to the client.
 #include <algorithm>
+#include <functional>
+#include <memory>
 #include <utility>
 
 #include "conf/units.h"
@@ -14,6 +16,7 @@ namespace {
 
 constexpr Duration kSourcePatience = seconds(60);  // matches Redis's default repl-timeout
 constexpr Duration kInfoPatience = seconds(5);
+// How long a replica that lags may apply nothing, before the backup gives up on it.
 constexpr Duration kCatchUpWithin = seconds(10);
 
 // Reads a Redis's INFO over a separate connection.
@@ -60,17 +63,21 @@ const Way& choose_source(const Surroundings& around, bool from_primary) {
                 around.primary->name + ", which then forks");
 }
 
-// Waits until the replica has every write that the primary has acknowledged so far, and throws on a
-// timeout. Returns false if INFO is unavailable, so that the offsets cannot be compared.
+// Waits until the replica has every write that the primary has acknowledged so far, and throws if
+// it stands still. Returns false if INFO is unavailable, so that the offsets cannot be compared.
 bool await_primary(const Job& job, const Way& source, Observer& replica) {
   if (!job.around.primary) return false;
   const merge::Info primary = Observer(job, *job.around.primary).info_or_empty();
-  for (const Instant deadline = clock_now() + kCatchUpWithin;; job.pause()) {
+  std::uint64_t applied = 0;
+  StepMeter meter;
+  for (Instant deadline = clock_now() + kCatchUpWithin;; job.pause()) {
     const merge::Info info = replica.info();
     if (primary.all().empty() || info.all().empty()) return false;
-    if (info.text("master_replid") == primary.text("master_replid") &&
-        info.number("master_repl_offset") >= primary.number("master_repl_offset")) {
-      return true;
+    if (info.text("master_replid") == primary.text("master_replid")) {
+      const std::uint64_t offset = info.number("master_repl_offset");
+      if (offset >= primary.number("master_repl_offset")) return true;
+      if (std::exchange(applied, offset) < offset) deadline = clock_now() + kCatchUpWithin;
+      job.follow_step(source.name, meter, {StepStage::kStream, offset});
     }
     if (clock_now() > deadline) {
       throw Failure(source.name + " does not catch up with the primary: try again, at another " +
@@ -91,14 +98,45 @@ std::uint64_t percent_copied(Observer& source, std::uint64_t bytes, std::uint64_
                   memory == 0 ? 0 : bytes * 100 / memory);
 }
 
-merge::FullCopy begin_copy(const Job& job, const Way& source) {
+// Calls `on_wait` for each keep-alive, which Redis sends once a second until a copy begins.
+class KeepAliveChannel final : public merge::Channel {
+ public:
+  KeepAliveChannel(merge::Redis redis, std::function<void()> on_wait)
+      : channel_(std::move(redis).release()), on_wait_(std::move(on_wait)) {}
+
+  void send(std::string_view bytes) override { channel_->send(bytes); }
+  std::string receive() override {
+    std::string bytes = channel_->receive();
+    has_begun_ = has_begun_ || bytes.find('$') != std::string::npos;
+    if (!has_begun_ && bytes.starts_with('\n')) on_wait_();
+    return bytes;
+  }
+
+ private:
+  const std::unique_ptr<merge::Channel> channel_;
+  const std::function<void()> on_wait_;
+  bool has_begun_ = false;
+};
+
+merge::FullCopy begin_copy(const Job& job, const Way& source, Observer& observer) {
   merge::Redis redis = job.connect_as_operator(source, kSourcePatience);
   // These options ask for a diskless transfer, for no replication stream after it, and for Valkey's
   // current RDB format instead of its oldest. Errors are ignored, since all are optional.
   redis.reply_to({"REPLCONF", "capa", "eof"});
   redis.reply_to({"REPLCONF", "rdb-only", "1"});
   redis.reply_to({"REPLCONF", "version", "99.0.0"});
-  merge::FullCopy copy(std::move(redis));
+  // Redis first lets a running child finish, and may then write the whole copy to its disk.
+  const auto on_wait = [&job, &source, &observer, meter = StepMeter()]() mutable {
+    RedisWork work;
+    work.read(observer.info_or_empty());
+    const StepSample child = sample_of_child(work);
+    job.follow_step(source.name, meter,
+                    child.stage != StepStage::kNone ? child : StepSample{StepStage::kPrepare});
+  };
+  const auto watched = [&] {
+    return std::make_unique<KeepAliveChannel>(std::move(redis), on_wait);
+  };
+  merge::FullCopy copy{merge::Redis(merge::Server{watched, {}, {}})};
   std::string error = copy.ask({"PSYNC", "?", "-1"});
   if (error.starts_with("-NOPERM") || error.starts_with("-ERR")) error = copy.ask({"SYNC"});
   check_permission(error, "copy its data", "+sync or +psync");
@@ -116,7 +154,7 @@ std::string send_backup(const Job& job, bool from_primary) {
   const std::string step = "copying from " + source.name;
   merge::FullCopy copy = merge::FullCopy::fresh(observer.info_or_empty(), [&] {
     job.client.report(step, 0);
-    return begin_copy(job, source);
+    return begin_copy(job, source, observer);
   });
 
   std::uint64_t bytes = 0, percent = 0;

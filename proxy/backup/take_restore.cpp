@@ -22,6 +22,7 @@
 #include <thread>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 #include "conf/endpoint.h"
 #include "conf/units.h"
@@ -197,14 +198,24 @@ merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool 
     if (primary.sent() == 0 && clock_now() - began > kDialsWithin) {
       throw Failure("the Redis of " + node + " does not ask for the file; its log says why");
     }
-    job.client.report("loading into " + node, is_backup ? primary.sent() * 100 / rdb.size : 0);
+    if (is_backup) job.client.report("loading into " + node, primary.sent() * 100 / rdb.size);
+  }
+}
+
+// Waits until the local Redis has freed its old data in the background. Until then, that data would
+// count against maxmemory, and the machine would need room for both data sets.
+void await_lazy_flush(const Job& job, merge::Redis& redis) {
+  for (StepMeter meter;; job.pause()) {
+    const merge::Info info = redis.info();
+    if (info.number("lazyfree_pending_objects") == 0) return;
+    job.follow_step(job.around.node, meter, {StepStage::kFlush, info.number("used_memory") / kMiB});
   }
 }
 
 // Waits until the local Redis has rewritten its append-only file. The new data must be on disk
 // before this node becomes the primary, or a power cut would bring the old data back.
 void await_append_only_file(const Job& job, merge::Redis& redis) {
-  for (;; job.pause()) {
+  for (StepMeter meter;; job.pause()) {
     const merge::Info info = redis.info();
     if (info.number("aof_rewrite_in_progress") == 0) {
       if (info.number("aof_enabled") != 0 && info.text("aof_last_bgrewrite_status") != "ok") {
@@ -212,7 +223,10 @@ void await_append_only_file(const Job& job, merge::Redis& redis) {
       }
       if (info.number("aof_rewrite_scheduled") == 0) return;
     }
-    job.client.report("writing the append-only file of " + job.around.node, 0);
+    RedisWork work;
+    work.read(info);
+    work.rewrite_failed = false;  // only this rewrite counts, and its failure ends the loop
+    job.follow_step(job.around.node, meter, sample_of_child(work));
   }
 }
 
@@ -226,7 +240,9 @@ merge::Info load_into_local_redis(const Job& job, const DraftFile& file, std::ui
   // make this load go through the disk, so that it also overwrites the snapshot of the old data.
   if (!setting_of(redis, "save").empty()) redis.ask({"CONFIG", "SET", kDisklessLoad, "disabled"});
   const auto read_empty = [](std::uint64_t, std::size_t) { return std::string(kEmptyRdb); };
+  job.client.report(job.around.node + " is " + LongStep{StepStage::kFlush}.activity(), 0);
   give_copy(job, redis, {kEmptyRdb.size(), read_empty}, false);
+  await_lazy_flush(job, redis);
   // Load the real file from the socket. If a file that crashes Redis reached the disk, Redis would
   // crash on it again at every start.
   redis.ask({"CONFIG", "SET", kDisklessLoad, "on-empty-db"});
@@ -242,8 +258,8 @@ using Stage = RestoreProgress::Stage;
 
 constexpr Duration kReadyWithin = seconds(15);
 // After the election, the restore waits for the other members to copy the new data. It stops
-// waiting if no member has been copying for this long. The remaining members then catch up on their
-// own.
+// waiting if no member has made progress for this long. The remaining members then catch up on
+// their own.
 constexpr Duration kIdleMemberWait = seconds(15);
 constexpr const char* kKeepsOldData = ". The cluster keeps its old data";
 constexpr const char* kNoSpareCopy =
@@ -379,15 +395,33 @@ void await_election(const Job& job, const std::string& replid) {
   }
 }
 
+// Returns one of `members` with its long step, preferring a step that moves and is far along. The
+// stage is kNone if none of them reports a step.
+std::pair<std::string, LongStep> foremost_step(const Job& job,
+                                               const std::vector<std::string>& members) {
+  StepsByMember steps = job.around.steps();
+  const auto foremost = std::ranges::max_element(members, {}, [&](const std::string& id) {
+    return std::pair(steps[id].moves(), steps[id].stage);
+  });
+  if (foremost == members.end()) return {};
+  return {*foremost, steps[*foremost]};
+}
+
 RestoreProgress await_copies(const Job& job) {
   for (Instant busy = clock_now();; job.pause()) {
     RestoreProgress progress = look_at_group(job);
     if (progress.stage == Stage::kFailed) throw Failure(progress.why + ": restore again");
-    if (progress.copying) busy = clock_now();
+    const auto [id, step] = foremost_step(job, progress.lacking);
+    // `copying` covers the members of older releases, which report no steps.
+    if (step.moves() || (progress.copying && step.stalled_s == 0)) busy = clock_now();
     if (progress.stage == Stage::kDone || clock_now() - busy > kIdleMemberWait) return progress;
     const std::size_t members = progress.holders.size() + progress.lacking.size();
     try {
-      job.client.report("copying to the other members", progress.holders.size() * 100 / members);
+      if (step.moves()) {
+        job.client.report(id + " is " + step.activity(), step.percent);
+      } else {
+        job.client.report("copying to the other members", progress.holders.size() * 100 / members);
+      }
     } catch (const Failure&) {
       continue;  // The client has disconnected. Keep waiting, so that the outcome is still logged.
     }
@@ -449,8 +483,14 @@ std::string take_restore(const Job& job) {
   std::string done = std::to_string(keys) + (keys == 1 ? " key is on " : " keys are on ") +
                      listed(progress.holders);
   if (!progress.lacking.empty()) done += "; still to copy them: " + listed(progress.lacking);
-  if (progress.durable) return done;
-  throw Failure(done + ". Until more members have them, a failover can bring the old data back");
+  if (const auto [id, step] = foremost_step(job, progress.lacking); step.stalled_s != 0)
+    done += "; " + id + " is " + step.text();
+  if (!progress.durable)
+    done += ". Until more members have them, a failover can bring the old data back";
+  if (!progress.lacking.empty())
+    done += ". The cluster goes on trying; watch it with azimuth status";
+  if (!progress.durable) throw Failure(done);
+  return done;
 }
 
 }  // namespace azimuth::backup

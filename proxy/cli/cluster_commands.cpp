@@ -4,12 +4,15 @@
 // address is invalid.
 #include <unistd.h>
 
+#include <algorithm>
 #include <cctype>
 #include <cstdio>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "conf/limits.h"
 #include "conf/text.h"
 #include "health/base/lookup.h"
 #include "health/config/messages.h"
@@ -108,6 +111,34 @@ void print_aligned(const Json& status) {
   // changed. Print a general success message in that case.
   if (lines.empty()) lines.emplace_back(config::kAligned);
   for (const std::string& line : lines) std::puts(line.c_str());
+}
+
+// Returns the least lag, in bytes, of the replicas in sync that `name` selects. `name` is a member,
+// a zone or a region, or empty for all. Returns 0 if there is no such replica.
+double successor_lag(const Json& status, const std::string& name) {
+  std::optional<double> least;
+  for (const Json& each : member(status, "members")) {
+    const bool is_named = name.empty() || name == text_of(each, "id") ||
+                          name == text_of(each, "zone") || name == text_of(each, "region");
+    if (!is_named || !is_true(each, "ready") || member(each, "id") == member(status, "primary"))
+      continue;
+    if (const double lag = number_of(each, "lag"); !least || lag < *least) least = lag;
+  }
+  return least.value_or(0);
+}
+
+int run_switchover(const AskedNode& node, const std::string& successor) {
+  warn_of_differences(node, node.status_before());
+  double lag_max = 0;
+  const auto show_lag = [&](const Json& status) {
+    const double lag = successor_lag(status, successor);
+    lag_max = std::max(lag_max, lag);
+    if (lag_max <= static_cast<double>(kHandOverLagBytesMax)) return;
+    node.bar().show("the successor is catching up",
+                    static_cast<uint64_t>(100 * (1 - lag / lag_max)));
+  };
+  const std::string query = successor.empty() ? "" : "?to=" + percent_encoded(successor);
+  return node.run_wish("/switchover" + query, print_primary, show_lag);
 }
 
 int take_over(const AskedNode& node, const TakeoverTerms& terms) {
@@ -235,10 +266,7 @@ void add_cluster_commands(Commands& commands) {
       .text("--to", "NAME", "A member, zone or region; without it, azimuth chooses", successor)
       .bare();
   ask_node(switchover, [&](const std::string& address) {
-    const AskedNode node("switchover", address);
-    warn_of_differences(node, node.status_before());
-    const std::string query = successor.empty() ? "" : "?to=" + percent_encoded(successor);
-    return node.run_wish("/switchover" + query, print_primary);
+    return run_switchover({"switchover", address}, successor);
   });
 
   Command& elect =

@@ -129,6 +129,7 @@ void Control::on_tick() {
     reap_orphans(supervised_ != nullptr ? supervised_->pid() : 0);
   take_pulses();
   if (wiring_) wiring_->on_tick();
+  if (wiring_ && watch_) wiring_->on_probe(watch_->probe());
   if (addresses_) addresses_->update();
   watch_open_files(*settings_);
   if (!shutdown_.begun()) watch_secrets();

@@ -177,6 +177,7 @@ backup::Surroundings Control::surroundings() {
     around.data_dir = settings_->node.data_dir;
     around.announced = group_->announced();
     around.tunnel = process_.tls.tunnel;
+    around.steps = [this] { return board_.read().cluster.value_or(ClusterReport{}).steps; };
     around.post = process_.posted([this](const std::function<void(Group&)>& task) {
       if (!admin_->transfers().jobs.closed()) task(*group_);
     });

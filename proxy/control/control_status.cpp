@@ -154,6 +154,9 @@ NodeReport Control::status_without_secrets() {
       if (record != nullptr) node.cluster->addresses[each.id] = record->address;
     }
     wiring_->syncs().describe(clock_now(), group_->pilot(), *node.cluster);
+    if (const LongStep step = wiring_->syncs().step(clock_now()); step.stage != StepStage::kNone)
+      node.cluster->steps[node.id] = step;
+    if (site_) site_->add_steps(node);
     append_links(*node.cluster);
     add_reason(node.why, WhyCode::kLogin, trouble_with_login());
     node.ready_for_reads |=
@@ -186,6 +189,9 @@ Findings Control::findings() const {
   const std::string address = to_string(redis->address);
   if (watch_->probe().status() == RedisStatus::kDown) {
     if (watch_->trouble().empty()) return all;  // no connection attempt has failed yet
+    // A Redis that drops its old data is silent, and a restart would only repeat the copy.
+    const LongStep step = wiring_ ? wiring_->syncs().step(clock_now()) : LongStep{};
+    if (step.stage == StepStage::kFlush && step.moves()) return all;
     all.push_back(supervised_ != nullptr
                       ? supervised_->down_finding()
                       : redis_unreachable(address, watch_->trouble(), watch_->is_untrusted(),

@@ -55,6 +55,10 @@ void GroupWiring::on_tick() {
   if (tunnel_to_retry_ != 0) want_tunnel(tunnel_to_retry_);
 }
 
+void GroupWiring::on_probe(const RedisProbe& probe) {
+  syncs_.on_probe(clock_now(), probe, group_.pilot());
+}
+
 // --- from the group to the workers ---------------------------------------------------------------
 
 bool GroupWiring::mail_first(std::function<void(Worker&)> task) const {

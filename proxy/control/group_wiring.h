@@ -41,6 +41,7 @@ class GroupWiring {
               Hooks hooks);
 
   Group& group() { return group_; }
+  void on_probe(const RedisProbe& probe);  // call about once a second
   const Syncs& syncs() const { return syncs_; }
 
   // Sends the group's topology to the workers, with the address of the local Redis.

@@ -52,6 +52,15 @@ bool is_out_of_sync(const NodeReport& node) {
   return self != node.members.end() && !self->ready;
 }
 
+std::vector<std::string> loading_members(const NodeReport& node) {
+  if (!node.cluster) return {};
+  std::vector<std::string> loading;
+  for (const auto& [id, step] : node.cluster->steps) {
+    if (step.stage == StepStage::kLoad && step.moves()) loading.push_back(id);
+  }
+  return loading;
+}
+
 Finding outage_of(const NodeReport& node) {
   std::vector<std::string> remedies;
   for (const Why& each : node.not_ready_reason) remedies.push_back(each.advice(Spelling::kShell));
@@ -63,6 +72,9 @@ Finding outage_of(const NodeReport& node) {
     advice = fmt::format(
         "start azimuth at {}{}; if it runs there, run `azimuth doctor` here and there{}{}",
         listed(absent), kBySystemd, advice.empty() ? "" : ". As a last resort: ", advice);
+  } else if (const auto loading = loading_members(node); !node.primary && !loading.empty()) {
+    advice = fmt::format("wait until the data is loaded at {}{}{}", listed(loading),
+                         advice.empty() ? "" : ". As a last resort: ", advice);
   }
   const auto fact_of = [](const Why& each) { return each.fact(); };
   return not_ready(joined(node.not_ready_reason, "; ", fact_of), advice);

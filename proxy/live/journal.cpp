@@ -153,6 +153,8 @@ void Journal::observe(const NodeReport& node) {
   vitals_.load.lag_bytes = vitals_.lags.empty() ? 0 : static_cast<float>(vitals_.lags[0].bytes);
   if (!node.cluster) return;
   vitals_.write_delay_us = node.cluster->write_delay_us;
+  const StepsByMember& steps = node.cluster->steps;
+  vitals_.step = steps.contains(node.id) ? steps.at(node.id) : LongStep{};
   vitals_.source.clear();
   for (const auto& [member, source] : node.cluster->sources) {
     if (member == node.id) vitals_.source = source;

@@ -141,6 +141,7 @@ struct Vitals {
   std::optional<RedisUsage> usage;
   // Redis refuses writes, for the reason in `trouble`. Older releases do not send this flag.
   bool writes_fail = false;
+  LongStep step = {};  // older releases send none
 };
 
 class Journal {

@@ -20,7 +20,8 @@ enum class Tag : uint8_t {
   kRankings,
   kRank,
   // This record has no content and acts as a flag. Older releases skip it.
-  kWritesFail
+  kWritesFail,
+  kStep
 };
 
 using Sample = std::pair<int64_t, Load>;  // one slot of a History
@@ -48,6 +49,11 @@ void tenths(Decoder& codec, float& value) { value = static_cast<float>(codec.in.
 void open_choice(auto& codec, auto& value, auto last) {
   codec.byte(value, UINT8_MAX);
   if constexpr (kDecodes<decltype(codec)>) value = value <= last ? value : decltype(last){};
+}
+
+void step_fields(auto& codec, auto& step) {
+  open_choice(codec, step.stage, StepStage::kSave);
+  codec(step.percent, step.seconds_left, step.stalled_s);
 }
 
 // Each message begins with its tag and the query.
@@ -178,6 +184,12 @@ std::string encode_excerpt(const Query& query, Instant now, const Journal& journ
   out.number(static_cast<uint64_t>(now.ms));
   put_record(out, Tag::kVitals, to_wire(journal.vitals()), 0);
   if (journal.vitals().writes_fail) put_record(out, Tag::kWritesFail, {}, 0);
+  if (journal.vitals().step.stage != StepStage::kNone) {
+    WireWriter step;
+    Encoder encoder{step};
+    step_fields(encoder, journal.vitals().step);
+    put_record(out, Tag::kStep, step.bytes(), kEventRecordBytesMax + kMoreRecordBytes);
+  }
   for (const ReplicaLag& lag : journal.vitals().lags) {
     if (!put_record(out, Tag::kLag, to_wire(lag), kEventRecordBytesMax + kMoreRecordBytes)) break;
   }
@@ -200,6 +212,7 @@ std::optional<Excerpt> decode_excerpt(std::string_view bytes) {
   const auto take = [&](Tag tag, Decoder record) {
     if (tag == Tag::kVitals) record(excerpt.vitals);
     if (tag == Tag::kWritesFail) excerpt.vitals.writes_fail = true;
+    if (tag == Tag::kStep) step_fields(record, excerpt.vitals.step);
     if (tag == Tag::kLag) record(excerpt.vitals.lags.emplace_back());
     if (tag == Tag::kEvent) record(excerpt.events.emplace_back());
     if (tag == Tag::kMore) excerpt.more = true;

@@ -71,6 +71,18 @@ void show_redis(Card& card, const Vitals& vitals) {
   }
 }
 
+// A step explains why a replica is not in sync. Any other member works as usual during its step,
+// so its card only gets a note.
+void show_step(Card& card, const LongStep& step) {
+  if (step.stage == StepStage::kNone) return;
+  if (card.role == NodeRole::kReplica && card.tone != Tone::kGood &&
+      step.stage != StepStage::kSave) {
+    set_state(card, step.moves() ? Tone::kWarning : Tone::kBad, step.text());
+  } else if (card.note.empty()) {
+    card.note = "Its Redis is " + step.text() + ".";
+  }
+}
+
 class Painter {
  public:
   Painter(Instant now, const NodeReport& node, Roster roster, const Collector& collector)
@@ -213,6 +225,7 @@ class Painter {
     if (const Vitals* const vitals = vitals_of(card.id)) {
       show_clients(card, *vitals);
       show_redis(card, *vitals);
+      show_step(card, vitals->step);
       show_trouble(card, vitals->trouble);
     } else {
       card.note = "No figures from this node yet. Older releases send none.";

@@ -68,6 +68,14 @@ void Site::add_primary_finding(NodeReport& node) const {
   }
 }
 
+void Site::add_steps(NodeReport& node) const {
+  for (const MemberStatus& each : node.members) {
+    const Vitals* const vitals = collector_.vitals_of(now(), each.id);
+    if (each.alive && vitals != nullptr && vitals->step.stage != StepStage::kNone)
+      node.cluster->steps.emplace(each.id, vitals->step);
+  }
+}
+
 void Site::leave() {
   take_events();
   collector_.say_farewell(now());

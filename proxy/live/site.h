@@ -38,6 +38,8 @@ class Site {
   // Adds a diagnostic finding to the report `node` if another node is the primary and has reported
   // that its Redis refuses writes.
   void add_primary_finding(NodeReport& node) const;
+  // Adds the long steps that other members have reported. `node` must be in a cluster.
+  void add_steps(NodeReport& node) const;
   // Call before this node leaves the cluster, so that the other nodes get its last events.
   void leave();
   // Serves / and /live/...; returns nothing for other paths.

@@ -9,19 +9,20 @@
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
+#include <utility>
 
 #include "conf/limits.h"
 #include "conf/outside_values.h"
 #include "conf/quoted.h"
 #include "conf/text.h"
-#include "conf/units.h"
 #include "health/base/lookup.h"
 #include "health/leadership/group_state.h"
 #include "health/operations/takeover.h"
-#include "health/replication/catch_up.h"
+#include "health/replication/long_step.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/random.h"
 #include "proxy/control/admin/status_fields.h"
+#include "proxy/control/admin/status_reader.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/control/run.h"
 #include "proxy/group/status/report.h"
@@ -32,19 +33,19 @@
 #include "proxy/setup/redis_match.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/setup/survey.h"
+#include "proxy/tools/progress_bar.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth::setup {
 namespace {
 
-// How long to wait for the node to become a member. The timeout restarts while the node copies
-// data.
+// How long to wait for the node to become a member. The timeout restarts while a long step
+// makes progress.
 constexpr Duration kPatience = seconds(30);
 // Replaces kPatience while the node keeps failing to copy from the Redis named by --from.
 constexpr Duration kSourcePatience = seconds(4);
 // Replaces kPatience while a joining node receives gossip from no other node.
 constexpr Duration kGossipPatience = seconds(10);
-constexpr Duration kProgressEvery = seconds(3);
 
 void say(const std::string& text) {
   std::puts(text.c_str());
@@ -201,17 +202,27 @@ bool is_member(const Json& status, const Plan& plan) {
          });
 }
 
-// Returns a progress message while the node runs or awaits a full resync, and otherwise "".
-std::string copy_progress(const Json& status) {
-  const Json& source = member(member(status, "cluster"), "source");
-  if (says(source, "stage", TakeoverStage::kCopying) && !is_true(source, "fails"))
-    return "Copying the data";
-  const Json& sync = member(member(status, "cluster"), "sync");
-  if (says(sync, "state", CatchUpState::kWaiting))
-    return "Waiting to copy the data: " + text_of(sync, "reason");
-  if (says(sync, "state", CatchUpState::kLoading)) return "Loading the data";
-  if (!says(sync, "state", CatchUpState::kCopying)) return {};
-  return "Copying the data: " + size_text(static_cast<std::uint64_t>(number_of(sync, "bytes")));
+// Returns the long step that the node `id` waits for, and the member that takes it. That is the
+// node's own step, unless the node waits for a snapshot and its source reports on that.
+std::pair<std::string, LongStep> awaited_step(const Json& status, const std::string& id) {
+  StepsByMember steps = steps_in(status);
+  const Json& cluster = member(status, "cluster");
+  const std::string from = text_of(member(cluster, "sync"), "from");
+  if (steps[id].stage == StepStage::kPrepare && steps.contains(from)) return {from, steps[from]};
+  // A Redis outside the cluster reports nothing until it begins to send its copy.
+  const Json& source = member(cluster, "source");
+  if (steps[id].stage == StepStage::kNone && says(source, "stage", TakeoverStage::kCopying) &&
+      !is_true(source, "fails"))
+    return {id, {StepStage::kPrepare}};
+  return {id, steps[id]};
+}
+
+void show_awaited(ProgressBar& bar, const Json& status, const std::string& id,
+                  const LongStep& step) {
+  std::string text = id + " is " + step.activity();
+  if (step.stage == StepStage::kQueue)
+    text += ": " + text_of(member(member(status, "cluster"), "sync"), "reason");
+  bar.show(text, step.percent);
 }
 
 // Whether the node has learned who the cluster's voters are. From then on its files may hold its
@@ -228,7 +239,8 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
   bool compared = plan.redis.address || plan.model.name.empty();
   std::string why = "it does not answer at " + to_string(plan.admin);
   if (node.is_service()) why += "; `journalctl -u azimuth` says why";
-  Instant deadline = clock_now() + kPatience, next_word = clock_now() + kProgressEvery;
+  Instant deadline = clock_now() + kPatience;
+  ProgressBar bar(stdout);
   Instant gives_up = kNever;  // an earlier deadline, set while a known problem persists
   while (clock_now() < earlier_of(deadline, gives_up)) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
@@ -251,12 +263,11 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
     }
     const Instant soon = clock_now() + (is_deaf ? kGossipPatience : kSourcePatience);
     gives_up = is_deaf || is_true(source, "fails") ? earlier_of(gives_up, soon) : kNever;
-    const std::string progress = copy_progress(status);
-    if (progress.empty()) continue;
+    const auto [id, step] = awaited_step(status, plan.id);
+    if (step.stalled_s != 0) why = id + " is " + step.text();
+    if (!step.moves()) continue;
     deadline = clock_now() + kPatience;
-    if (clock_now() < next_word) continue;
-    next_word = clock_now() + kProgressEvery;
-    say(progress);
+    show_awaited(bar, status, id, step);
   }
   return system_fault(plan.id + " has not become a member: " + why);
 }
@@ -342,9 +353,11 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
     done(*status);
     say(how_to_connect(plan, home) + "\n");
   } else {
-    std::fprintf(stderr,
-                 "azimuth: %s\nIts files stay. To find the cause: azimuth doctor --config %s\n",
-                 status.error().message.c_str(), file.c_str());
+    std::fprintf(
+        stderr,
+        "azimuth: %s\nIts files stay. To find the cause: azimuth doctor --config %s\n"
+        "While the node runs, it goes on trying. To watch it: azimuth status --config %s\n",
+        status.error().message.c_str(), file.c_str(), file.c_str());
   }
   if (node.is_service()) {
     say("The node runs as azimuth.service, with the settings in " + file + ".");

@@ -1,10 +1,8 @@
 #include "proxy/tools/backup_client.h"
 
 #include <fcntl.h>
-#include <sys/ioctl.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
@@ -16,14 +14,13 @@
 #include "conf/letters.h"
 #include "conf/plain_text.h"
 #include "conf/quoted.h"
-#include "conf/units.h"
 #include "health/base/numbers.h"
 #include "proxy/backup/conversation.h"
 #include "proxy/backup/draft_file.h"
 #include "proxy/backup/rdb_check.h"
-#include "proxy/base/clock.h"
 #include "proxy/net/files.h"
 #include "proxy/net/host_addresses.h"
+#include "proxy/tools/progress_bar.h"
 
 namespace azimuth {
 namespace {
@@ -31,41 +28,6 @@ namespace {
 using backup::Command;
 using backup::Conversation;
 using backup::Failure;
-
-// One line on standard error that shows how far a step is. It draws nothing unless standard error
-// is a terminal, and erases itself at the end of its scope.
-class ProgressBar {
- public:
-  ~ProgressBar() {
-    if (!step_.empty()) std::fputs("\r\x1b[K", stderr);
-  }
-
-  // Draws the bar for `step`. `percent` ranges from 0 to 100. The byte count is shown only if
-  // `bytes` is not 0.
-  void show(std::string_view step, std::uint64_t percent, std::uint64_t bytes) {
-    if (!on_terminal_ || (step == step_ && clock_now() - drawn_ < kDrawEvery)) return;
-    step_ = step;
-    drawn_ = clock_now();
-    percent = std::min<std::uint64_t>(percent, 100);
-    std::string bar(percent * kBarColumns / 100, '#');
-    bar.resize(kBarColumns, '.');
-    std::string line = "[" + bar + "] " + std::to_string(percent) + " %  " + printable(step);
-    if (bytes != 0) line += ", " + size_text(bytes, SizeStyle::kLong);
-    // Cut the line to the terminal's width, because "\r" cannot overwrite a wrapped line.
-    if (winsize size{}; ::ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col != 0) {
-      line.resize(std::min<std::size_t>(line.size(), size.ws_col - 1U));
-    }
-    std::fprintf(stderr, "\r%s\x1b[K", line.c_str());
-  }
-
- private:
-  static constexpr Duration kDrawEvery = milliseconds(100);
-  static constexpr std::size_t kBarColumns = 20;
-
-  const bool on_terminal_ = ::isatty(STDERR_FILENO) == 1;
-  std::string step_;
-  Instant drawn_{};
-};
 
 // The connection to a backup, restore or leave job that runs in a node. It is opened through the
 // admin listener.
@@ -203,7 +165,7 @@ std::string send_restore(NodeJob& node, int fd, const std::string& file, std::st
   for (;;) {
     const Command message = node.hear();
     if (message[0] == "done") return message[1];
-    bar.show(message[1], leading_number(message[2]), 0);
+    bar.show(message[1], leading_number(message[2]));
   }
 }
 
@@ -291,8 +253,10 @@ int run_leave(const std::string& address, const BackupOptions& options) {
     NodeJob node("leave", address, options,
                  "the connection to the node ended. Run `azimuth leave` again, at any node");
     const auto hear = [&node] {
+      ProgressBar bar;
       Command message = node.hear();
-      while (message[0] == "progress") message = node.hear();
+      for (; message[0] == "progress"; message = node.hear())
+        bar.show(message[1], leading_number(message[2]));
       return message;
     };
     // ready[2] is the node's description of what `azimuth leave` will do. An empty description

@@ -227,6 +227,7 @@ int AskedNode::run_wish(const std::string& target, const TakeStatus& print_done,
     const std::string how = text_of(member(member(*status, "cluster"), "wishes"), wish.c_str());
     if (print_steps) print_steps(*status);
     if (how == "done") {
+      bar_.erase();
       print_done(*status);
       return std::fflush(stdout) == 0 ? 0 : 1;
     }
@@ -234,7 +235,7 @@ int AskedNode::run_wish(const std::string& target, const TakeStatus& print_done,
     if (how == "-") give_up("it was started anew meanwhile; azimuth status shows what is");
     ::usleep(kWishPollUs);
   }
-  give_up("not done in time; azimuth status shows how it goes on");
+  give_up("not done in time, but it goes on; watch it with azimuth status");
 }
 
 int AskedNode::open_transfer() const {
@@ -252,6 +253,7 @@ void AskedNode::warn(const Json& object, const char* key) const {
 }
 
 void AskedNode::give_up(const std::string& why) const {
+  bar_.erase();
   std::fprintf(stderr, "azimuth %s: %s\n", command_, without_controls(in_shell_words(why)).c_str());
   throw Reported{1};
 }
@@ -263,6 +265,7 @@ HttpReply AskedNode::authorized(Result<HttpReply> reply) const {
 }
 
 void AskedNode::no_answer(const std::string& why) const {
+  bar_.erase();
   std::fprintf(
       stderr,
       "azimuth %s: no answer from %s: %s\n"

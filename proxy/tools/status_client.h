@@ -23,6 +23,7 @@
 #include "proxy/control/admin/status_fields.h"
 #include "proxy/net/socket.h"
 #include "proxy/rest/http_reply.h"
+#include "proxy/tools/progress_bar.h"
 
 namespace azimuth {
 
@@ -97,6 +98,8 @@ class AskedNode {
   // Returns the socket of a connection for a backup or a restore (proxy/backup/conversation.h).
   int open_transfer() const;
 
+  // The command's progress bar. This class erases it before the outcome is printed.
+  ProgressBar& bar() const { return bar_; }
   // Prints each string of the list `key` as a warning.
   void warn(const Json& object, const char* key) const;
   [[noreturn]] void give_up(const std::string& why) const;
@@ -108,6 +111,7 @@ class AskedNode {
   const char* const command_;
   const std::string address_;
   Endpoint endpoint_;
+  mutable ProgressBar bar_;
 };
 
 }  // namespace azimuth

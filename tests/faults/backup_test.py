@@ -1,6 +1,6 @@
 """Tests `azimuth backup`. It must take the snapshot from a replica, and write either a complete, verified file or none.
 It must work only for users whom Redis allows to replicate (I9 in session/invariants.md)."""
-# load: 24 s, 40 % of a core
+# load: 35 s, 28 % of a core
 # checks: dev
 # checks: tsan --only every_node
 # full: release --server redis-8.0
@@ -21,8 +21,8 @@ import threading
 import time
 
 import netns
-from backups import (DEBUG, azimuth, command_line, digest, digest_of_file, fails, fill, folder, replica_of,
-                     succeeds, wait_seen_whole)
+from backups import (DEBUG, azimuth, command_line, digest, digest_of_file, fails, fill, folder, replica_of, succeeds,
+                     wait_progress, wait_seen_whole)
 from splits import BASIC_RIGHTS, ask, at_redis, cluster_with_login
 
 import harness
@@ -88,6 +88,7 @@ def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServ
                                       stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                                       env={**os.environ, "REDISCLI_AUTH": "pw"})
             wait_until(lambda: b"Waiting for end of BGSAVE" in source.log()[seen:], what="the backup has joined it")
+            wait_progress(backup, "is (saving|waiting for) a snapshot")
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(child, signal.SIGCONT)

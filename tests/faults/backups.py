@@ -1,6 +1,8 @@
 """Helpers that run `azimuth backup` and `azimuth restore` as an operator would, and that inspect RDB files."""
 import os
 import pathlib
+import re
+import select
 import subprocess
 import tempfile
 from typing import Any
@@ -39,6 +41,14 @@ def succeeds(done: subprocess.CompletedProcess[bytes], *said: str) -> None:
 
 def fails(done: subprocess.CompletedProcess[bytes], *said: str) -> None:
     assert done.returncode == 1 and all(each.encode() in done.stderr for each in said), done
+
+
+def wait_progress(command: subprocess.Popen[bytes], pattern: str) -> None:
+    """Waits until the running command prints a line that matches `pattern` to its piped standard error."""
+    assert command.stderr
+    fd = command.stderr.fileno()
+    wait_until(lambda: select.select([fd], [], [], 0)[0] and re.search(pattern.encode(), os.read(fd, 65536)), 60,
+               f"the command says: {pattern}")
 
 
 def fill(client: Any, prefix: str, count: int, size: int = 100) -> None:

@@ -1,6 +1,6 @@
 """Tests `azimuth restore`. Whatever fails, either all members end up with the file's data, or all keep their old data
 (I5 in session/invariants.md)."""
-# load: 53 s, 30 % of a core
+# load: 65 s, 26 % of a core
 # checks: dev
 # checks: tsan --only after_flushall
 # full: release --all-kills
@@ -17,7 +17,7 @@ import signal
 import subprocess
 
 from backups import (azimuth, command_line, digest, fails, fill, folder, replica_of, saved_file, succeeds, wait_alike,
-                     wait_seen_whole)
+                     wait_progress, wait_seen_whole)
 from splits import Split, ask, at_redis, run_all
 
 import harness
@@ -262,6 +262,27 @@ def two_members_are_warned_and_a_failed_restore_is_neither_read_nor_elected(stag
         assert wait_alike(cluster) == old
         wait_seen_whole(cluster)
         succeeds(azimuth(stage, loader, "restore", file, "--yes"), "Warning")
+        assert wait_alike(cluster) == wanted
+
+
+@only_azimuth
+def it_waits_for_a_member_that_falls_silent_with_its_copy(stage: Stage) -> None:
+    file, wanted = saved_file(300)
+    with Cluster(stage) as cluster:
+        primary, loader = wait_seen_whole(cluster), replica_of(cluster)
+        slow = next(node for node in cluster.nodes if node not in (primary, loader))
+        at_redis(slow, "CONFIG SET key-load-delay 10000")
+        pid = int(slow.redis_info("process_id"))
+        with subprocess.Popen(command_line(stage, loader, "restore", file, "--yes"), stdout=subprocess.PIPE,
+                              stderr=subprocess.PIPE) as command:
+            wait_until(lambda: slow.status()["cluster"]["sync"]["state"] == "loading", 60, "the copy has arrived")
+            os.kill(pid, signal.SIGSTOP)
+            try:
+                wait_progress(command, f"{slow.id} is (dropping its old|loading its) data")
+            finally:
+                os.kill(pid, signal.SIGCONT)
+            said = command.communicate(timeout=120)
+        assert command.returncode == 0 and b"still to copy" not in said[0], said
         assert wait_alike(cluster) == wanted
 
 

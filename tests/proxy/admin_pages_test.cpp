@@ -364,6 +364,21 @@ TEST_CASE("how replicas catch up is told at both ends") {
   CHECK(table->find("c1: waiting") != std::string::npos);
 }
 
+TEST_CASE("during a load, status shows the load's progress and advises waiting") {
+  Node node;
+  node.status.ready = false;
+  node.status.primary.reset();
+  node.status.cluster.emplace().steps["b1"] = {StepStage::kLoad, 40, 12};
+  SyncsReport& syncs = node.status.cluster->syncs.emplace();
+  syncs.state = CatchUpState::kLoading;
+  syncs.progress.on_bytes(Instant{1000}, 1000, 1000);
+  const auto table = status_table(status_json(node.status, node.workers));
+  REQUIRE(table.ok());
+  CHECK_THAT(*table, Catch::Contains("b1 is loading its data (40 %, 12 s left)"));
+  CHECK_THAT(*table, Catch::Contains("to do: wait until the data is loaded at b1"));
+  CHECK_THAT(*table, !Catch::Contains("100 %"));
+}
+
 TEST_CASE("how much of a copy has come is a metric only where it is no guess") {
   Node node;
   SyncsReport& syncs = node.status.cluster.emplace().syncs.emplace();

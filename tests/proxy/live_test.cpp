@@ -124,6 +124,21 @@ TEST_CASE("a node that never answers is rarely asked, and is shown without figur
   CHECK(picture.cards.at(1).lag.value().bytes == 800);
 }
 
+TEST_CASE("the card of a member that loads shows how far the load is") {
+  TwoNodes two;
+  NodeReport node = report_of_two();
+  node.primary = "viewer";
+  std::swap(node.members[0].role, node.members[1].role);
+  node.members[0].ready = false;
+  NodeReport other = node;
+  other.id = "other";
+  other.cluster->steps["other"] = {StepStage::kLoad, 40, 12};
+  two.other.observe(other);
+  two.exchange([] { return 1; });
+  CHECK(picture_of(two.now, node, two.roster, two.viewer).cards.at(0).state ==
+        "loading its data (40 %, 12 s left)");
+}
+
 TEST_CASE("a region shows the round trip to its nearest member, and the lag of its slowest") {
   TwoNodes two;
   NodeReport node = report_of_two();

@@ -150,6 +150,18 @@ void add_syncs(Json& cluster, const SyncsReport& syncs) {
                         {"covers_s", backlog_seconds(syncs.redis)}};
 }
 
+Json steps_json(const StepsByMember& steps) {
+  const auto if_known = [](uint64_t figure) { return figure != 0 ? Json(figure) : Json(nullptr); };
+  Json object = Json::object();
+  for (const auto& [id, step] : steps) {
+    object[id] = {{"stage", name_of(kStepStageNames, step.stage)},
+                  {"percent", if_known(step.percent)},
+                  {"seconds_left", if_known(step.seconds_left)},
+                  {"stalled_s", step.stalled_s}};
+  }
+  return object;
+}
+
 Json merge_json(const merge::MergeStatus& status) {
   Json object = {{"state", merge::kStageNames[static_cast<size_t>(status.stage)]},
                  {"id", status.id},
@@ -207,6 +219,7 @@ Json cluster_json(const ClusterReport& cluster) {
   object["direct_clients"] = cluster.direct.clients;
   object["bypass"] = cluster.bypass;
   object["sources"] = object_of(cluster.sources);
+  object["steps"] = steps_json(cluster.steps);
   if (cluster.syncs) add_syncs(object, *cluster.syncs);
   if (cluster.merges) object["merge"] = merge_json(cluster.merges->last);
   return object;

@@ -1,5 +1,7 @@
 #include "proxy/control/admin/status_reader.h"
 
+#include <algorithm>
+
 #include "health/base/received_text.h"
 
 namespace azimuth {
@@ -37,6 +39,20 @@ void read_reasons(const Json& status, NodeReport& node) {
 
 }  // namespace
 
+StepsByMember steps_in(const Json& status) {
+  StepsByMember steps;
+  for (const auto& each : member(member(status, "cluster"), "steps").items()) {
+    const auto figure = [&each](const char* key) {
+      return static_cast<uint64_t>(std::clamp(number_of(each.value(), key), 0.0, 1e18));
+    };
+    if (const auto stage = from_name<StepStage>(kStepStageNames, text_of(each.value(), "stage"))) {
+      steps[without_controls(each.key())] = {*stage, figure("percent"), figure("seconds_left"),
+                                             figure("stalled_s")};
+    }
+  }
+  return steps;
+}
+
 NodeReport report_in(const Json& status) {
   NodeReport node;
   node.id = text_of(status, "node");
@@ -72,6 +88,7 @@ NodeReport report_in(const Json& status) {
   const Json& cluster = member(status, "cluster");
   if (!cluster.is_object()) return node;
   node.cluster.emplace().voters = texts_of(cluster, "voters");
+  node.cluster->steps = steps_in(status);
   for (const Json& each : member(cluster, "witnesses")) {
     node.cluster->witnesses.push_back({text_of(each, "id"), "", "", is_true(each, "alive")});
   }

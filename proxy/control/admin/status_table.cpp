@@ -159,7 +159,9 @@ std::string sync_line(const Json& sync) {
   if (out == "-") return "";
   if (text_of(sync, "how") != "-") out = text_of(sync, "how") + " sync, " + out;
   if (text_of(sync, "from") != "-") out += " from " + text_of(sync, "from");
-  if (number_of(sync, "bytes") > 0) out += ": " + copied_so_far(sync);
+  // The figures describe the transfer, so they say nothing about the load that follows it.
+  if (number_of(sync, "bytes") > 0 && !says(sync, "state", CatchUpState::kLoading))
+    out += ": " + copied_so_far(sync);
   return text_of(sync, "reason") == "-" ? out : out + " (" + text_of(sync, "reason") + ")";
 }
 
@@ -263,6 +265,7 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   add("writes", slowness_of(member(cluster, "back_pressure")));
   add("replicates", chains_of(status));
   add("catches up", sync_line(member(cluster, "sync")));
+  for (const auto& [id, step] : steps_in(status)) add("progress", id + " is " + step.text());
   add("merge", merge_line(member(cluster, "merge")));
   for (const Json& each : member(cluster, "copies")) add("copy to", copy_line(each));
 }

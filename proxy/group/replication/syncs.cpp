@@ -151,6 +151,11 @@ void Syncs::on_tick(Instant now, const RedisPilot* pilot) {
   carry_out();
 }
 
+void Syncs::on_probe(Instant now, const RedisProbe& probe, const RedisPilot* pilot) {
+  const bool has_ended = pilot != nullptr && pilot->facts().has_ended;
+  meter_.on_member(now, catch_up_, probe.status(), probe.state(), has_ended);
+}
+
 void Syncs::add_findings(Instant now, Findings& all) const {
   if (now < login_refused_until_) all.push_back(login_refusal_);
 }

@@ -15,6 +15,7 @@
 #include "health/redis/redis_pilot.h"
 #include "health/replication/catch_up.h"
 #include "health/replication/copy_queue.h"
+#include "health/replication/long_step.h"
 #include "proxy/group/status/report.h"
 #include "proxy/peer/relay_sync.h"
 
@@ -40,6 +41,9 @@ class Syncs {
   void on_redis(Instant now, const RedisPilot* pilot);
   // Call about once a second.
   void on_tick(Instant now, const RedisPilot* pilot);
+  // Samples the local Redis's long step. Call about once a second.
+  void on_probe(Instant now, const RedisProbe& probe, const RedisPilot* pilot);
+  LongStep step(Instant now) const { return meter_.step(now); }
   bool waits(Instant now) const { return catch_up_.waits(now); }
   // Adds a warning to `all` if the replication source recently refused the local Redis's login.
   void add_findings(Instant now, Findings& all) const;
@@ -51,6 +55,7 @@ class Syncs {
   Send send_;
   CopyQueue copies_;
   CatchUp catch_up_;
+  StepMeter meter_;
   Finding login_refusal_;
   Instant login_refused_until_{};
 };

@@ -24,6 +24,7 @@
 #include "health/redis/redis_probe.h"
 #include "health/replication/catch_up.h"
 #include "health/replication/copy_queue.h"
+#include "health/replication/long_step.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/merge/progress.h"
 #include "proxy/peer/link_traffic.h"
@@ -202,6 +203,8 @@ struct ClusterReport {
   // The reason why the primary role has not yet moved to the place that cluster.prefer names. It is
   // empty if no move is waiting, and on nodes other than the primary.
   std::string placing;
+  // The members' long steps. Those of other members may be five seconds old.
+  StepsByMember steps = {};
 };
 
 // The part of the report that exists only in follow mode ([follow]), where Sentinel or a managed
