@@ -184,7 +184,8 @@ merge::Info info_while_loading(const Job& job, merge::Redis& redis) {
   }
 }
 
-// Makes the local Redis load `rdb`, and returns its INFO from right after the load.
+// Makes the local Redis load `rdb`, and returns its INFO from right after the load. Talks to the
+// client only if `is_backup` is set.
 merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool is_backup) {
   const std::string& node = job.around.node;
   const OneCopyPrimary primary(job.around, rdb);
@@ -202,10 +203,21 @@ merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool 
   }
 }
 
-// Waits until the local Redis has freed its old data in the background. Until then, that data would
-// count against maxmemory, and the machine would need room for both data sets.
-void await_lazy_flush(const Job& job, merge::Redis& redis) {
-  for (StepMeter meter;; job.pause()) {
+// Makes the local Redis load an empty file, and waits until its old data is freed.
+void drop_old_data(const Job& job) {
+  // Redis may be silent meanwhile. So another thread waits for it, and this one tells the client.
+  std::future<void> emptied = std::async(std::launch::async, [&job] {
+    merge::Redis redis = job.connect_as_azimuth(*job.around.local, kLongPatience);
+    const auto read_empty = [](std::uint64_t, std::size_t) { return std::string(kEmptyRdb); };
+    give_copy(job, redis, {kEmptyRdb.size(), read_empty}, false);
+  });
+  StepMeter meter;
+  while (emptied.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready)
+    job.follow_step(job.around.node, meter, {StepStage::kFlush});
+  emptied.get();
+  // After a lazy flush, the old data counts against maxmemory until Redis has freed it.
+  merge::Redis redis = job.connect_as_azimuth(*job.around.local, kLongPatience);
+  for (;; job.pause()) {
     const merge::Info info = redis.info();
     if (info.number("lazyfree_pending_objects") == 0) return;
     job.follow_step(job.around.node, meter, {StepStage::kFlush, info.number("used_memory") / kMiB});
@@ -234,15 +246,14 @@ void await_append_only_file(const Job& job, merge::Redis& redis) {
 // maxmemory. Redis's former data is gone either way. Returns INFO, whose replication id is new
 // and known to nobody else.
 merge::Info load_into_local_redis(const Job& job, const DraftFile& file, std::uint64_t size) {
-  merge::Redis redis = job.connect_as_azimuth(*job.around.local, kLongPatience);
-  const DisklessLoadSetting setting(job, redis);
+  merge::Redis first = job.connect_as_azimuth(*job.around.local, kLongPatience);
+  const DisklessLoadSetting setting(job, first);
   // First load an empty RDB file, so that Redis loses its replication id. If Redis saves snapshots,
   // make this load go through the disk, so that it also overwrites the snapshot of the old data.
-  if (!setting_of(redis, "save").empty()) redis.ask({"CONFIG", "SET", kDisklessLoad, "disabled"});
-  const auto read_empty = [](std::uint64_t, std::size_t) { return std::string(kEmptyRdb); };
-  job.client.report(job.around.node + " is " + LongStep{StepStage::kFlush}.activity(), 0);
-  give_copy(job, redis, {kEmptyRdb.size(), read_empty}, false);
-  await_lazy_flush(job, redis);
+  if (!setting_of(first, "save").empty()) first.ask({"CONFIG", "SET", kDisklessLoad, "disabled"});
+  drop_old_data(job);
+  // Reconnect, since Redis's `timeout` may have closed the idle connection.
+  merge::Redis redis = job.connect_as_azimuth(*job.around.local, kLongPatience);
   // Load the real file from the socket. If a file that crashes Redis reached the disk, Redis would
   // crash on it again at every start.
   redis.ask({"CONFIG", "SET", kDisklessLoad, "on-empty-db"});
