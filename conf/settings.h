@@ -214,7 +214,7 @@ struct ClusterSettings {
   // The backlog of each member's Redis is sized by what is written in `backlog_outage_ms`.
   std::uint32_t backlog_outage_ms = 60'000;
   std::uint64_t backlog_bytes_min = 16 * kMiB;
-  std::uint64_t backlog_bytes_max = 256 * kMiB;
+  std::uint64_t backlog_bytes_max = 0;  // 0: by the size of the data (backlog_size.h)
   bool tunnel_tree = true;
   bool avoid_impaired = true;
   std::vector<std::string> prefer;  // nodes, zones or regions for the primary, the best first

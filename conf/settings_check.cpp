@@ -373,6 +373,7 @@ class Checker {
     check_below({"cluster", "probe_interval_ms", cluster.probe_interval_ms, "suspicion_ms",
                  cluster.suspicion_ms},
                 "write a shorter interval or a longer suspicion");
+    if (cluster.backlog_bytes_max == 0) return;
     check_not_above({"cluster", "backlog_bytes_min", cluster.backlog_bytes_min, "backlog_bytes_max",
                      cluster.backlog_bytes_max});
   }

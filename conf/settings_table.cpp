@@ -670,8 +670,9 @@ constexpr SettingRow kRows[] = {
     {.name = "cluster.backlog_bytes_max",
      .field = field<&Settings::cluster, &ClusterSettings::backlog_bytes_max>,
      .doc = "The most; it is memory of Redis. Where Redis has a maxmemory, a tenth of that is the "
-            "most, too.",
-     .range = {16 * kKiB, kConfiguredBytesMax},
+            "most, too. 0: 256 MiB or a tenth of the data, whichever is more, and about the size "
+            "of the data while a member restarts, as far as memory allows.",
+     .range = {0, kConfiguredBytesMax},
      .needs_restart = true},
     {.name = "cluster.tunnel_tree",
      .field = field<&Settings::cluster, &ClusterSettings::tunnel_tree>,

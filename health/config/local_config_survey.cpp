@@ -8,7 +8,9 @@
 #include "conf/defects.h"
 #include "health/config/local_config.h"
 #include "health/config/user_files.h"
+#include "health/redis/lazy_free.h"
 #include "health/redis/parked.h"
+#include "health/redis/replica_buffer.h"
 
 namespace azimuth::config {
 namespace {
@@ -29,6 +31,11 @@ std::uint64_t digest_part(const Name& name, std::uint64_t hash) {
 
 std::string described(const Name& name) {
   return name.kind == Kind::kUser ? "the user " + name.text : name.text;
+}
+
+// Returns a setting's value without the part that azimuth chooses for each member.
+Value shared_part(const Name& name, const Value& value) {
+  return value && name.text == kBufferLimitName ? without_own_limit(*value) : value;
 }
 
 }  // namespace
@@ -66,7 +73,7 @@ void LocalConfig::ask_value(const Name& name, std::function<void(const Value&)> 
   const bool user = name.kind == Kind::kUser;
   send(user ? Command{"ACL", "GETUSER", name.text} : Command{"CONFIG", "GET", name.text},
        [this, name, user, take = std::move(take)](const Reply& reply) {
-         const Value value = user ? user_of(reply) : setting_of(reply);
+         const Value value = user ? user_of(reply) : shared_part(name, setting_of(reply));
          if (!reply.error) note(name, value);
          if (reply.error && user) on_user_names(reply);
          if (take) take(value);
@@ -143,7 +150,7 @@ void LocalConfig::survey(Instant now) {
           parked_ = reply.elements[i + 1].text == kParkedSetting;
         }
         if (present_.contains(name) || is_shared_setting(name.text)) {
-          note(name, reply.elements[i + 1].text);
+          note(name, shared_part(name, reply.elements[i + 1].text));
         }
       }
     });
@@ -254,7 +261,9 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
     drift_.erase(name);
   } else if (read && entry.applied == item.ordered) {
     const bool has_it = hash == entry.seen && item.revised == item.ordered;
-    if ((hash == entry.filed || entry.filed == Memory::kUnknown) && !entry.kept) {
+    // Azimuth itself adds these lines to a file of an earlier release, so they show no edit.
+    const bool is_default = is_in(name.text, kLazyFreeSettings) && hash == hash_of("yes");
+    if ((hash == entry.filed || entry.filed == Memory::kUnknown || is_default) && !entry.kept) {
       if (!has_it && !defective(Defect::kConfigNotRestored)) entry.applied = {};
     } else if (hash != entry.filed && hash != entry.seen &&
                hash != compared_hash(name, item.value)) {

@@ -11,6 +11,7 @@
 #include "conf/text.h"
 #include "health/config/change.h"
 #include "health/config/user_rules.h"
+#include "health/redis/lazy_free.h"
 #include "session/request_framer.h"
 #include "session/words.h"
 
@@ -192,6 +193,9 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
     offer({"replica-announce-port", port == "0" ? value_in(users, "tls-port", "0") : port});
     // Priority 0 stops Sentinels from promoting this server: azimuth would refuse their REPLICAOF.
     offer({"replica-priority", "0"});
+  }
+  if (plan.member) {
+    for (const std::string_view name : kLazyFreeSettings) offer({std::string(name), "yes"});
   }
   if (plan.memory_bytes != 0) {
     const bool forks = plan.member || keeps_data(has_aof(users), saves);

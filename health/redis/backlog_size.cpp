@@ -8,6 +8,7 @@ namespace azimuth {
 
 namespace {
 
+constexpr std::uint64_t kUsualBacklogBytesMax = 256 * kMiB;
 constexpr double kHeadroom = 1.25;
 constexpr std::uint64_t kMaxmemoryParts = 10;
 constexpr Duration kSampleEvery = milliseconds(900);
@@ -22,6 +23,10 @@ constexpr Duration kPlentyFor = seconds(600);
 std::uint64_t part_of(std::uint64_t maxmemory) {
   if (maxmemory == 0) return UINT64_MAX;
   return std::bit_floor(std::max<std::uint64_t>(maxmemory / kMaxmemoryParts, 1));
+}
+
+bool is_large_power(std::uint64_t bytes) {
+  return bytes > kUsualBacklogBytesMax && std::has_single_bit(bytes);
 }
 
 }  // namespace
@@ -60,13 +65,35 @@ void BacklogSizer::forget() {
 
 void BacklogSizer::on_size(std::uint64_t bytes, bool resizable) {
   const bool first = wanted_ == 0;
-  const bool may_be_ours = bytes == rules_.least || bytes == rules_.most ||
-                           (std::has_single_bit(bytes) && bytes < rules_.most);
+  const std::uint64_t most = rules_.most != 0 ? rules_.most : kUsualBacklogBytesMax;
+  const bool may_be_ours =
+      bytes == rules_.least || bytes == most || (std::has_single_bit(bytes) && bytes < most);
   const bool ours = first ? inherited_ && may_be_ours : bytes == size_ || bytes == wanted_;
-  if (!ours) floor_ = bytes;
+  if (!ours && !is_large_power(bytes + 1)) floor_ = bytes;
   size_ = bytes;
   resizable_ = resizable;
   if (first) wanted_ = std::max(size_, rules_.least);
+}
+
+// Returns the rules with the bounds that hold at this moment.
+BacklogRules BacklogSizer::present_rules() const {
+  BacklogRules rules = rules_;
+  const std::uint64_t spare = std::bit_floor(room_.spare_backlog_bytes);
+  if (rules.most == 0) {
+    const std::uint64_t useful = awaits_member_ ? 2 * room_.data_bytes : room_.data_bytes / 10;
+    rules.most = std::max(kUsualBacklogBytesMax, std::min(std::bit_floor(useful), spare));
+  }
+  if (awaits_member_) rules.least = std::max(rules.least, std::min(rules.most, spare));
+  if (stretched_) rules.least = std::max(rules.least, rules.most);
+  return rules;
+}
+
+// Returns the size above which the backlog must give memory back to data that has grown. It exceeds
+// the size to which the backlog may grow, so that the two do not take turns.
+std::uint64_t BacklogSizer::affordable_bytes() const {
+  if (rules_.most != 0) return UINT64_MAX;
+  return std::max(
+      {kUsualBacklogBytesMax, rules_.least, std::bit_floor(room_.spare_backlog_bytes / 2 * 3)});
 }
 
 void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmemory) {
@@ -76,14 +103,15 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
     wanted_ = std::max(size_, std::min(rules_.least, part));
     return;
   }
-  BacklogRules rules = rules_;
-  if (stretched_) rules.least = std::max(rules.least, rules.most);
+  const BacklogRules rules = present_rules();
   const std::uint64_t needed = std::max(backlog_bytes_for(rules, bytes_per_s, maxmemory), floor_);
-  const std::uint64_t most = std::max(part, floor_);
-  const bool plenty = size_ <= most && needed <= size_ / kPlentyTimes;
+  const std::uint64_t most = std::max(std::min(part, affordable_bytes()), floor_);
+  const bool plenty = size_ <= most && needed <= (size_ + 1) / kPlentyTimes;
   plenty_since_ = plenty ? earlier_of(plenty_since_, now) : kNever;
   wanted_ = size_ > most ? most : std::max(needed, size_);
   if (plenty && now - plenty_since_ >= kPlentyFor) wanted_ = std::min(2 * needed, most);
+  if (rules_.most == 0 && wanted_ > std::max(floor_, rules_.least) && is_large_power(wanted_))
+    --wanted_;
 }
 
 }  // namespace azimuth

@@ -2,7 +2,9 @@
 // BacklogRules::outage, so that a replica that is disconnected for that long needs no full resync.
 //
 // Invariants:
-//   - The size is a power of two between `least` and `most`, so it seldom changes.
+//   - The size is a power of two between `least` and `most`, so it seldom changes. Without a
+//     `most`, a size above 256 MiB is one byte less. That tells it from an operator's size after a
+//     restart or CONFIG REWRITE.
 //   - If Redis has a maxmemory, the size is at most a tenth of it, since the backlog counts against
 //     maxmemory. This limit overrides `least`, and a backlog that exceeds it shrinks at once.
 //   - The backlog grows as soon as the measured write rate requires it. It shrinks only after it
@@ -20,16 +22,19 @@
 
 #include "conf/instant.h"
 #include "conf/limits.h"
+#include "health/redis/memory_room.h"
 
 namespace azimuth {
 
 struct BacklogRules {
   Duration outage = seconds(60);
   std::uint64_t least = 16 * kMiB;
-  std::uint64_t most = 256 * kMiB;
+  // 0 means 256 MiB, or a tenth of the data if that is more and the memory can be spared.
+  std::uint64_t most = 0;
 };
 
 // Returns the backlog size for a write rate of `bytes_per_s`. A `maxmemory` of 0 means no limit.
+// `rules.most` must not be 0.
 std::uint64_t backlog_bytes_for(const BacklogRules& rules, double bytes_per_s,
                                 std::uint64_t maxmemory);
 
@@ -57,6 +62,10 @@ class BacklogSizer {
   // Pass true to keep the backlog at its maximum size regardless of the write rate, so that it
   // lasts through a network split. Pass false to return to normal sizing.
   void stretch(bool wanted) { stretched_ = wanted; }
+  // Pass true while another member restarts. The backlog then takes what memory can be spared, up
+  // to `most`, or else to about the size of the data. Beyond that size, a full copy is cheaper.
+  void await_member(bool awaited) { awaits_member_ = awaited; }
+  void on_memory(const MemoryRoom& room) { room_ = room; }
   // Call when Redis has restarted, since the new process has the size from its configuration.
   void forget();
   // Reports the current repl-backlog-size. `resizable` is true if this Redis keeps the backlog's
@@ -74,12 +83,17 @@ class BacklogSizer {
   bool shrinks() const { return size_ != 0 && wanted_ < size_; }
 
  private:
+  BacklogRules present_rules() const;
+  std::uint64_t affordable_bytes() const;
+
   BacklogRules rules_;
+  MemoryRoom room_;
   std::uint64_t size_ = 0;   // the current size in bytes
   std::uint64_t floor_ = 0;  // a size that somebody else has set, used as the minimum
   std::uint64_t wanted_ = 0;
   bool resizable_ = false;
   bool stretched_ = false;
+  bool awaits_member_ = false;
   bool inherited_ = true;  // the Redis process was running before this azimuth process
   Instant plenty_since_ = kNever;
 };

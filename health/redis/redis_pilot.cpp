@@ -9,6 +9,7 @@
 #include "conf/limits.h"
 #include "health/base/numbers.h"
 #include "health/redis/parked.h"
+#include "health/redis/replica_buffer.h"
 
 namespace azimuth {
 
@@ -145,6 +146,7 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
   }
   const Duration silence = now - connection_.progress;
   const auto reason = [&] { return "no reply for " + std::to_string(silence.ms) + " ms"; };
+  if (silence >= silence_max_ && excuses_silence(now)) return;
   if (silence >= give_up_after()) return hang_up(now, reason(), random);
   if (silence >= silence_max_) on_stuck(now, reason());
 }
@@ -201,6 +203,8 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
   // An election relies on `appendfsync always`, so its end must be noticed at once.
   if (with_settings || facts_.aof_pending || fsyncs_always_)
     for (const char* const name : {kFsyncName, kFsyncPauseName}) ask(name);
+  // The operator may set this limit too, so a change must never rest on an old reading.
+  if (known_.info.has("total_system_memory")) ask(kBufferLimitName);
   for (const char* const name : {kPriorityName, kLagName, kFenceName}) ask(name);
 }
 
@@ -335,6 +339,7 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
   if (reply.kind != RedisReply::Kind::kList) return;
   std::optional<std::string_view> value;
   if (reply.elements.size() == 2) value = reply.elements[1];
+  if (name == kBufferLimitName) return size_replica_buffer(value.value_or(""));
   settings_.on_value(name, value);
   const bool only_read = name == kSaveName || name == kStopName || name == kDatabasesName ||
                          name == kPriorityName || name == kFsyncName || name == kFsyncPauseName;
@@ -382,6 +387,7 @@ void RedisPilot::finish_round(Instant now) {
   notice_dropped_tap();
   update_facts(now);
   size_backlog(now);
+  watch_copies(now);
   if (connection_.asked.empty()) decide(now);
   if (connection_.asked.empty() && answered_ != orders_) ask_round(now, false);
   round_due_ = connection_.poll_at = now + poll_interval(now);

@@ -70,6 +70,9 @@ struct RedisNumbers {
   std::uint64_t dataset_bytes = 0;  // the size of the data in memory
 };
 
+// The steps of a full copy to this node's Redis, as the tunnel sees them.
+enum class CopyStep : std::uint8_t { kBegun, kDelivered, kDisconnected };
+
 // The pilot polls Redis in rounds. A round reads INFO, ROLE and the settings that block writes. A
 // command that changes Redis is sent only when no reply is outstanding, and the next round checks
 // its effect. Only the command that blocks writes (the fence) is sent without waiting.
@@ -91,6 +94,10 @@ class RedisPilot {
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
+  // See BacklogSizer::await_member().
+  void await_member(bool awaited) { backlog_.await_member(awaited); }
+  // Call if it is known how much memory Redis may use (memory_room.h).
+  void set_usable_memory(std::uint64_t bytes) { usable_bytes_ = bytes; }
   // Call if Redis was started with its AOF off (parked.h), and the AOF will be switched on after
   // the load. The pilot then waits until the AOF is on before it lets Redis replicate.
   void expect_aof() { expects_aof_ = true; }
@@ -125,6 +132,7 @@ class RedisPilot {
   // Call when the tap (azimuth's replica connection) shows that Redis has applied writes up to
   // `offset`. The tap shows this sooner and more exactly than INFO does.
   void on_applied(Instant now, std::uint64_t offset);
+  void on_copy(CopyStep step);
   void on_tick(Instant now, std::uint64_t random);
   // Runs CONFIG REWRITE. The file always gets the min-replicas-to-write that blocks writes (the
   // fence), even if Redis is taking writes now. A Redis that restarts from that file thus starts
@@ -148,6 +156,9 @@ class RedisPilot {
   const InfoFields& last_info() const { return known_.info; }
   // Whether Redis is a replica that is known to be close to its primary's offset.
   bool abreast(Instant now) const;
+  // Returns how many full copies Redis has begun without catching up, or 0 if they are too few to
+  // suggest a loop.
+  unsigned repeated_copies() const;
   // Returns why the pilot cannot control Redis (an ACL, a renamed command, a protected setting),
   // with advice. Empty if there is no trouble.
   const RedisTrouble& trouble() const { return trouble_; }
@@ -231,6 +242,9 @@ class RedisPilot {
     std::optional<AttachedTap> tap = {};
     // Set if Redis began to load a full copy, and is not known to have finished.
     std::optional<BeforeCopy> unfinished_copy = {};
+    unsigned copies_begun = 0;  // the full copies since Redis last kept up with its primary
+    // Redis has been sent a whole copy that it has yet to load, and its source is still connected.
+    bool copy_delivered = false;
     bool has_served = false;    // Redis has answered with its data loaded
     bool appends = false;       // Redis appends to an AOF that holds all of its data
     bool fence_moved = false;   // azimuth has changed min-replicas-to-write
@@ -256,6 +270,9 @@ class RedisPilot {
   void notice_foreign_replicaof();
   void notice_dropped_tap();
   void size_backlog(Instant now);
+  void size_replica_buffer(std::string_view setting);
+  void watch_copies(Instant now);
+  bool excuses_silence(Instant now);
   bool follows_steadily(Instant now) const;
   bool is_behind() const;  // false if the primary's offset is unknown
   void refused(Instant now, const std::string& what, std::string_view error);
@@ -313,6 +330,7 @@ class RedisPilot {
   PilotSettings settings_;
   std::map<std::string, std::string> first_values_;
   BacklogSizer backlog_;
+  std::uint64_t usable_bytes_ = 0;
   WriteRate writes_;
   std::int64_t last_round_offset_ = -1;
   FormatReader format_;

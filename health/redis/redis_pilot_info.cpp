@@ -1,5 +1,5 @@
 // The part of RedisPilot (the pilot) that interprets Redis's replies. It derives the AOF's state,
-// detects writes that a replica failed to apply, sizes the backlog, and tracks refused commands.
+// detects writes that a replica failed to apply, sizes the buffers, and tracks refused commands.
 #include <algorithm>
 #include <utility>
 
@@ -7,6 +7,7 @@
 #include "health/base/numbers.h"
 #include "health/redis/parked.h"
 #include "health/redis/redis_pilot.h"
+#include "health/redis/replica_buffer.h"
 
 namespace azimuth {
 namespace {
@@ -22,6 +23,9 @@ constexpr Duration kAofSwitchedOnWithin = seconds(3);
 constexpr Duration kCatchingUpFor = seconds(5);
 constexpr double kAbreastSeconds = 2;
 constexpr double kAbreastBytes = 1 * kMiB;
+
+// A second copy may follow a mere accident, such as a failover.
+constexpr unsigned kRepeatedCopiesMin = 3;
 
 constexpr Duration kRetryPassing = milliseconds(100);
 constexpr Duration kRetryRefused = milliseconds(5000);
@@ -121,6 +125,57 @@ void RedisPilot::watch_divergence(Instant now, LocalRedis& next) {
   copy_at_ = now + copy_pauses_.next(next.offset);
 }
 
+// --- full copies
+
+void RedisPilot::on_copy(CopyStep step) {
+  process_.copy_delivered = step == CopyStep::kDelivered;
+  if (step != CopyStep::kBegun || ++process_.copies_begun < kRepeatedCopiesMin) return;
+  emit("copies_repeat",
+       "full copy " + std::to_string(process_.copies_begun) +
+           " in a row begins; `azimuth doctor` says what to raise",
+       LogLevel::kWarn);
+}
+
+void RedisPilot::watch_copies(Instant now) {
+  if (facts_.link_up) process_.copy_delivered = false;
+  if (connection_.lead_done || abreast(now)) process_.copies_begun = 0;
+}
+
+unsigned RedisPilot::repeated_copies() const {
+  const bool keeps_up = facts_.link_up && !is_behind();
+  return keeps_up || process_.copies_begun < kRepeatedCopiesMin ? 0 : process_.copies_begun;
+}
+
+// Redis answers nobody while it drops its old data to load a copy. It then counts as loading, and
+// not as dead. This needs no deadline: Redis keeps sending empty lines to its source, which
+// disconnects after repl-timeout without them.
+bool RedisPilot::excuses_silence(Instant now) {
+  if (!process_.copy_delivered || !facts_.alive || effective() != OrderKind::kFollow) return false;
+  connection_.progress = now;
+  LocalRedis next = facts_;
+  next.copying = next.loading = true;
+  next.link_up = false;
+  judge_done(next);
+  set_fact(facts_, next);
+  return true;
+}
+
+// `setting` is the present client-output-buffer-limit. A replica needs the limit too, since it may
+// send copies.
+void RedisPilot::size_replica_buffer(std::string_view setting) {
+  settings_.drop(kBufferLimitName);
+  const std::optional<ReplicaLimit> present = ReplicaLimit::in(setting);
+  if (!present || present->is_by_operator() || !connection_.info_read) return;
+  // Since Redis 7.0, all replicas share one buffer. Before, each has its own. The tap's stays
+  // small.
+  const std::uint64_t buffers =
+      leading_number(known_.version) >= 7 ? 1 : std::max(known_.connected_replicas, 2U) - 1;
+  const MemoryRoom room = memory_room(known_.info, usable_bytes_);
+  settings_.need(kBufferLimitName, replica_limit_for(*present, room, buffers).text());
+  settings_.on_value(kBufferLimitName, present->text());
+  if (present->is_by_azimuth()) settings_.recall({{kBufferLimitName, ReplicaLimit{}.text()}});
+}
+
 // --- the backlog: its measurements and its wanted size
 
 bool RedisPilot::follows_steadily(Instant now) const {
@@ -145,6 +200,7 @@ void RedisPilot::size_backlog(Instant now) {
     writes_.on_gap();
   }
   backlog_.on_size(size, leading_number(known_.version) >= 7);
+  backlog_.on_memory(memory_room(known_.info, usable_bytes_));
   backlog_.on_rate(now, writes_.bytes_per_s(), known_.memory_max);
   using Rule = PilotSettings::Rule;
   settings_.need(kBacklogName, std::to_string(backlog_.wanted()),

@@ -64,6 +64,10 @@ void PilotSettings::need(std::string name, std::string value, Rule rule, bool se
   setting->secret = secret;
 }
 
+void PilotSettings::drop(std::string_view name) {
+  std::erase_if(settings_, [&](const Setting& each) { return each.name == name; });
+}
+
 std::vector<std::string> PilotSettings::names() const {
   std::vector<std::string> names;
   for (const Setting& setting : settings_) names.push_back(setting.name);

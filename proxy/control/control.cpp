@@ -254,6 +254,8 @@ void Control::make_group(Membership membership) {
     if (shutdown_.stepping_down()) check_drain();  // perhaps nobody is left to hand over to
   };
   hooks.on_password = [this](const std::string& password) { use_password(password); };
+  // Only a Redis that this node starts is known to share this node's memory limit.
+  if (runs_redis(*settings_)) membership.redis_memory_bytes = process_.memory_bytes;
   wiring_ = std::make_unique<GroupWiring>(&loop_, process_, *settings_, std::move(membership),
                                           std::move(hooks));
   group_ = &wiring_->group();

@@ -237,6 +237,9 @@ void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
 }
 
 void GroupWiring::on_sync(const SyncNews& news) {
+  if (news.kind == SyncNews::Kind::kFull) group_.on_copy(CopyStep::kBegun);
+  if (news.kind == SyncNews::Kind::kCopied) group_.on_copy(CopyStep::kDelivered);
+  if (news.kind == SyncNews::Kind::kEnded) group_.on_copy(CopyStep::kDisconnected);
   syncs_.on_sync(clock_now(), news);
   syncs_.on_redis(clock_now(), group_.pilot());
   group_.set_waits(syncs_.waits(clock_now()));

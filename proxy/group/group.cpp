@@ -174,6 +174,7 @@ void Group::share_facts(Instant now) {
     if (const NodeRecord* leader = gossip_.find(published_.leader)) {
       redis_.control().pilot().on_primary(leader->replid, leader->offset, leader->needs);
     }
+    redis_.await_members(now, gossip_, published_.electorate);
     const LocalRedis facts = facts_to_share(now);
     const MemberRedis::Changes changed = redis_.refresh_facts(facts);
     copies_.on_redis(facts);

@@ -116,6 +116,8 @@ class Group {
   void on_tunnel_source(std::uint64_t epoch, const std::string& node);
   // Sets whether the local Redis is queued at its source for a full copy.
   void set_waits(bool waits);
+  // Reports how a full copy to the local Redis goes.
+  void on_copy(CopyStep step);
   // Reports that the Redis of `node` has asked the local Redis for a full sync.
   void on_copy_wanted(const std::string& node);
   // Takes reports of the copies and backups that this node sends, which delay its probes.

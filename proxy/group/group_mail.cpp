@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "health/operations/size_findings.h"
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
 
@@ -35,7 +36,9 @@ void Group::start_redis(const TlsContexts& tls) {
   hooks.forks = [this] { return std::span<const Fork>(state().forks); };
   hooks.before_commands = [this] { leave_.found().add(redis_.control().pilot().found()); };
   redis_.start(turns_.loop(), membership_.clients, *membership_.file, tls, std::move(hooks));
-  if (redis_.started()) redis_.control().pilot().set_found(leave_.found().values());
+  if (!redis_.started()) return;
+  redis_.control().pilot().set_found(leave_.found().values());
+  redis_.control().pilot().set_usable_memory(membership_.redis_memory_bytes);
 }
 
 // An offset means something in this epoch only if Redis follows this epoch's primary. Before it is
@@ -123,6 +126,10 @@ void Group::on_drained() {
 
 void Group::set_waits(bool waits) {
   if (redis_.set_waits(waits)) turns_.run();
+}
+
+void Group::on_copy(CopyStep step) {
+  if (redis_.started()) redis_.control().pilot().on_copy(step);
 }
 
 void Group::on_copy_wanted(const std::string& node) {
@@ -257,6 +264,8 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   if (record != nullptr && stateful_set_) {
     stateful_set_->machine().on_node(now, record->id, record->boot, record->lives());
   }
+  if (record != nullptr && record->member && event.news == GossipOutbox::News::kLeft)
+    redis_.on_member_stopped(now, event.id);
   watch_ports(now);  // first, since the news may start an election
   if (record != nullptr && (record->takes_part() || leadership_.knows(event.id))) {
     leadership_.on_peer(now, event.id, peer_facts(*record));
@@ -322,6 +331,8 @@ Findings Group::findings() const {
   }
   for (Finding& each : health_findings(sight())) all.push_back(std::move(each));
   merges_.add_findings(all);
+  if (const unsigned copies = pilot() != nullptr ? pilot()->repeated_copies() : 0; copies != 0)
+    all.push_back(copies_repeat(gossip_.self().id, copies));
   if (const std::string trouble = checkpoints_.trouble(); !trouble.empty()) {
     all.push_back(problem_of(
         "no_checkpoints", gossip_.self().id,

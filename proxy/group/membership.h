@@ -26,6 +26,7 @@ struct Membership {
   std::string address;  // advertised, as a number
   Endpoint clients;     // where clients reach this node: so the primary's Redis names its replica
   std::uint64_t boot = 0;
+  std::uint64_t redis_memory_bytes = 0;  // the memory that Redis may use; 0 if unknown
 };
 // An error is one of start-up, and says what to do.
 Result<Membership> prepare_membership(const Settings& settings, const KeyList& keys);

@@ -222,12 +222,18 @@ class NetworkExam {
 
 // Checks Redis and the network, and returns the findings. `status` is the node's /status, or empty.
 // Also records in `run` whether the node is running and has saved state.
-Findings examine(const RunOptions& options, const Json& status, bool is_usual, RunSight& run) {
+Findings examine(const RunOptions& options, const Json& status,
+                 const std::optional<Installation>& installed, RunSight& run) {
   const Settings& settings = options.settings;
   const RedisExam redis = examine_redis(options);
   Findings all = redis.findings;
-  if (is_usual) append_findings(all, find_stray_redis(settings, redis));
+  if (installed) append_findings(all, find_stray_redis(settings, redis));
   if (!settings.cluster) return all;
+  SizeSight size = redis.size;
+  const double rate = number_of(member(member(status, "cluster"), "backlog"), "write_bytes_per_s");
+  size.write_bytes_per_s = static_cast<std::uint64_t>(std::clamp(rate, 0.0, 1e12));
+  if (installed && runs_redis(settings)) size.grace_s = installed->grace_s;
+  append_findings(all, size_findings(size));
   const std::vector<std::string> removed = texts_of(member(status, "cluster"), "removed");
   NetworkExam network(options, {removed.begin(), removed.end()});
   append_findings(all, network.findings(redis));
@@ -317,7 +323,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   run.runs = run.runs || answers || refused;
   Findings all;
   if (installed && installed->account) all = denied_files(*options, *installed->account);
-  append_findings(all, examine(*options, status, installed.has_value(), run));
+  append_findings(all, examine(*options, status, installed, run));
   if (settings.admin && settings.admin->password.empty() && !guarded) {
     append_findings(all, admin_findings(settings));
   }

@@ -18,6 +18,7 @@
 #include <sstream>
 
 #include "conf/settings_table.h"
+#include "health/operations/size_findings.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
@@ -136,7 +137,8 @@ std::optional<Account> find_account(const std::function<bool(const Account&)>& w
 Installation find_installation(const std::string& file, const Settings& settings) {
   const std::string unit = output_of(
       "systemctl show azimuth.service "
-      "--property=ExecStart,User,Group,SupplementaryGroups,ActiveState,UnitFileState");
+      "--property=ExecStart,User,Group,SupplementaryGroups,ActiveState,UnitFileState,"
+      "TimeoutStopUSec");
   const auto property = [&](const char* name) { return std::string(named_part(unit, name, '\n')); };
   Installation found;
   if (property("ExecStart").find(file) == std::string::npos) {
@@ -145,6 +147,7 @@ Installation find_installation(const std::string& file, const Settings& settings
     found.account = account_of(std::to_string(folder.st_uid), "");
     return found;
   }
+  found.grace_s = systemd_seconds(property("TimeoutStopUSec"));
   using Unit = RunSight::Unit;
   RunSight& sight = found.sight;
   sight.runs = property("ActiveState") == "active";
@@ -187,6 +190,18 @@ Findings denied_files(const RunOptions& options, const Account& account) {
   return all;
 }
 
+bool works_in(const std::string& pid, const std::string& folder) {
+  std::error_code error;
+  return fs::read_symlink("/proc/" + pid + "/cwd", error) == folder && !error;
+}
+
+std::optional<std::uint64_t> free_bytes_in(const std::string& folder) {
+  std::error_code error;
+  const fs::space_info space = fs::space(folder, error);
+  if (error) return std::nullopt;
+  return space.available;
+}
+
 void look_at_process(const std::string& pid, const std::string& folder,
                      const std::string& own_folder, RedisSight& sight) {
   const std::string process = "/proc/" + pid;
@@ -204,7 +219,7 @@ void look_at_process(const std::string& pid, const std::string& folder,
   // Check that `pid` really is this Redis, whose working directory is always its `dir` setting. If
   // the process has another working directory, Redis runs in another PID namespace, and `pid`
   // belongs to an unrelated process here.
-  if (fs::read_symlink(process + "/cwd", error) != folder || error) return;
+  if (!works_in(pid, folder)) return;
   const std::string program = fs::read_symlink(process + "/exe", error);
   sight.program_replaced = program.ends_with(" (deleted)");
   sight.user = account.user;

@@ -7,6 +7,7 @@
 
 #include <sys/types.h>
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -31,6 +32,7 @@ struct Installation {
   RunSight sight;  // the state of azimuth.service according to systemd
   // The user as which the node runs. It is unset if that user is root or unknown.
   std::optional<Account> account = {};
+  std::uint64_t grace_s = 0;  // the service's TimeoutStopSec; 0 if unknown or unlimited
 };
 
 // Finds out how the node is installed. `file` is the machine's default settings file. The node's
@@ -45,6 +47,11 @@ Findings denied_files(const RunOptions& options, const Account& account);
 // data_dir.
 void look_at_process(const std::string& pid, const std::string& folder,
                      const std::string& own_folder, RedisSight& sight);
+
+// Whether the process `pid` is seen to have `folder` as its working directory.
+bool works_in(const std::string& pid, const std::string& folder);
+// Returns the free space on the disk of `folder`, or nullopt if it cannot be read.
+std::optional<std::uint64_t> free_bytes_in(const std::string& folder);
 
 // Returns this machine's vm.overcommit_memory setting. Returns nullopt if the setting cannot be
 // read, or if the Redis that `sight` describes does not appear to run on this machine.

@@ -17,10 +17,12 @@
 #include "health/operations/aof_findings.h"
 #include "health/operations/fsync_finding.h"
 #include "health/operations/overcommit_finding.h"
+#include "health/redis/lazy_free.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/control/system/listening.h"
+#include "proxy/control/system/memory.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/net/host_addresses.h"
 #include "proxy/tools/doctor_machine.h"
@@ -58,6 +60,22 @@ std::optional<std::string> refusal_for(merge::Redis& redis, const std::string& u
   const std::string queued = redis.reply_to(command).text.value_or("");
   if (redis.reply_to({"DISCARD"}).error) throw merge::Failure("it refuses DISCARD");
   return queued.starts_with("NOPERM") || queued.starts_with("ERR unknown command") ? queued : "";
+}
+
+SizeSight size_at(merge::Redis& redis, const RedisSight& sight, const InfoFields& info) {
+  SizeSight size{sight.address, memory_room(info, 0).data_bytes};
+  size.memory_bytes = sight.is_own ? usable_memory_bytes() : sight.machine_bytes;
+  const std::string folder = setting_at(redis, "dir").value_or("");
+  if (sight.is_own || works_in(info.text("process_id"), folder))
+    size.free_disk_bytes = free_bytes_in(folder);
+  size.save_s =
+      std::max(info.number("rdb_last_bgsave_time_sec"), info.number("aof_last_rewrite_time_sec"));
+  size.replica_limit = ReplicaLimit::in(setting_at(redis, kBufferLimitName).value_or(""));
+  for (const std::string_view each : kLazyFreeSettings) {
+    const std::string name(each);
+    if (setting_at(redis, name.c_str()) == "no") size.lazy_free_off.push_back(name);
+  }
+  return size;
 }
 
 void ask_server(merge::Redis& redis, const Settings& settings, const std::string& address,
@@ -106,6 +124,7 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   }
   if (is_open) exam.findings.push_back(redis_open(address, settings));
   if (!member) return;
+  if (!sight.state.loading) exam.size = size_at(redis, sight, InfoFields(text));
   const std::string fsync = setting_at(redis, "appendfsync").value_or("");
   const std::string skips = setting_at(redis, "no-appendfsync-on-rewrite").value_or("");
   for (const auto& found : {crash_loss_finding(sight, save.value_or(""), fsync, skips),

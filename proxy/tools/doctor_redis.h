@@ -6,6 +6,7 @@
 
 #include "health/gossip/gossip.h"
 #include "health/operations/findings.h"
+#include "health/operations/size_findings.h"
 #include "proxy/control/run.h"
 #include "proxy/group/network/node_probe.h"
 #include "proxy/merge/redis.h"
@@ -21,6 +22,7 @@ struct RedisExam {
   std::string run_id;
   // The values of the Redis settings that should match on all members.
   std::map<std::string, std::string> settings;
+  SizeSight size;  // what Redis and its disk show; set only for a member
 };
 
 // Checks the node's own Redis. If the node proxies externally managed servers instead, checks each

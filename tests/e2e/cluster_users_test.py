@@ -187,6 +187,15 @@ def what_azimuth_manages_is_refused(stage: Stage) -> None:
 
 
 @only_azimuth
+def an_operators_replica_limit_replaces_azimuths(stage: Stage) -> None:
+    name = "client-output-buffer-limit"
+    with reused(stage) as (cluster, primary, _), primary.client() as client:
+        for given, shown in (("replica 300000000 0 0", " 300000000 0 0 "), ("replica 256mb 64mb 60", " 0 7380 ")):
+            assert client.cmd("CONFIG", "SET", name, given) == "OK"
+            wait_until(lambda: all(shown in setting_at(node, name) for node in cluster.members()), what=shown)
+
+
+@only_azimuth
 def a_change_that_locks_azimuth_out_is_refused(stage: Stage) -> None:
     with reused(stage) as (cluster, primary, replicas):
         before = user_everywhere(cluster.members(), "default")

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "health/replication/stopped_members.h"
 #include "tests/catch.h"
 
 namespace azimuth::backlog_size_test {
@@ -209,6 +210,55 @@ TEST_CASE("another process has its own configuration") {
   story.size = 1 * kMiB;
   story.pass(1, 3 * kMegabyte);
   CHECK(story.size == 256 * kMiB);
+}
+
+TEST_CASE("the backlog of large data grows further, and most while a member restarts") {
+  Story story;
+  story.sizer.set_rules({});
+  story.sizer.on_memory({25'000 * kMiB, 10'000 * kMiB, 10'000 * kMiB});
+  story.pass(10, 50 * kMegabyte);
+  CHECK(story.size == 2048 * kMiB - 1);
+  story.sizer.await_member(true);
+  story.pass(1800, 0);
+  CHECK(story.size == 8192 * kMiB - 1);
+  CHECK(story.changes == 2);
+  SECTION("it gives way to the data") {
+    story.sizer.on_memory({43'000 * kMiB, 1000 * kMiB, 1000 * kMiB});
+    story.pass(10, 0);
+    CHECK(story.size == 1024 * kMiB - 1);
+  }
+  SECTION("it shrinks again, even if Redis has restarted with that size in its file") {
+    story.sizer.forget();
+    story.sizer.await_member(false);
+    story.pass(700, 0);
+    CHECK(story.size == 32 * kMiB);
+  }
+}
+
+TEST_CASE("a member's restart respects the operator's sizes and a small machine") {
+  const auto size_with = [](std::uint64_t most, std::uint64_t spare, std::uint64_t found) {
+    Story story;
+    story.size = found;
+    story.sizer.set_rules({.most = most});
+    story.sizer.on_memory({25'000 * kMiB, spare, spare});
+    story.sizer.await_member(true);
+    story.pass(700, 0);
+    return story.size;
+  };
+  CHECK(size_with(256 * kMiB, 10'000 * kMiB, kMiB) == 256 * kMiB);
+  CHECK(size_with(0, 40 * kMiB, kMiB) == 32 * kMiB);
+  CHECK(size_with(0, 40 * kMiB, 1024 * kMiB) == 1024 * kMiB);
+}
+
+TEST_CASE("a stopped member is expected until it is back, and for an hour at most") {
+  StoppedMembers stopped;
+  const Instant start{1000};
+  const auto is_b = [](const std::string& id) { return id == "b"; };
+  stopped.on_stopped(start, "b");
+  CHECK_FALSE(stopped.any(start, is_b));
+  stopped.on_stopped(start, "c");
+  CHECK(stopped.any(start + seconds(3599), is_b));
+  CHECK_FALSE(stopped.any(start + seconds(3600), is_b));
 }
 
 }  // namespace azimuth::backlog_size_test

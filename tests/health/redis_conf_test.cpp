@@ -138,6 +138,13 @@ TEST_CASE("redis.conf: a requirepass that ACL SETUSER has overruled does not ret
             described));
 }
 
+TEST_CASE("redis.conf: a member frees keys in the background, unless its user says otherwise") {
+  const RedisConf conf = planned_conf({{"lazyfree-lazy-eviction", "no"}}, plan_of(true));
+  CHECK(value_in(conf, "lazyfree-lazy-expire") == "yes");
+  CHECK(value_in(conf, "lazyfree-lazy-eviction") == "no");
+  CHECK(value_in(planned_conf({}, plan_of(false)), "lazyfree-lazy-expire").empty());
+}
+
 TEST_CASE("redis.conf: only a member's replication is azimuth's") {
   const RedisConf users = {{"min-replicas-to-write", "0"}, {"replicaof", "a", "1"}, {"port", "0"}};
   const RedisConf member = planned_conf(users, plan_of(true));

@@ -1076,4 +1076,60 @@ TEST_CASE("what an azimuth that was here before has made of the backlog shrinks 
   CHECK(s.redis.config["repl-backlog-size"] == "33554432");
 }
 
+TEST_CASE("Redis's default limit for replicas is raised and put back, and an operator's stays") {
+  Story s;
+  std::string& limit = s.redis.config["client-output-buffer-limit"];
+  std::string left = limit = "replica 268435456 67108864 60";
+  s.redis.extra_info = "total_system_memory:16000000000\r\n";
+  s.lead(3);
+  CHECK(limit.starts_with("replica 1073741824 0 "));
+  if (GENERATE(false, true)) left = limit = "replica 1000 0 0";
+  s.pass(20'000);
+  s.pilot.leave(s.now);
+  s.settle();
+  CHECK(limit == left);
+}
+
+TEST_CASE("a Redis that is silent before it loads a copy lives while its source stays connected") {
+  Story s;
+  s.pass(0);
+  s.order(OrderKind::kFollow, 5, "a1", "L");
+  s.pilot.on_tunnel_port(s.now, {5, 1234});
+  s.settle();
+  s.pilot.on_copy(CopyStep::kDelivered);
+  s.silent = true;
+  s.pass(300'000);
+  CHECK(s.pilot.facts().is_reading_data());
+  SECTION("the source gives up") { s.pilot.on_copy(CopyStep::kDisconnected); }
+  SECTION("an election begins") { s.order(OrderKind::kFence, 6); }
+  SECTION("the copy is loaded") {
+    s.silent = false;
+    s.redis.link = "connected";
+    s.settle();
+    s.silent = true;
+  }
+  s.pass(2000);
+  CHECK_FALSE(s.pilot.facts().alive);
+}
+
+TEST_CASE("the third full copy in a row is reported, until the replica keeps up") {
+  Story s;
+  s.pass(0);
+  s.order(OrderKind::kFollow, 5, "a1", "L");
+  s.pilot.on_tunnel_port(s.now, {5, 1234});
+  for (const unsigned reported : {0U, 0U, 3U}) {
+    s.pilot.on_copy(CopyStep::kBegun);
+    s.settle();
+    CHECK(s.pilot.repeated_copies() == reported);
+  }
+  CHECK(s.told("copies_repeat"));
+  s.redis.link = "connected";
+  s.redis.replid = "L";
+  s.pilot.on_primary("L", 0);
+  s.pass(10'000);
+  s.redis.link = "connect";
+  s.pass(1000);
+  CHECK(s.pilot.repeated_copies() == 0);
+}
+
 }  // namespace azimuth::redis_pilot_test

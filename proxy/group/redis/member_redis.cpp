@@ -131,6 +131,15 @@ std::uint16_t MemberRedis::held_port(std::uint64_t epoch) const {
   return holds ? followed_port_ : std::uint16_t{0};
 }
 
+void MemberRedis::await_members(Instant now, const Gossip& gossip, const Electorate& electorate) {
+  const auto is_done = [&](const std::string& id) {
+    const NodeRecord* const node = gossip.find(id);
+    return electorate.removes(id) ||
+           (node != nullptr && node->lives() && (node->readable || node->leader == id));
+  };
+  control_->pilot().await_member(stopped_.any(now, is_done));
+}
+
 void MemberRedis::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
   tunnel_epoch_ = epoch;
   tunnel_port_ = port;

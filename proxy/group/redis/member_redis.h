@@ -23,6 +23,7 @@
 #include "health/leadership/leadership.h"
 #include "health/operations/direct_clients.h"
 #include "health/redis/backlog_size.h"
+#include "health/replication/stopped_members.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/network/messenger.h"
@@ -114,6 +115,13 @@ class MemberRedis {
     return epoch == tunnel_epoch_ && node == source();
   }
 
+  // Call when another member has stopped in order.
+  void on_member_stopped(Instant now, const std::string& id) {
+    if (started()) stopped_.on_stopped(now, id);
+  }
+  // Keeps the backlog large until those members replicate again. Call only if started() is true.
+  void await_members(Instant now, const Gossip& gossip, const Electorate& electorate);
+
   Bypass& bypass() { return bypass_; }
   const Bypass& bypass() const { return bypass_; }
 
@@ -130,6 +138,7 @@ class MemberRedis {
   const BacklogRules backlog_;
   Lease& lease_;
   Bypass bypass_;
+  StoppedMembers stopped_;
   std::unique_ptr<BackgroundFile> divergence_file_;
   std::string divergence_;  // the text last passed to `divergence_file_`
   std::unique_ptr<RedisControl> control_;

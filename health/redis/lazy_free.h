@@ -1,0 +1,16 @@
+// The settings that make Redis free large keys in the background. Without them, a huge key that
+// expires silences the primary, and then each successor, since that must free the same key. Pure.
+#pragma once
+
+#include <array>
+#include <string_view>
+
+namespace azimuth {
+
+// Two of Redis's settings are left out. Redis 6.0 would not start with lazyfree-lazy-user-flush.
+// With replica-lazy-flush, a replica would load a full copy while its old data still takes memory.
+inline constexpr std::array<std::string_view, 4> kLazyFreeSettings = {
+    "lazyfree-lazy-expire", "lazyfree-lazy-eviction", "lazyfree-lazy-server-del",
+    "lazyfree-lazy-user-del"};
+
+}  // namespace azimuth
