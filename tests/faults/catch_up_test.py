@@ -203,15 +203,5 @@ def of_two_that_need_a_full_copy_one_waits_and_a_partial_sync_does_not(stage):
         cluster.wait_same_data()
 
 
-@only_azimuth
-def one_that_stops_in_order_gets_a_larger_backlog(stage: harness.Stage) -> None:
-    with Cluster(stage) as cluster:
-        primary = cluster.wait_whole()
-        stopped, other = (node for node in cluster.nodes if node is not primary)
-        stopped.end()
-        wait_until(lambda: all(int(node.redis_info("repl_backlog_size")) > 16 << 20 for node in (primary, other)),
-                   what="larger backlogs")
-
-
 if __name__ == "__main__":
     harness.run(__doc__)

@@ -304,5 +304,15 @@ def a_member_counts_only_once_writes_reach_its_disk(stage: Stage) -> None:
         with_quorum(primary, ["SET", "key", "on two disks"])
 
 
+@only_azimuth
+def a_member_that_stops_in_order_gets_a_larger_backlog(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        stopped, other = (node for node in cluster.nodes if node is not primary)
+        stopped.end()
+        wait_until(lambda: all(int(node.redis_info("repl_backlog_size")) > 16 << 20 for node in (primary, other)),
+                   what="larger backlogs")
+
+
 if __name__ == "__main__":
     harness.run(__doc__, long_option)
