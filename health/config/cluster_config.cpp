@@ -286,7 +286,7 @@ std::string ClusterConfig::answer(Instant now, std::string_view bytes) {
 }
 
 Survey ClusterConfig::survey() const {
-  return {local_.version(), local_.why_no_users().empty(), applied_, local_.present(),
+  return {local_.version(), local_.why_no_users().empty(), applied_, local_.comparable(),
           startup_.facts,   local_.filed_users()};
 }
 

@@ -130,7 +130,9 @@ class LocalConfig {
   // present() returns a hash of each user and shared setting in Redis. digest() combines these
   // hashes, and is 0 until all were read.
   const std::map<Name, std::uint64_t>& present() const { return present_; }
-  std::uint64_t digest() const { return surveyed_ ? (digest_ ^ digest_also_) | 1U : 0; }
+  std::uint64_t digest() const;
+  // Returns present() without the `appendonly` of a parked Redis, which is off only for the load.
+  std::map<Name, std::uint64_t> comparable() const;
   // Returns the users that Redis does not have now, but may load from its files at a restart.
   std::set<Name> filed_users() const;
   // Mixes `hash` into digest(), for other state that the members compare.

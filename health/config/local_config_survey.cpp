@@ -221,6 +221,19 @@ void LocalConfig::begin_process() {
 // means started as a replica of a placeholder address (health/redis/parked.h).
 bool LocalConfig::hides_file(const Name& name) const { return parked_ && name == append_only(); }
 
+std::map<Name, std::uint64_t> LocalConfig::comparable() const {
+  std::map<Name, std::uint64_t> hashes = present_;
+  if (hides_file(append_only())) hashes.erase(append_only());
+  return hashes;
+}
+
+// The digest changes when Redis is no longer parked, so that the leader compares again.
+std::uint64_t LocalConfig::digest() const {
+  const Name aof = append_only();
+  const std::uint64_t hidden = hides_file(aof) ? digest_part(aof, present_hash(aof)) : 0;
+  return surveyed_ ? (digest_ ^ hidden ^ digest_also_) | 1U : 0;
+}
+
 // Whether an operator has evidently edited this user in Redis's files during an upgrade of Redis.
 // That is so if the user is gone, or differs in rules that all versions describe alike. A missing
 // `&*` after an upgrade from 6.0 is no edit: that version allows all channels without saving the
