@@ -401,6 +401,7 @@ def redis_6_takes_the_arguments(_: Any) -> None:
     try:
         with server.start().connect() as client:
             assert client.cmd("CONFIG", "GET", "save")[1] == b"60 1"
+            assert client.cmd("CONFIG", "GET", "lazyfree-lazy-*")[1::2] == [b"yes"] * 4
             assert b"slave 104018739 0 0" in client.cmd("CONFIG", "GET", "client-output-buffer-limit")[1]
     finally:
         server.kill()
