@@ -21,7 +21,7 @@ Duration stall_limit_of(StepStage stage) {
     case StepStage::kLoad:
     case StepStage::kStream:
       return seconds(60);
-    // A flush reports nothing. A child reports once in 1024 keys, and never before Redis 6.2.
+    // A flush reports nothing. A child reports once in 1024 keys.
     case StepStage::kPrepare:
     case StepStage::kFlush:
     case StepStage::kRewrite:
@@ -56,9 +56,9 @@ StepSample sample_of_member(Instant now, const CatchUp& sync, const RedisState& 
   if (sync.state() == CatchUpState::kAsking) return {StepStage::kPrepare};
   if (sync.state() == CatchUpState::kStreaming) return {StepStage::kStream, bytes, share};
   if (!redis.sync_in_progress) return sample_of_child(work);
-  // Only Redis can measure a copy from a server outside the cluster.
-  return counted_sample(work.copied_bytes == 0 ? StepStage::kPrepare : StepStage::kTransfer,
-                        work.copied_bytes, work.copy_bytes);
+  // Only Redis can measure a copy from a server outside the cluster, and not while that one saves.
+  if (work.copied_bytes == 0) return {.stage = StepStage::kPrepare, .can_stall = false};
+  return counted_sample(StepStage::kTransfer, work.copied_bytes, work.copy_bytes);
 }
 
 }  // namespace
@@ -112,8 +112,9 @@ std::uint64_t TimeLeft::in_seconds() const {
 StepSample sample_of_child(const RedisWork& work) {
   // Redis retries a failed rewrite for ever, and those attempts are no progress.
   if (!work.saves && (!work.rewrites || work.rewrite_failed)) return {};
-  return counted_sample(work.saves ? StepStage::kSave : StepStage::kRewrite, work.saved_keys,
-                        work.save_keys);
+  const StepStage stage = work.saves ? StepStage::kSave : StepStage::kRewrite;
+  if (work.save_keys == 0) return {.stage = stage, .can_stall = false};  // as before Redis 6.2
+  return counted_sample(stage, work.saved_keys, work.save_keys);
 }
 
 void StepMeter::on_sample(Instant now, const StepSample& sample) {
@@ -141,7 +142,8 @@ LongStep StepMeter::step(Instant now) const {
   if (last_.stage == StepStage::kNone || now - began_ < kStepIsLongAfter) return {};
   const auto percent = static_cast<std::uint64_t>(std::clamp(last_.share * 100, 0.0, 99.0));
   const Duration still = now - moved_;
-  if (still < stall_limit_of(last_.stage)) return {last_.stage, percent, left_.in_seconds()};
+  if (!last_.can_stall || still < stall_limit_of(last_.stage))
+    return {last_.stage, percent, left_.in_seconds()};
   return {last_.stage, percent, 0, static_cast<std::uint64_t>(still.ms / 1000)};
 }
 

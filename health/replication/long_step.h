@@ -64,6 +64,7 @@ struct StepSample {
   StepStage stage = StepStage::kNone;
   std::uint64_t count = 0;  // any number that changes when the stage makes progress
   double share = 0;         // from 0 to 1; 0 if unknown
+  bool can_stall = true;    // false if Redis would not report progress, so that none is missed
 };
 
 // Returns the step of Redis's forked child: a snapshot, an AOF rewrite, or none.

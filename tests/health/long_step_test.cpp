@@ -63,6 +63,13 @@ TEST_CASE("a load may take hours, but may not stand still for a minute") {
   CHECK(member.loads(1, 501).moves());
 }
 
+TEST_CASE("only a stage whose progress Redis reports can stand still") {
+  SampledMember member;
+  CHECK(member.after(700, "master_sync_in_progress:1\r\n").moves());
+  CHECK(member.after(700, "master_sync_in_progress:0\r\naof_rewrite_in_progress:1\r\n").moves());
+  CHECK_FALSE(member.after(700, "current_save_keys_total:8\r\n").moves());
+}
+
 TEST_CASE("a Redis that falls silent with a copy is dropping its old data") {
   SampledMember member;
   member.begin_copy();
