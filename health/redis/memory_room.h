@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "conf/limits.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
@@ -20,6 +21,7 @@ struct MemoryRoom {
 
 // `info` is Redis's INFO. `usable_bytes` is the memory that Redis may use, or 0 if that is unknown.
 // INFO does not show a container's limit, so maxmemory is then taken to be 60 % of the memory.
+// Without a maxmemory either, only a fraction of the data's size counts as spare.
 inline MemoryRoom memory_room(const InfoFields& info, std::uint64_t usable_bytes) {
   const auto less = [](std::uint64_t a, std::uint64_t b) { return a - std::min(a, b); };
   const std::uint64_t maxmemory = info.number("maxmemory");
@@ -30,6 +32,11 @@ inline MemoryRoom memory_room(const InfoFields& info, std::uint64_t usable_bytes
                                                          info.number("mem_clients_slaves"));
   room.spare_bytes = less(limit != 0 ? std::min(limit, machine) : machine, room.data_bytes) / 2;
   room.spare_backlog_bytes = room.spare_bytes;
+  if (limit == 0) {
+    constexpr std::uint64_t kStockBufferBytes = 256 * kMiB;  // what Redis itself allows a replica
+    room.spare_bytes = std::min(room.spare_bytes, std::max(kStockBufferBytes, room.data_bytes / 4));
+    room.spare_backlog_bytes = std::min(room.spare_bytes, room.data_bytes / 10);
+  }
   if (maxmemory != 0 && info.text("maxmemory_policy") == "noeviction")
     room.spare_backlog_bytes = std::min(room.spare_bytes, less(maxmemory, room.data_bytes) / 2);
   return room;

@@ -306,7 +306,7 @@ def a_member_counts_only_once_writes_reach_its_disk(stage: Stage) -> None:
 
 @only_azimuth
 def a_member_that_stops_in_order_gets_a_larger_backlog(stage: Stage) -> None:
-    with Cluster(stage) as cluster:
+    with owning_cluster(stage) as cluster:
         primary = cluster.wait_whole()
         stopped, other = (node for node in cluster.nodes if node is not primary)
         stopped.end()

@@ -1082,7 +1082,7 @@ TEST_CASE("Redis's default limit for replicas is raised and put back, and an ope
   std::string left = limit = "replica 268435456 67108864 60";
   s.redis.extra_info = "total_system_memory:16000000000\r\n";
   s.lead(3);
-  CHECK(limit.starts_with("replica 1073741824 0 "));
+  CHECK(limit.starts_with("replica 268435456 0 "));
   if (GENERATE(false, true)) left = limit = "replica 1000 0 0";
   s.pass(20'000);
   s.pilot.leave(s.now);

@@ -50,5 +50,12 @@ TEST_CASE("half of the free memory can be spared, however full the buffers are")
   CHECK(room(3000, 8000).spare_backlog_bytes == 500);
 }
 
+TEST_CASE("I14: a Redis whose memory limit is unknown does not count on the machine's memory") {
+  const MemoryRoom room =
+      memory_room(InfoFields("total_system_memory:64000000000\r\nused_memory:1200000000\r\n"), 0);
+  CHECK(room.spare_bytes == 300'000'000);
+  CHECK(room.spare_backlog_bytes == 120'000'000);
+}
+
 }  // namespace
 }  // namespace azimuth::replica_buffer_test
