@@ -25,10 +25,6 @@ std::uint64_t part_of(std::uint64_t maxmemory) {
   return std::bit_floor(std::max<std::uint64_t>(maxmemory / kMaxmemoryParts, 1));
 }
 
-bool is_large_power(std::uint64_t bytes) {
-  return bytes > kUsualBacklogBytesMax && std::has_single_bit(bytes);
-}
-
 }  // namespace
 
 std::uint64_t backlog_bytes_for(const BacklogRules& rules, double bytes_per_s,
@@ -58,7 +54,7 @@ void WriteRate::on_offset(Instant now, std::string_view replid, std::uint64_t of
 }
 
 void BacklogSizer::forget() {
-  size_ = floor_ = wanted_ = 0;
+  size_ = floor_ = wanted_ = size_before_wait_ = 0;
   plenty_since_ = kNever;
   inherited_ = false;
 }
@@ -69,7 +65,7 @@ void BacklogSizer::on_size(std::uint64_t bytes, bool resizable) {
   const bool may_be_ours =
       bytes == rules_.least || bytes == most || (std::has_single_bit(bytes) && bytes < most);
   const bool ours = first ? inherited_ && may_be_ours : bytes == size_ || bytes == wanted_;
-  if (!ours && !is_large_power(bytes + 1)) floor_ = bytes;
+  if (!ours && !std::has_single_bit(bytes + 1)) floor_ = bytes;
   size_ = bytes;
   resizable_ = resizable;
   if (first) wanted_ = std::max(size_, rules_.least);
@@ -110,8 +106,15 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
   plenty_since_ = plenty ? earlier_of(plenty_since_, now) : kNever;
   wanted_ = size_ > most ? most : std::max(needed, size_);
   if (plenty && now - plenty_since_ >= kPlentyFor) wanted_ = std::min(2 * needed, most);
-  if (rules_.most == 0 && wanted_ > std::max(floor_, rules_.least) && is_large_power(wanted_))
-    --wanted_;
+  if (awaits_member_ && size_before_wait_ == 0) size_before_wait_ = size_;
+  if (!awaits_member_ && size_before_wait_ != 0) {
+    wanted_ = std::min(wanted_, std::max(needed, size_before_wait_));
+    if (size_ <= wanted_) size_before_wait_ = 0;
+  }
+  const std::uint64_t usual =
+      std::min(kUsualBacklogBytesMax, awaits_member_ ? size_before_wait_ : UINT64_MAX);
+  const bool is_unusual = wanted_ > std::max({floor_, rules_.least, usual});
+  if (rules_.most == 0 && is_unusual && std::has_single_bit(wanted_)) --wanted_;
 }
 
 }  // namespace azimuth

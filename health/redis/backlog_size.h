@@ -3,8 +3,8 @@
 //
 // Invariants:
 //   - The size is a power of two between `least` and `most`, so it seldom changes. Without a
-//     `most`, a size above 256 MiB is one byte less. That tells it from an operator's size after a
-//     restart or CONFIG REWRITE.
+//     `most`, a size above 256 MiB or for a restarting member is one byte less. That tells it from
+//     an operator's size after a restart or CONFIG REWRITE.
 //   - If Redis has a maxmemory, the size is at most a tenth of it, since the backlog counts against
 //     maxmemory. This limit overrides `least`, and a backlog that exceeds it shrinks at once.
 //   - The backlog grows as soon as the measured write rate requires it. It shrinks only after it
@@ -91,6 +91,7 @@ class BacklogSizer {
   std::uint64_t size_ = 0;   // the current size in bytes
   std::uint64_t floor_ = 0;  // a size that somebody else has set, used as the minimum
   std::uint64_t wanted_ = 0;
+  std::uint64_t size_before_wait_ = 0;  // the size to return to after await_member(); else 0
   bool resizable_ = false;
   bool stretched_ = false;
   bool awaits_member_ = false;

@@ -312,6 +312,8 @@ def a_member_that_stops_in_order_gets_a_larger_backlog(stage: Stage) -> None:
         stopped.end()
         wait_until(lambda: all(int(node.redis_info("repl_backlog_size")) > 16 << 20 for node in (primary, other)),
                    what="larger backlogs")
+        stopped.start()
+        wait_info(primary, repl_backlog_size=str(16 << 20))
 
 
 if __name__ == "__main__":

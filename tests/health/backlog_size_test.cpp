@@ -227,6 +227,11 @@ TEST_CASE("the backlog of large data grows further, and most while a member rest
     story.pass(10, 0);
     CHECK(story.size == 1024 * kMiB - 1);
   }
+  SECTION("it has its former size as soon as the member is back") {
+    story.sizer.await_member(false);
+    story.pass(3, 0);
+    CHECK(story.size == 2048 * kMiB - 1);
+  }
   SECTION("it shrinks again, even if Redis has restarted with that size in its file") {
     story.sizer.forget();
     story.sizer.await_member(false);
@@ -246,7 +251,7 @@ TEST_CASE("a member's restart respects the operator's sizes and a small machine"
     return story.size;
   };
   CHECK(size_with(256 * kMiB, 10'000 * kMiB, kMiB) == 256 * kMiB);
-  CHECK(size_with(0, 40 * kMiB, kMiB) == 32 * kMiB);
+  CHECK(size_with(0, 40 * kMiB, kMiB) == 32 * kMiB - 1);
   CHECK(size_with(0, 40 * kMiB, 1024 * kMiB) == 1024 * kMiB);
 }
 
