@@ -237,13 +237,6 @@ def the_grace_period_covers_the_last_save_unless_a_value_sets_it(_: Any) -> None
 
 
 @test
-def the_replicas_buffer_gets_the_memory_that_the_data_and_a_fork_leave(_: Any) -> None:
-    for maxmemory, gibibytes in (("25Gi", 30), ("50Gi", 8)):
-        redis = containers(render({"redis": {"maxmemory": maxmemory, "resources": {"limits": {"memory": "80Gi"}}}}))[0]
-        assert round(int(argument(redis, "replica")) / 2**30) == gibibytes, maxmemory
-
-
-@test
 def an_image_is_a_string_or_a_map(_: Any) -> None:
     for given, meant in (("image.tag=1,redis.image.tag=8.10", ["redis:8.10", "azimuth:1"]),
                          ("image.repository=r,image.registry=example.com,redis.image.repository=valkey/valkey",

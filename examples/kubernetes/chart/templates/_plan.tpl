@@ -93,6 +93,7 @@ already hold more data than that, so its data gets 75 %.
 memoryLimit: "{{ $limit }}"
 maxmemoryPercent: "{{ $percent }}"
 maxmemory: "{{ $maxmemory }}"
+replicaBuffer: "{{ div $room 10 }}"
 
 {{- /* $data is the most that Redis may hold, or 0 if nothing limits it. A --maxmemory in redis.args overrides the chart's. */}}
 {{- $options := include "azimuth.redisOptions" . | fromJson }}
@@ -101,9 +102,6 @@ maxmemory: "{{ $maxmemory }}"
 {{- $quantity := regexFind "^[0-9]+([KMG]B?)?$" (upper .) | replace "B" "i" }}
 {{- $data = regexReplaceAll "K$" $quantity "k" | include "azimuth.bytes" | int64 | default $limit }}
 {{- end }}
-
-{{- /* If the data gets less than its 45 %, the replica's buffer also gets the memory that the data and a fork leave unused. */}}
-replicaBuffer: "{{ sub (div (mul $room 45) 100) $data | max 0 | mul 2 | add (div $room 10) }}"
 
 {{- /*
 Sizes the volumes. Redis needs twice the data's size, because it writes a new snapshot beside the old one. An AOF needs as much
