@@ -123,7 +123,7 @@ def the_second_of_a_zone_feeds_from_the_first(stage):
         wait_sources(a1, FORMED)
         wait_until(lambda: replicas_of(a1) == {"b1", "c1"}, what="two replicate from the primary")
         wait_until(lambda: replicas_of(cluster.by_id("c1")) == {"d1"}, what="one replicates from its neighbour")
-        assert cluster.by_id("d1").sources() == {"d1": "c1"}
+        wait_sources(cluster.by_id("d1"), {"d1": "c1"})
         full["d1"] = cluster.full_syncs()["d1"]
         assert cluster.full_syncs() == full, "to go over is a partial sync"
         assert any("d1 from a1 to c1" in line for line in a1.events("tunnel_source")), a1.events("tunnel_source")
