@@ -146,5 +146,18 @@ def a_write_that_a_demoted_primary_refuses_counts_as_lost(stage: Stage) -> None:
     assert node.session().cmd("EVAL", "return {err = 'READONLY account'}", 0).startswith("READONLY account")
 
 
+@only_azimuth
+def i4_a_primary_that_copies_another_between_polls_is_not_read(stage: Stage) -> None:
+    a, b = group(stage, 2)
+    node = Follower(stage, [a, b], follow="poll_interval_ms = 1000", hold_ms=120_000)
+    client, nobody = node.session(errors=True), stage.redis(start=False)
+    assert ask(b, "REPLICAOF", nobody.host, nobody.port) == "OK"
+    assert client.cmd("SET", "k", "lost") == "OK" and client.cmd("GET", "k") == b"lost"
+    assert ask(b, "REPLICAOF", "NO", "ONE") == "OK"
+    replicate(b, a)
+    reply = client.cmd("GET", "k")
+    assert str(reply).startswith("TRYAGAIN"), reply
+
+
 if __name__ == "__main__":
     harness.run(__doc__)

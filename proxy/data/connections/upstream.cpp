@@ -91,6 +91,8 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
 }
 
 void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::string_view bytes) {
+  if (queue_.followed()) [[unlikely]]
+    ask_role_after_pause();
   const bool streams = bytes.empty();
   const bool accompanied = entry.runs_evalsha() || entry.topic != Topic::kNone || socket_.may_load;
   if (accompanied && !streams) [[unlikely]] {
@@ -104,6 +106,14 @@ void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::str
   }
   // On a client's own connection the tag follows at once, because the next request may be MULTI.
   if (!traits_.shared && !streams) ask_tag();
+}
+
+// While a connection is idle, its followed primary can be demoted and take a full copy of other
+// data. The tag behind a read would show that only after the reply (I4). A busy connection learns
+// it from the tag of an earlier batch, and a write from -READONLY.
+void Upstream::ask_role_after_pause() {
+  const bool idle = ready() && queue_.empty() && worker_.now_ms() != heard_ms_;
+  if (idle && role_ == Role::kReads) ask_offset();
 }
 
 void Upstream::send(const Entry& entry, const BlockRef& block, std::string_view bytes) {

@@ -210,6 +210,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   // from the entry alone, so a request that is repeated or moved gets them anew.
   void send_exchange(const Entry& entry, const BlockRef& block, std::string_view bytes);
   virtual void send_preamble(const Entry& entry, std::string_view request);
+  void ask_role_after_pause();
   // Enters a client's request into the batch that is to get a position.
   virtual void note_sent(const Entry& entry);
   void ask_tag() {
