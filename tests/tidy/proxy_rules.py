@@ -8,7 +8,7 @@ import re
 # The subfolders of each parent folder, in dependency order. A folder may include only from folders to its left.
 LINES = {
     "health": ["base", "gossip", "impairment", "redis", "replication", "leadership", "config", "merge",
-               "operations", "following", "shards"],
+               "history", "operations", "following", "shards"],
     "proxy": ["base", "rest", "net", "redis", "peer", "data", "command", "shards", "front", "merge",
               "group", "backup", "live", "control", "tools", "setup", "cli"],
     "proxy/control": ["system", "reload", "redis", "dns", "admin"],

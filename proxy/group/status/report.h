@@ -7,6 +7,7 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -18,6 +19,7 @@
 #include "health/base/impairment.h"
 #include "health/base/why.h"
 #include "health/config/messages.h"
+#include "health/history/record.h"
 #include "health/operations/direct_clients.h"
 #include "health/operations/findings.h"
 #include "health/redis/redis_pilot.h"
@@ -205,6 +207,8 @@ struct ClusterReport {
   std::string placing;
   // The members' long steps. Those of other members may be five seconds old.
   StepsByMember steps = {};
+  // Never null. The object is shared, because reports are copied often.
+  std::shared_ptr<const history::Report> history = std::make_shared<history::Report>();
 };
 
 // The part of the report that exists only in follow mode ([follow]), where Sentinel or a managed

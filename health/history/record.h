@@ -1,0 +1,67 @@
+// The cluster's history as operators see it: one record for each change of primary or of members.
+// Pure.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/names.h"
+
+namespace azimuth::history {
+
+enum class Kind : std::uint8_t {
+  kFounding,
+  kSwitchover,
+  kFailover,
+  kReelection,  // the same member is the primary again, as after a stop and start
+  kForced,
+  kRestore,
+  kSplit,  // a side without a majority has chosen a primary of its own
+  kMembers,
+};
+inline constexpr std::array<std::string_view, 8> kKindNames = {
+    "founding", "switchover", "failover", "reelection", "forced", "restore", "split", "members"};
+inline std::string_view to_string(Kind kind) { return name_of(kKindNames, kind); }
+
+// What became of the writes that the former primary had acknowledged.
+enum class Fate : std::uint8_t {
+  kNone,  // no writes were at stake
+  kNothingLost,
+  kMerged,
+  kSetAside,  // some writes went to a member's conflict log, or to a snapshot
+  kPending,   // unknown until a member returns, or until its merge ends
+  kUnknown,   // writes may be lost, and no member can tell
+  kReplaced,  // a backup has replaced the data
+};
+inline constexpr std::array<std::string_view, 7> kFateNames = {
+    "none", "nothing_lost", "merged", "set_aside", "pending", "unknown", "replaced"};
+inline std::string_view to_string(Fate fate) { return name_of(kFateNames, fate); }
+
+struct Record {
+  std::int64_t unix_ms = 0;  // when the change was complete, by the primary's clock
+  Kind kind = Kind::kMembers;
+  std::uint64_t epoch = 0;
+  std::string from = {}, to = {};  // the former and the new primary; empty if there is none
+  std::optional<std::uint64_t> pause_ms = {};  // how long no primary took writes, if known
+  Fate fate = Fate::kNone;
+  std::uint64_t merged = 0, superseded = 0, set_aside = 0;  // counts of writes
+  // Plain words without a full stop. `cause` and `outcome` may be empty.
+  std::string title = {}, cause = {}, outcome = {};
+
+  friend bool operator==(const Record&, const Record&) = default;
+};
+
+struct Report {
+  std::vector<Record> records;  // oldest first
+  // By member: the set-aside writes that are neither restored nor dismissed. Members that are down
+  // are included. Removed members, and those without such writes, are not.
+  std::map<std::string, std::uint64_t> unresolved;
+  std::uint64_t revision = 0;  // differs whenever `records` differs
+};
+
+}  // namespace azimuth::history
