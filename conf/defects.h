@@ -105,6 +105,7 @@ enum class Defect : std::uint8_t {
   kSubscribeOvertaken,   // a request does not wait for an unconfirmed SUBSCRIBE
   kConfirmationIgnored,  // the confirmation of a SUBSCRIBE raises no floor
   kLoginAmongPushes,     // a wrong password is sent on a connection that gets pushes
+  kReturnProvesNoLoss,   // the history trusts a former primary that returns without a tail
 };
 
 #ifdef AZIMUTH_DEFECTS

@@ -4,13 +4,13 @@
 
 #include <array>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "conf/names.h"
+#include "health/merge/set_aside.h"
 
 namespace azimuth::history {
 
@@ -60,7 +60,7 @@ struct Report {
   std::vector<Record> records;  // oldest first
   // By member: the set-aside writes that are neither restored nor dismissed. Members that are down
   // are included. Removed members, and those without such writes, are not.
-  std::map<std::string, std::uint64_t> unresolved;
+  SetAsideByMember unresolved;
   std::uint64_t revision = 0;  // differs whenever `records` differs
 };
 

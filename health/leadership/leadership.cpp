@@ -123,7 +123,8 @@ void Leadership::move_progress(Instant now) {
   // would stay half done, with voters in both regions.
   const bool urgent = move->cause == policy::Move::Cause::kUnreached ||
                       policy::is_outside(core_, core_.settings.node);
-  const Transfer plan{.to = move->to, .urgent = urgent};
+  Transfer plan{.to = move->to, .urgent = urgent, .cause = move->event.text};
+  if (plan.cause.empty()) plan.cause = core_.settings.node + " was outside the primary region";
   if (const std::string obstacle = begin_hand_over(now, plan, move->need); !obstacle.empty())
     event("hand_over_failed", "to " + move->to + ": " + obstacle);
 }
@@ -378,7 +379,10 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
            "cluster.avoid_impaired to false";
   }
   // `by_hand` marks an operator's switchover, after which the new primary ignores cluster.prefer.
-  std::string obstacle = begin_hand_over(now, {.to = wish.node, .by_hand = wish.by_hand});
+  Transfer plan{.to = wish.node, .by_hand = wish.by_hand, .cause = "an operator asked for it"};
+  if (!wish.by_hand)
+    plan.cause = core_.settings.node + (core_.leaving ? " was stopped" : " was to load a backup");
+  std::string obstacle = begin_hand_over(now, std::move(plan));
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
   return obstacle;
 }
@@ -389,7 +393,7 @@ std::string Leadership::make_way_for_restore(Instant now, const std::string& nod
   if (catch_up_) return why_no_hand_over(now);
   if (std::string obstacle = policy::why_not_make_way(core_, now, node); !obstacle.empty())
     return obstacle;
-  transfer(now, {.to = node, .named = true, .restores = true});
+  transfer(now, {.to = node, .named = true, .restores = true, .cause = "a restore"});
   hands_over_for_.reset();
   event("hand_over", "from " + core_.settings.node + " to " + node + ", which has loaded a backup");
   return {};
@@ -452,7 +456,8 @@ void Leadership::on_member_wish(Instant now, std::string_view from, const Wish& 
   withdraw_change();
   if (wish.kind != Wish::Kind::kRemove || !core_.is_self(wish.node)) return;
   // A primary cannot remove itself. It hands over, and the request is resent to the new primary.
-  if (const std::string obstacle = begin_hand_over(now, {}, Need::kMustGo); !obstacle.empty()) {
+  const Transfer plan{.cause = wish.node + " was to be removed"};
+  if (const std::string obstacle = begin_hand_over(now, plan, Need::kMustGo); !obstacle.empty()) {
     return answer_wished(refusal(
         core_.settings.node + " is the primary, and no other can take over from it: " + obstacle));
   }

@@ -86,6 +86,7 @@ class Leadership final : public Consensus {
 
   const GroupView& view() const { return core_.view; }
   const GroupState& state() const { return core_.state; }
+  const policy::Core& core() const { return core_; }
 
   // At the leader, returns the progress that each replica last reported. The ids in the result are
   // valid only until the next call on this object.

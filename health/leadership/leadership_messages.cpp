@@ -180,8 +180,10 @@ void message_fields(Codec& codec, M& m) {
     codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.by_hand);
-    if (codec.more(m.boot != 0 || m.lossless_from != 0)) codec(m.boot);
-    if (codec.more(m.lossless_from != 0)) codec(m.lossless_from);
+    const bool past = m.lossless_from != 0 || m.last_accepted != 0;
+    if (codec.more(m.boot != 0 || past)) codec(m.boot);
+    if (codec.more(past)) codec(m.lossless_from);
+    if (codec.more(m.last_accepted != 0)) codec(m.last_accepted);
   } else if constexpr (MaybeConst<M, Wish>) {
     codec.byte(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.clipped(m.node, kNameBytesMax);
   } else if constexpr (MaybeConst<M, BallotOver>) {

@@ -256,6 +256,8 @@ struct Elected {
   bool by_hand = false;    // an operator chose the winner, so cluster.prefer must not undo it
   std::uint64_t boot = 0;  // the winner's Promise::boot; always 0 if release 0.4.0 coordinates
   std::uint64_t lossless_from = 0;  // as in GroupView
+  // The latest epoch that a voter of this ballot has followed or led. Older releases send 0.
+  std::uint64_t last_accepted = 0;
 
   friend bool operator==(const Elected&, const Elected&) = default;
 };

@@ -1,10 +1,12 @@
-// The commands that show a node's state and health: `status`, `top` and `doctor`.
+// The commands that show a node's state and health: `status`, `top`, `history` and `doctor`.
 #include <cstdio>
+#include <ctime>
 #include <string>
 
 #include "conf/quoted.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/control/admin/history_text.h"
 #include "proxy/tools/doctor.h"
 #include "proxy/tools/status_client.h"
 #include "proxy/tools/top.h"
@@ -77,6 +79,25 @@ void add_doctor(Commands& commands) {
   doctor.action = [&] { return examine_node(doctor, given); };
 }
 
+void add_history(Commands& commands) {
+  Command& command =
+      commands.add("history", "List failovers and other changes, and what each has cost");
+  command.examples = {"history", "history --since 12h"};
+  auto& as_json = command.keep<bool>();
+  auto& since_unix_ms = command.keep<std::int64_t>();
+  ask_node(command, [&](const std::string& address) {
+    return AskedNode("history", address).print_history(as_json, since_unix_ms);
+  }).bare();
+  const auto take_since = [&](const std::string& value) -> std::string {
+    const std::optional<std::int64_t> since = parse_since(value, std::time(nullptr) * 1000);
+    since_unix_ms = since.value_or(0);
+    return since ? "" : "is neither an age such as 12h nor a UTC time such as 2027-01-02T03:00";
+  };
+  command.option("--since", "TIME", "Leave out what is older: 12h, 7d, or 2027-01-02T03:00 in UTC",
+                 take_since);
+  command.flag("--json", "Print the records as JSON, as GET /history gives them", as_json);
+}
+
 }  // namespace
 
 void add_status_commands(Commands& commands) {
@@ -100,6 +121,7 @@ void add_status_commands(Commands& commands) {
   ask_node(top, [&](const std::string& address) { return run_top(address, once); }).bare();
   top.flag("--once", "Print one frame and exit", once);
 
+  add_history(commands);
   add_doctor(commands);
 }
 

@@ -23,6 +23,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   if (self.member) self.lease_ms = settings.cluster->lease_ms;
   self.shares_config = self.answers_probes = self.knows_checkpoints = true;
   self.can_leave = self.tries_tcp = self.knows_regions = self.marks_cursors = true;
+  self.keeps_history = self.takes_part();
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
   self.bootstrap_expect = TakeoverDriver::founding_members(settings, *membership.file);
@@ -105,6 +106,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       proofs_(published_, lease, applied, redis_, messenger_, hooks_.on_proof),
       announcer_(published_, announcer_hooks(settings)),
       merges_(loop, settings, membership_, hooks_.pipe_to_primary),
+      history_(*membership_.file, messenger_, barrier_.state()),
       config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease,
               [this] {
                 hooks_.config.on_news = [this] { turns_.run(); };
@@ -164,6 +166,7 @@ void Group::run_round(Instant now) {
   publish(now);
   apply_back_pressure(now);
   decide_batches(now);
+  if (!has_left()) keep_history(now);
 }
 
 // Passes the state of the local Redis to leadership, and updates this node's gossip record.

@@ -36,6 +36,7 @@
 #include "proxy/base/lease.h"
 #include "proxy/group/config/config_keeper.h"
 #include "proxy/group/data_dir/stale_mark.h"
+#include "proxy/group/history/history_keeper.h"
 #include "proxy/group/key/key_change.h"
 #include "proxy/group/leave/leave_driver.h"
 #include "proxy/group/membership.h"
@@ -199,6 +200,7 @@ class Group {
   const StateFile& data_dir() const { return *membership_.file; }
   KeyChange& keys() { return keys_; }
   ConfigKeeper& config() { return config_; }
+  const history::Report& history_report() const { return *history_.report(); }
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
@@ -246,6 +248,8 @@ class Group {
   void scale(Instant now);
   bool is_only_pod() const;
   std::string why_not_counted() const;
+
+  void keep_history(Instant now);  // history/group_history.cpp
 
   // group_leave.cpp
   bool has_left() const { return leave_.machine().has_left(); }
@@ -311,6 +315,7 @@ class Group {
   Announcer announcer_;
   Timer announcer_timer_;
   Merges merges_;
+  HistoryKeeper history_;
   ConfigKeeper config_;
   LeaveDriver leave_;
   TakeoverDriver takeover_;

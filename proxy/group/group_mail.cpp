@@ -185,6 +185,8 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       return config_.on_datagram(now, envelope);
     case DatagramKind::kProbe:
       return probes_.on_datagram(now, envelope);
+    case DatagramKind::kHistory:
+      return history_.on_datagram(now, envelope);
     case DatagramKind::kJournal:
       return;
   }
@@ -360,6 +362,7 @@ void Group::describe(NodeReport& report) const {
   report.cluster->switchover = last_switchover_;
   report.cluster->placing = leadership_.placing();
   report.cluster->change = last_change_;
+  report.cluster->history = history_.report();
   report.cluster->config = config_.notes();
   if (!after_leave()) redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
   report.cluster->write_delay_us = back_pressure_.delay_us();

@@ -33,6 +33,7 @@ enum class DatagramKind : std::uint8_t {
   kConfig = 6,
   kTakeover = 7,
   kProbe = 8,
+  kHistory = 9,
 };
 
 struct Envelope {

@@ -16,6 +16,7 @@
 #include "conf/url.h"
 #include "health/base/received_text.h"
 #include "proxy/control/admin/admin_login.h"
+#include "proxy/control/admin/history_text.h"
 #include "proxy/control/admin/status_table.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/group/status/report.h"
@@ -191,6 +192,18 @@ int AskedNode::print_status(bool as_json, bool only_members) const {
   const std::string& text = as_json ? reply.body : *table;
   std::fputs(text.c_str(), stdout);
   if (!text.ends_with('\n')) std::fputc('\n', stdout);
+  return std::fflush(stdout) == 0 ? 0 : 1;
+}
+
+int AskedNode::print_history(bool as_json, std::int64_t since_unix_ms) const {
+  const HttpReply reply = authorized(http_request(endpoint_, "GET", "/history", kTimeoutMs));
+  if (reply.status == 404)
+    give_up("this node keeps no history: it is in no cluster, or its release is older");
+  if (reply.status != 200) no_answer("HTTP status " + std::to_string(reply.status));
+  const Json whole = Json::parse(reply.body, nullptr, false);
+  if (!member(whole, "records").is_array()) no_answer("what listens there is no azimuth");
+  const Json wanted = history_since(whole, since_unix_ms);
+  std::fputs((as_json ? one_line(wanted) + "\n" : history_text(wanted)).c_str(), stdout);
   return std::fflush(stdout) == 0 ? 0 : 1;
 }
 

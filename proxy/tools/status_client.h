@@ -88,6 +88,8 @@ class AskedNode {
   Json status_before() const;
   // Prints /status as a table, or as raw JSON. Returns the exit code.
   int print_status(bool as_json, bool only_members) const;
+  // Prints the cluster's history from `since_unix_ms` on. Returns the exit code.
+  int print_history(bool as_json, std::int64_t since_unix_ms) const;
   // Requests an operation such as a switchover (a "wish") by a POST to `target`, and polls /status
   // until the operation is done or refused. Calls `print_steps` after each poll, and `print_done`
   // on success. If `refusal` is not null, a refusal's reason is stored there instead of being

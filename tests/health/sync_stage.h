@@ -11,7 +11,7 @@ namespace azimuth {
 inline const std::string kId(40, 'a'), kFormer(40, 'b'), kOther(40, 'c');
 
 // Bytes 1000 to 1999 are in the backlog.
-inline SyncHistory history() {
+inline SyncHistory sample_history() {
   SyncHistory out;
   out.replid = kId;
   out.replid2 = kFormer;
@@ -24,7 +24,7 @@ inline SyncHistory history() {
 }
 
 inline SyncChoice judged(const std::string& replid, std::int64_t offset) {
-  return judge_sync({replid, offset}, history());
+  return judge_sync({replid, offset}, sample_history());
 }
 
 inline SyncChoice first_copy() { return judged("?", -1); }

@@ -36,10 +36,10 @@ TEST_CASE("the backlog decides between a stream and a copy, to the byte") {
   CHECK(judged(kOther, 1500).reason == SyncReason::kOtherHistory);
   CHECK(judged("?", -1).reason == SyncReason::kFirstCopy);
   CHECK(judged(kOther, 1).reason == SyncReason::kFirstCopy);
-  SyncHistory bare = history();
+  SyncHistory bare = sample_history();
   bare.backlog = false;
   CHECK(judge_sync({kId, 1500}, bare).reason == SyncReason::kNoBacklog);
-  CHECK(judge_sync({std::string(40, 'A'), 1500}, history()).how == SyncHow::kPartial);
+  CHECK(judge_sync({std::string(40, 'A'), 1500}, sample_history()).how == SyncHow::kPartial);
   CHECK(explain(judged(kId, 999)) == "offset 999 is before the backlog's first byte 1000");
   CHECK(explain(judged(kOther, 999)) == "another replication id");
 }

@@ -15,6 +15,8 @@
 #include "health/config/messages.h"
 #include "health/config/store.h"
 #include "health/gossip/gossip_packet.h"
+#include "health/history/exchange.h"
+#include "health/history/facts.h"
 #include "health/impairment/prober.h"
 #include "health/leadership/leadership_messages.h"
 #include "health/operations/leave.h"
@@ -153,7 +155,7 @@ std::vector<GroupMessage> group_messages(Values v) {
               v.flag(), v.n(), v.n(), v.position(), {v.n(), v.position(), v.n()},
               {v.flag(), v.flag(), v.flag(), v.flag()}});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
-  add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n(), v.n()});
+  add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n(), v.n(), v.n()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
   add(WishResult{v.n(), v.flag(), v.text(), WishStanding::kNotYet});
   add(BallotOver{v.n(), v.text(), v.text()});
@@ -464,6 +466,50 @@ TEST_CASE("the probes between members keep their bytes") {
                                {v.n(), v.flag()}};
   };
   pin_value("probe", report, impairment::decode);
+}
+
+TEST_CASE("the history's datagrams, file and facts keep their bytes") {
+  using Type = history::Message::Type;
+  const auto fact = [](Values& v) { return history::Fact{6, v.text(), v.n(), v.text()}; };
+  for (const Type type : {Type::kDigest, Type::kHashes, Type::kFacts}) {
+    const auto message = [&](Values v) {
+      return history::Message{type, v.n(), v.n(), {v.n(), v.n()}, {fact(v)}};
+    };
+    pin_value("history." + std::to_string(static_cast<int>(type)), message,
+              history::decode_message);
+  }
+  const auto archive = [&](Values v) {
+    history::Archive saved{v.n()};
+    saved.facts.add(fact(v));
+    return saved;
+  };
+  pin_value("history.file", archive, history::decode_archive);
+
+  const auto pin_fact = [](auto make) {
+    using Body = decltype(make(Values{}));
+    pin(
+        "history.topic." + std::to_string(Body::kTopic), [&](Values v) { return to_wire(make(v)); },
+        [](std::string_view bytes) {
+          const std::optional<Body> body = from_wire<Body>(bytes);
+          return body ? std::optional(to_wire(*body)) : std::nullopt;
+        });
+  };
+  const auto term = [](Values& v) { return history::Term{v.n(), v.text(), v.text()}; };
+  pin_fact([&](Values v) {
+    return history::Began{term(v), term(v),  v.n(),    v.n(),   v.n(),
+                          v.n(),   v.flag(), v.flag(), v.flag()};
+  });
+  pin_fact([&](Values v) {
+    return history::Resigned{term(v), v.text(), v.n(), v.n(), v.flag(), v.flag()};
+  });
+  pin_fact([&](Values v) { return history::Ended{term(v), v.n()}; });
+  pin_fact([&](Values v) { return history::Settled{term(v), v.flag()}; });
+  pin_fact([](Values v) {
+    return history::Tail{v.text(), v.text(), v.n(), history::Tail::State::kUncounted,
+                         v.n(),    v.n(),    v.n(), v.flag()};
+  });
+  pin_fact([](Values v) { return history::MembersChanged{v.n(), v.n(), v.text()}; });
+  pin_fact([](Values v) { return history::Unresolved{v.text(), {v.n(), v.n()}}; });
 }
 
 TEST_CASE("the frames and notes of a link keep their bytes") {

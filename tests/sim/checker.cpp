@@ -364,6 +364,7 @@ void Checker::on_executed(std::size_t node, WriteId id, std::uint64_t epoch, con
   writes_[id].ran_at = world_.scheduler.now();
   holdings_.on_executed(id, {epoch, world_.server(node).redis()->offset()});
   if (world_.plan.checks_merges()) world_.merges.on_executed(node, id);
+  world_.outcomes.on_executed(node, id);
   world_.history.on_executed(node, id, epoch, before);
 }
 
@@ -406,6 +407,7 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   last_ack_ = world_.scheduler.now();
   ++acked_;
   write.acked = true;
+  world_.outcomes.on_acked(id);
   if (world_.plan.checks_merges()) world_.merges.on_acked(id);
   if (!quorum) return;
   if (is_split_epoch(write.epoch)) world_.fail(node, "I3", "a split acknowledges a quorum write");

@@ -41,6 +41,7 @@ struct Totals {
   std::uint64_t runs = 0, failures = 0, events = 0, elections = 0, acked = 0, quorum = 0,
                 full_syncs = 0, reads = 0, replica_reads = 0, told = 0, told_in_vain = 0,
                 lost_reads = 0, lost_region = 0, cuts = 0;
+  OutcomeJudge::Claims claims;
   Ceilings ceilings;
 };
 
@@ -91,6 +92,8 @@ std::uint64_t run_one(const RunOptions& options, Totals& totals) {
   totals.lost_reads += result.lost_reads;
   totals.told_in_vain += result.told_in_vain;
   totals.lost_region += result.lost_region ? 1 : 0;
+  totals.claims.all += result.claims.all;
+  totals.claims.failovers += result.claims.failovers;
   totals.ceilings.count(options, result);
   if (options.verbose) {
     std::printf("seed %llu: %s; %llu events, fingerprint %016llx\n",
@@ -128,11 +131,13 @@ int run_all(const std::vector<RunOptions>& runs) {
       "acknowledged "
       "(%llu by quorum), %llu reads of sessions (%llu at a replica), %llu told of a loss (%llu "
       "where nothing of theirs was lost), %llu not told that what they had read was, %llu full "
-      "syncs over data, %llu runs gave up a region\n",
+      "syncs over data, %llu runs gave up a region, %llu changes with \"nothing lost\" in the "
+      "history (%llu failovers)\n",
       count(totals.runs), count(totals.failures), count(totals.events), count(totals.cuts),
       count(totals.elections), count(totals.acked), count(totals.quorum), count(totals.reads),
       count(totals.replica_reads), count(totals.told), count(totals.told_in_vain),
-      count(totals.lost_reads), count(totals.full_syncs), count(totals.lost_region));
+      count(totals.lost_reads), count(totals.full_syncs), count(totals.lost_region),
+      count(totals.claims.all), count(totals.claims.failovers));
   const bool ceilings_hold = totals.ceilings.report();
   if (totals.failures > 0) return 1;
   return ceilings_hold ? 0 : 3;

@@ -33,7 +33,8 @@ void Merges::file_all(const FakeRedis& redis) {
   }
 }
 
-void Merges::save(std::size_t machine, const merge::FormerPrimary& loser) {
+void Merges::save(std::size_t machine, const merge::FormerPrimary& loser,
+                  merge::Progress& progress) {
   const merge::Split& split = loser.split;
   const std::string name = "merge-" + split.id() + ".tail";
   const FakeRedis& redis = read_loser(machine, loser);
@@ -50,7 +51,13 @@ void Merges::save(std::size_t machine, const merge::FormerPrimary& loser) {
       filed_.insert(item.write);
     }
   }
+  const bool is_quiet = std::ranges::none_of(redis.backlog(), [&](const StreamItem& item) {
+    return item.write != 0 && item.end > split.fork;
+  });
+  if (is_quiet && split.fork == split.begin && !split.shared_replid.empty())
+    progress.update([&](auto& report) { report.merged = {loser.history, loser.successor}; });
   if (tail.writes.empty()) return;
+  progress.update([&](auto& report) { report.last = {merge::Stage::kWaiting, split.id()}; });
   world_.trace(machine, "saves " + std::to_string(tail.writes.size()) + " writes as " + name);
   world_.node(machine).disk().put(name, std::to_string(tails_.size()));
   tails_.push_back(std::move(tail));
@@ -126,7 +133,7 @@ void Merges::apply(std::size_t machine, const std::string& file, const merge::Pr
           }));
     }
   }
-  progress.update([](auto& report) { report.last.stage = merge::Stage::kDone; });
+  progress.update([&](auto& report) { report.last = {merge::Stage::kDone, tail.split.id()}; });
   world_.node(machine).disk().inodes.erase(file);
 }
 

@@ -27,7 +27,7 @@ class Merges {
   explicit Merges(World& world) : world_(world) {}
 
   // --- stand-ins for save_tail(), keep_snapshot(), apply_tail() and pending_tails()
-  void save(std::size_t machine, const merge::FormerPrimary& loser);
+  void save(std::size_t machine, const merge::FormerPrimary& loser, merge::Progress& progress);
   void keep_snapshot(std::size_t machine, const merge::FormerPrimary& loser);
   void apply(std::size_t machine, const std::string& file, const merge::Primary& primary,
              bool last_attempt, merge::Progress& progress);

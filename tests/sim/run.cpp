@@ -28,7 +28,9 @@ class Run {
     has_begun_ = plan_.has_source || expect_whole("at the start");
     if (has_begun_) trouble();
     if (going() && !stage_.has_ended) finish();
+    if (going()) world_.outcomes.audit();
     RunResult result = result_of(world_);
+    result.claims = world_.outcomes.claims();
     result.plan = describe(plan_);
     result.elections = world_.checker.elections();
     result.quorum_acked = world_.checker.quorum_acked();

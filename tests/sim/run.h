@@ -31,6 +31,7 @@ struct RunResult {
   bool forced = false;       // an operator was needed, and that was right
   bool lost_all = false;     // quorum writes all of whose holders lost their memory
   Checker::ForgivenLosses losses;
+  OutcomeJudge::Claims claims;
   bool majority_forgot = false;  // a majority of the voters lost its state
   bool unrecovered = false;      // the cluster stayed down, or an operator had to reset nodes
   bool i4_unchecked = false, i12_unchecked = false;  // from some moment on

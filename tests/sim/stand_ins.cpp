@@ -18,8 +18,9 @@ std::size_t calling_machine() { return sim::Program::current->machine; }
 
 }  // namespace
 
-void merge::save_tail(const FormerPrimary& loser, const std::filesystem::path&, Progress&) {
-  calling_world().merges.save(calling_machine(), loser);
+void merge::save_tail(const FormerPrimary& loser, const std::filesystem::path&,
+                      Progress& progress) {
+  calling_world().merges.save(calling_machine(), loser, progress);
 }
 
 void merge::keep_snapshot(const FormerPrimary& loser, const std::filesystem::path&,

@@ -158,6 +158,7 @@ void World::on_fence_lifted(std::size_t machine) {
 
 void World::on_turn(std::size_t machine) {
   checker.on_turn(machine);
+  outcomes.on_turn(machine);
   user_checker.check(machine);
 }
 

@@ -19,6 +19,7 @@
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
 #include "tests/sim/operators.h"
+#include "tests/sim/outcome_judge.h"
 #include "tests/sim/plan.h"
 #include "tests/sim/primary_link.h"
 #include "tests/sim/procedures.h"
@@ -41,6 +42,7 @@ class World final : public Simulation {
   Members members{*this};
   Merges merges{*this};
   Operators operators{*this};
+  OutcomeJudge outcomes{*this};
   Procedures procedures{*this};
   UserChecker user_checker{*this};
   Writers writers{*this};

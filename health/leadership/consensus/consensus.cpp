@@ -204,6 +204,8 @@ void Consensus::on_rest(Instant now) {
         state.members.behind.push_back({voter, redis.last_checkpoint});
     }
   }
+  if (is_self(state.leader) && resignation.epoch != state.accepted)
+    resignation = {.epoch = state.accepted, .cause = settings.node + " was stopped", .stops = true};
   end_lead(now, "the node leaves");
   has_stopped_ = true;
   watch_persistence(now);

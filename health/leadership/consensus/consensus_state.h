@@ -73,6 +73,8 @@ struct Transfer {
   bool by_hand = false;   // an operator asked, so cluster.prefer must not undo the move
   bool restores = false;  // `to` takes over with a restored backup, so it need not catch up
   bool urgent = false;    // a client's slow request must not cancel the hand-over
+  // Why the primary moves, in words for operators.
+  std::string cause = {};
 };
 
 struct ConsensusState {
@@ -110,6 +112,8 @@ struct ConsensusState {
     std::string run_id;  // the run id of the Redis that won the election
     bool claimed = false;
     std::uint64_t lossless_from = 0;  // as in GroupView
+    std::uint64_t last_accepted = 0;  // as in Elected
+    bool forced = false;
     // The position of the winning Redis before its promotion.
     std::optional<Position> from;
     std::vector<Fork> history;  // the fork table (where each epoch began) that `from` refers to
@@ -189,6 +193,13 @@ struct ConsensusState {
     Instant until = kLongAgo;
   };
 
+  // Why this node has given up leading `epoch` of its own accord. Only the history reads this.
+  struct Resignation {
+    std::uint64_t epoch = 0;
+    std::string cause = {};  // in words for operators
+    bool hands_over = false, stops = false;
+  };
+
   LeadershipSettings settings;
   const LeaseTimes times{settings.lease};
   GroupState state;
@@ -202,6 +213,7 @@ struct ConsensusState {
   std::optional<Lead> lead;
   std::optional<Change> change;
   std::optional<HandOver> hand_over;
+  Resignation resignation;
   News news;
   std::optional<Restore> restore;
   std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0

@@ -408,6 +408,8 @@ void Consensus::on_reject(Instant now, std::string_view from, const Reject& reje
 
 // The message that announces the winner. Resending it is safe: an epoch's winner never changes.
 Elected Consensus::result_of_ballot() const {
+  std::uint64_t accepted = 0;
+  for (const auto& [voter, its] : ballot_->promises) accepted = std::max(accepted, its.accepted);
   return {.epoch = ballot_->epoch,
           .winner = ballot_->winner,
           .forced = !ballot_->forced.empty(),
@@ -415,7 +417,8 @@ Elected Consensus::result_of_ballot() const {
           .founding = state.founding,
           .by_hand = ballot_->by_hand && ballot_->winner == ballot_->preferred,
           .boot = ballot_->promises.at(ballot_->winner).boot,
-          .lossless_from = winner_lacks_nothing() ? ballot_->lossless_from : 0};
+          .lossless_from = winner_lacks_nothing() ? ballot_->lossless_from : 0,
+          .last_accepted = accepted};
 }
 
 void Consensus::announce(Instant now, const std::string& winner) {
@@ -458,6 +461,8 @@ void Consensus::become_leader(Instant now, const Elected& elected) {
   start_leading(now, elected.epoch, redis.run_id, elected.by_hand);
   lead->forced_while = std::move(awaited);
   lead->lossless_from = elected.lossless_from;
+  lead->last_accepted = elected.last_accepted;
+  lead->forced = elected.forced;
   lead->invited = !elected.forced && !state.electorate.has(settings.node);
 }
 

@@ -22,6 +22,7 @@ void Consensus::transfer(Instant now, const Transfer& plan) {
 
 // Steps down and stays out of elections for about three lease lengths, so that another node wins.
 void Consensus::stand_aside(Instant now, std::string_view reason) {
+  if (lead) resignation = {lead->epoch, std::string(reason)};
   end_lead(now, reason);
   aside_until_ = now + times.grant + times.lease + times.lease;
 }
@@ -118,6 +119,7 @@ void Consensus::hand_over_progress(Instant now) {
       asked.handed_over = {lead->epoch, plan.target};
       asked.lossless_from = lead->lossless_from != 0 ? lead->lossless_from : lead->epoch;
     }
+    resignation = {.epoch = lead->epoch, .cause = plan.cause, .hands_over = true};
     start_ballot(now, asked);
   }
 }

@@ -498,6 +498,7 @@ void Consensus::re_elect(Instant now, std::string_view reason) {
   why = coded(WhyCode::kSteppedDown, std::string(reason), {settings.node});
   // A leader without a majority's lease may have been replaced already, so it only steps down.
   if (!leading(now) || in_split()) return end_lead(now, reason);
+  resignation = {lead->epoch, settings.node + " stepped down: " + std::string(reason)};
   const bool willing = now >= reluctant_until_ && !redis.priority_zero && !impaired;
   start_ballot(now, {.preferred = willing ? settings.node : std::string()});
 }

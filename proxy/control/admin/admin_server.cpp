@@ -9,6 +9,7 @@
 #include "proxy/backup/draft_file.h"
 #include "proxy/base/log.h"
 #include "proxy/control/admin/admin_login.h"
+#include "proxy/control/admin/history_text.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
@@ -182,6 +183,8 @@ AdminResponse admin_page(std::string_view path, const NodeReport& node, WorkerMe
   if (path == "/readyz" || path == "/readyz/reads") return readiness_page(node, false);
   if (path == "/readyz/synced") return readiness_page(node, true);
   if (path == "/status") return {200, "application/json", status_json(node, workers) + "\n"};
+  if (path == "/history" && node.cluster)
+    return {200, "application/json", one_line(history_document(*node.cluster->history)) + "\n"};
   if (path == "/metrics") return {200, kPrometheusContentType, prometheus_text(node, workers)};
   if (path == "/tables") return {200, "text/html; charset=utf-8", status_page(node, workers)};
   return {.status = 404,

@@ -9,12 +9,15 @@
 
 #include "conf/split_epoch.h"
 #include "proxy/control/admin/figures.h"
+#include "proxy/control/admin/history_text.h"
 #include "proxy/control/admin/status_fields.h"
 #include "proxy/control/system/memory.h"
 
 namespace azimuth {
 
 namespace {
+
+constexpr size_t kRecordsInStatus = 5;
 
 template <class Items, class JsonOf>
 Json array_of(const Items& items, JsonOf json_of) {
@@ -199,6 +202,7 @@ Json cluster_json(const ClusterReport& cluster) {
     object["certificate_ends"] = *cluster.certificate_ends_unix_s;
   }
   object["addresses"] = cluster.addresses;
+  object["history"] = history_document(*cluster.history, kRecordsInStatus);
   object["keys"] = cluster.keys;
   object["former_keys"] = cluster.former_keys;
   if (const auto& source = cluster.source) {

@@ -9,6 +9,7 @@
 #include "conf/units.h"
 #include "health/replication/back_pressure.h"
 #include "health/replication/catch_up.h"
+#include "proxy/control/admin/history_text.h"
 #include "proxy/control/admin/status_reader.h"
 
 namespace azimuth {
@@ -259,6 +260,7 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   const std::string former = names_of(cluster, "former_keys");
   add("key", names_of(cluster, "keys") + " (identifies the cluster key)" +
                  (former == "-" ? "" : "; still accepted: " + former));
+  add("changed", last_change_line(member(cluster, "history")));
   add("prefer", text_of(cluster, "prefer"));
   for (const std::string& each : texts_of(member(cluster, "config"), "limits")) add("config", each);
   for (const std::string& each : texts_of(cluster, "bypass")) add("bypass", each);

@@ -24,7 +24,8 @@ void BackgroundFile::poll() {
       failed_ = !saved->ok();
     }
     if (pending() || !next_text_) return;
-    save_.start([this, text = std::move(*next_text_)] { return directory_.replace(file_, text); });
+    save_.start([this, text = std::move(*next_text_)] { return directory_.replace(file_, text); },
+                wait_);
     next_text_.reset();
   }
 }

@@ -16,9 +16,10 @@ namespace azimuth {
 class BackgroundFile {
  public:
   // `directory` must outlive this object. `failure_event` is the name of the log event that reports
-  // a failed write.
-  BackgroundFile(const StateFile& directory, const SavedFile& file, const char* failure_event)
-      : directory_(directory), file_(file), failure_event_(failure_event) {}
+  // a failed write. `wait` is as in BackgroundSave::start().
+  BackgroundFile(const StateFile& directory, const SavedFile& file, const char* failure_event,
+                 Duration wait = BackgroundSave::kHealthySave)
+      : directory_(directory), file_(file), failure_event_(failure_event), wait_(wait) {}
   // Waits until the latest text is written.
   ~BackgroundFile();
 
@@ -37,6 +38,7 @@ class BackgroundFile {
   const StateFile& directory_;
   const SavedFile file_;
   const char* const failure_event_;
+  const Duration wait_;
   std::optional<std::string> next_text_;
   bool failed_ = false;  // whether the last finished write has failed
   BackgroundSave save_;

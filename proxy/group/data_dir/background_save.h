@@ -16,10 +16,14 @@ namespace azimuth {
 
 class BackgroundSave {
  public:
-  // Starts `save`, and waits for it for a few milliseconds. With a healthy disk the result is thus
+  // The control thread answers no other node while it waits for a save. So this time must stay well
+  // below the delay at which other nodes count this node's answers as late.
+  static constexpr Duration kHealthySave = milliseconds(20);
+
+  // Starts `save`, and waits for it for at most `wait`. With a healthy disk the result is thus
   // ready at once. `save` runs on another thread, so it must not access data that the control
   // thread changes. Requires !pending().
-  void start(std::function<Outcome()> save);
+  void start(std::function<Outcome()> save, Duration wait = kHealthySave);
   // Whether a save has been started, and its result has not been taken.
   bool pending() const { return result_.valid(); }
   // Returns the time at which the pending save was started, or kNever if there is none.

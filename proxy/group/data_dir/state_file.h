@@ -53,6 +53,8 @@ inline constexpr SavedFile kAddresses{"peer.addresses", 128 * kKiB};
 inline constexpr SavedFile kConfig{
     "cluster.config", 16 * config::kRecordBytesMax,
     "Move it away: the node then fetches the cluster's users and settings from the primary"};
+// Holds the cluster's history (health/history/fact_set.h).
+inline constexpr SavedFile kHistory{"cluster.history", kMiB};
 // Only releases up to 0.4.0 write the next three files. StateFile::load() removes them.
 inline constexpr SavedFile kAofMark{"aof.mark"};
 inline constexpr SavedFile kAofReached{"aof.reached"};
@@ -72,9 +74,9 @@ inline constexpr SavedFile kLeaveState{
 // The files that are valid only for the node's current cluster. After `azimuth leave`, a node
 // removes them before it joins another cluster. kLeaveState must come last. As long as that file
 // exists, the next start resumes an interrupted removal.
-inline constexpr std::array kOfCluster{kState,     kMembers,    kConfig,    kAofMark, kAofReached,
-                                       kAofSize,   kDivergence, kReign,     kPast,    kSourceUsers,
-                                       kAddresses, kStaleBelow, kLeaveState};
+inline constexpr std::array kOfCluster{kState,     kMembers,    kConfig,  kAofMark,   kAofReached,
+                                       kAofSize,   kDivergence, kReign,   kPast,      kSourceUsers,
+                                       kAddresses, kStaleBelow, kHistory, kLeaveState};
 
 }  // namespace saved
 

@@ -1,0 +1,174 @@
+// The facts that nodes contribute to the history. Each type is a topic of FactSet, and its key()
+// says which earlier fact it replaces. Fields may only be appended.
+//
+// A term is one epoch of one primary. A lineage is the replication stream under one replication id.
+// A tail is the part of a lineage that a member holds and the new primary lacks. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "conf/limits.h"
+#include "health/history/fact_set.h"
+#include "health/merge/set_aside.h"
+
+namespace azimuth::history {
+
+inline constexpr std::size_t kLineageBytes = 16, kWordsBytesMax = 300;
+
+// Returns the name of a lineage. `id` is its replication id, or the id of a merge of its tail.
+inline std::string lineage_of(std::string_view id) {
+  return std::string(id.substr(0, kLineageBytes));
+}
+
+// An epoch alone names no term, because voters that have lost their disks may use it again.
+struct Term {
+  std::uint64_t epoch = 0;  // 0: no term
+  std::string lineage = {};
+  std::string primary = {};  // empty if unknown
+
+  std::string key() const { return std::to_string(epoch) + " " + lineage; }
+  friend bool operator==(const Term&, const Term&) = default;
+};
+
+void fields(auto& codec, MaybeConst<Term> auto& m) {
+  codec(m.epoch), codec.text(m.lineage, kLineageBytes), codec.clipped(m.primary, kNameBytesMax);
+}
+
+// A new primary takes writes. That primary states this, or its followers if its release is older.
+struct Began {
+  static constexpr std::uint8_t kTopic = 0;
+  Term term = {};
+  Term before = {};  // the last term of a majority that the author has seen
+  std::int64_t unix_ms = 0;
+  std::uint64_t last_accepted = 0;  // as in Elected
+  // The offset up to which the new primary holds the lineage of `before`, if that is certain.
+  std::optional<std::uint64_t> holds = {};
+  std::optional<std::uint64_t> vacant_ms = {};  // since the author last heard of a ready primary
+  bool handed_over = false;                     // a switchover has been completed
+  bool forced = false, restored = false;
+
+  std::string key() const { return term.key(); }
+};
+
+void fields(auto& codec, MaybeConst<Began> auto& m) {
+  codec(m.term, m.before), codec.number(m.unix_ms, kUnixMsMax), codec(m.last_accepted);
+  if (codec.has(m.holds)) codec(*m.holds);
+  if (codec.has(m.vacant_ms)) codec(*m.vacant_ms);
+  codec(m.handed_over, m.forced, m.restored);
+}
+
+// A primary says why it has given up its term. An empty `cause` takes that back.
+struct Resigned {
+  static constexpr std::uint8_t kTopic = 1;
+  Term term = {};
+  std::string cause = {};
+  std::int64_t unix_ms = 0;
+  std::uint64_t paused_ms = 0;  // how long writes had already been waiting
+  bool hands_over = false, stops = false;
+
+  std::string key() const { return term.key(); }
+};
+
+void fields(auto& codec, MaybeConst<Resigned> auto& m) {
+  codec(m.term), codec.clipped(m.cause, kWordsBytesMax), codec.number(m.unix_ms, kUnixMsMax);
+  codec(m.paused_ms, m.hands_over, m.stops);
+}
+
+// A former primary says that its lineage had no write beyond `offset` when `term` ended. Only the
+// Redis process that led can show that, because a file may have lost its end.
+struct Ended {
+  static constexpr std::uint8_t kTopic = 2;
+  Term term = {};
+  std::uint64_t offset = 0;
+
+  std::string key() const { return term.key(); }
+};
+
+void fields(auto& codec, MaybeConst<Ended> auto& m) { codec(m.term, m.offset); }
+
+// A later primary says that the primary of `term` is awaited no longer. That member has been
+// removed, or its Redis now has the cluster's data.
+struct Settled {
+  static constexpr std::uint8_t kTopic = 3;
+  Term term = {};
+  bool removed = false;
+
+  std::string key() const { return term.key(); }
+};
+
+void fields(auto& codec, MaybeConst<Settled> auto& m) { codec(m.term, m.removed); }
+
+// A member says what has become of a tail.
+struct Tail {
+  static constexpr std::uint8_t kTopic = 4;
+  enum class State : std::uint8_t {
+    kMerging,
+    kDone,
+    kFailed,
+    kUncounted,  // the merge is over, but its result was missed, as in a crash
+  };
+  std::string member = {}, merge_id = {};
+  std::uint64_t found_in = 0;  // the cluster's epoch when the tail was found
+  State state = State::kMerging;
+  std::uint64_t merged = 0, superseded = 0, set_aside = 0;
+  bool whole = false;  // the tail comes from the Redis process that led, so it lacks no write
+
+  std::string key() const { return member + " " + merge_id.substr(0, kNameBytesMax); }
+  friend bool operator==(const Tail&, const Tail&) = default;
+};
+
+void fields(auto& codec, MaybeConst<Tail> auto& m) {
+  codec.text(m.member, kNameBytesMax), codec.clipped(m.merge_id, kNameBytesMax), codec(m.found_in);
+  codec.byte(m.state, Tail::State::kUncounted), codec(m.merged, m.superseded, m.set_aside, m.whole);
+}
+
+// The primary describes a change of the members or their votes.
+struct MembersChanged {
+  static constexpr std::uint8_t kTopic = 5;
+  std::uint64_t epoch = 0;
+  std::int64_t unix_ms = 0;
+  std::string words = {};
+
+  std::string key() const { return std::to_string(unix_ms) + " " + words.substr(0, kNameBytesMax); }
+};
+
+void fields(auto& codec, MaybeConst<MembersChanged> auto& m) {
+  codec(m.epoch), codec.number(m.unix_ms, kUnixMsMax), codec.clipped(m.words, kWordsBytesMax);
+}
+
+// A member says how much set-aside data still needs an operator.
+struct Unresolved {
+  static constexpr std::uint8_t kTopic = 6;
+  std::string member = {};
+  SetAside open = {};
+
+  std::string key() const { return member; }
+};
+
+void fields(auto& codec, MaybeConst<Unresolved> auto& m) {
+  codec.text(m.member, kNameBytesMax), codec(m.open.writes, m.open.files);
+}
+
+// Returns the fact of type T under `key`, or nothing if it is missing or malformed.
+template <class T>
+std::optional<T> fact_at(const FactSet& facts, const std::string& key) {
+  const Fact* const fact = facts.find(T::kTopic, key);
+  return fact != nullptr ? from_wire<T>(fact->body) : std::nullopt;
+}
+
+// Returns all well-formed facts of type T, oldest first.
+template <class T>
+std::vector<T> facts_of(const FactSet& facts) {
+  std::vector<T> all;
+  for (const Fact* fact : facts.oldest_first(T::kTopic)) {
+    if (std::optional<T> value = from_wire<T>(fact->body)) all.push_back(std::move(*value));
+  }
+  return all;
+}
+
+}  // namespace azimuth::history

@@ -1,0 +1,231 @@
+#include "health/history/observer.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "conf/text.h"
+#include "health/merge/split.h"
+
+namespace azimuth::history {
+namespace {
+
+using Names = std::vector<std::string>;
+
+// Both lists must be sorted.
+Names names_without(const Names& names, const Names& others) {
+  Names rest;
+  std::ranges::set_difference(names, others, std::back_inserter(rest));
+  return rest;
+}
+
+// Returns "" if nothing has changed. `readers` are new members that want no vote.
+std::string change_in_words(const Electorate& was, const Electorate& is, const Names& readers) {
+  Names parts;
+  const auto add = [&](const Names& names, const char* what) {
+    for (const std::string& name : names) parts.push_back(name + what);
+  };
+  add(names_without(is.removed, was.removed), " was removed");
+  add(names_without(was.removed, is.removed), " was added again");
+  add(names_without(is.voters, was.voters), " became a voter");
+  add(names_without(names_without(was.voters, is.voters), is.removed), " no longer votes");
+  add(readers, " joined without a vote");
+  if (is.region != was.region)
+    parts.push_back("the primary region was " +
+                    (is.region.empty() ? "reset" : "set to " + is.region));
+  return joined(parts, ", ");
+}
+
+// Returns the offset up to which the history `forks` includes the lineage of `term`, if it does.
+std::optional<std::uint64_t> reach_into(const Term& term, const std::vector<Fork>& forks) {
+  for (const Fork& fork : forks) {
+    if (lineage_of(fork.replid) == term.lineage) return merge::reach_of(forks, fork.replid);
+  }
+  return std::nullopt;
+}
+
+// Returns the terms whose primary may still bring writes.
+std::vector<Term> unsettled_in(const FactSet& facts) {
+  std::vector<Term> terms;
+  const std::vector<Began> all = facts_of<Began>(facts);
+  // Only the later half is looked at. If more terms wanted a Settled than a topic holds, each new
+  // fact would push out another, which would then be stated again.
+  for (std::size_t i = all.size() - std::min(all.size(), kFactsPerTopic / 2); i < all.size(); ++i) {
+    for (const Term* term : {&all[i].before, &all[i].term}) {
+      if (!term->primary.empty() && facts.find(Settled::kTopic, term->key()) == nullptr)
+        terms.push_back(*term);
+    }
+  }
+  return terms;
+}
+
+}  // namespace
+
+Observer::Observer(Exchange& exchange, const GroupState& saved)
+    : exchange_(exchange), electorate_(saved.electorate), with_redis_(saved.members.with_redis) {
+  for (const Fork& fork : saved.forks) {
+    last_ = {fork.epoch, lineage_of(fork.replid), fork.epoch == saved.accepted ? saved.leader : ""};
+    if (!is_split_epoch(fork.epoch)) last_of_majority_ = last_;
+  }
+  if (last_.primary != saved.node) return;
+  led_ = last_;
+  led_run_id_ = saved.intact_run_id;
+}
+
+void Observer::on_round(const Sight& sight) {
+  watch_resignation(sight);
+  watch_term(sight);
+  watch_tail(sight);
+  watch_own_end(sight);
+  watch_members(sight);
+  if (const FactSet& facts = exchange_.facts(); digest_ != facts.digest()) {
+    digest_ = facts.digest();
+    unsettled_ = unsettled_in(facts);
+    own_merging_ = facts_of<Tail>(facts);
+    std::erase_if(own_merging_, [&](const Tail& each) {
+      return !sight.core.is_self(each.member) || each.state != Tail::State::kMerging;
+    });
+  }
+  if (sight.core.leads_undisturbed(sight.now)) {
+    settle_former_primaries(sight);
+    clear_removed_members(sight);
+  }
+  if (sight.merging) return;
+  for (Tail& each : own_merging_) {
+    each.state = Tail::State::kUncounted;
+    exchange_.state(sight.unix_ms, each);
+  }
+}
+
+// --- changes of primary --------------------------------------------------------------------------
+
+void Observer::watch_resignation(const Sight& sight) {
+  const ConsensusState::Resignation& told = sight.core.resignation;
+  if (told.epoch == 0 || told.epoch != led_.epoch || std::exchange(resigned_, true)) return;
+  // A primary that has not served since its start gives up because of an earlier event.
+  if (!primary_seen_) return;
+  const Instant since =
+      sight.redis.alive ? holding_since_ : earlier_of(holding_since_, redis_answered_);
+  exchange_.state(sight.unix_ms, Resigned{led_, told.cause, sight.unix_ms,
+                                          ms_until(sight.now, since), told.hands_over, told.stops});
+}
+
+void Observer::watch_term(const Sight& sight) {
+  const ConsensusState& core = sight.core;
+  const GroupView& view = sight.view;
+  if (!view.leader_ready || view.replid.empty()) return;
+  const Term term{view.epoch, lineage_of(view.replid), view.leader};
+  if (term.epoch != last_.epoch) {
+    if (view.leading || (!sight.primary_keeps_history && primary_seen_))
+      state_beginning(sight, term);
+    resigned_ = resigned_ && !view.leading;
+  } else if (view.leading && !primary_seen_ && fact_at<Resigned>(exchange_.facts(), term.key())) {
+    exchange_.state(sight.unix_ms, Resigned{term});  // the term goes on after a restart
+  }
+  last_ = term;
+  if (!is_split_epoch(term.epoch)) last_of_majority_ = term;
+  if (!view.leading) {
+    if (core.news.epoch == term.epoch) primary_seen_ = core.news.valid_until - core.times.grant;
+    return;
+  }
+  led_ = term;
+  led_run_id_ = sight.saved.intact_run_id;
+  primary_seen_ = sight.now;
+  if (sight.redis.alive) redis_answered_ = sight.redis.asked.at;
+  holding_since_ = view.handing_over ? earlier_of(holding_since_, sight.now) : kNever;
+}
+
+void Observer::state_beginning(const Sight& sight, const Term& term) {
+  if (exchange_.facts().find(Began::kTopic, term.key()) != nullptr) return;
+  const ConsensusState& core = sight.core;
+  Began began{term, last_of_majority_, sight.unix_ms};
+  if (primary_seen_) began.vacant_ms = ms_until(sight.now, *primary_seen_);
+  // The offset of a Redis that has failed to apply a write proves nothing.
+  if (!sight.view.leading || !sight.redis.diverged)
+    began.holds = reach_into(began.before, sight.saved.forks);
+  began.handed_over = is_lossless(began.before.epoch, sight.view.lossless_from);
+  if (core.lead && core.lead->epoch == term.epoch) {
+    began.last_accepted = core.lead->last_accepted;
+    began.forced = core.lead->forced;
+    began.restored = core.restore && core.restore->epoch == term.epoch;
+  }
+  exchange_.state(sight.unix_ms, began);
+}
+
+// --- the writes of a former primary --------------------------------------------------------------
+
+void Observer::watch_tail(const Sight& sight) {
+  if (sight.tail == tail_ || sight.tail.merge_id.empty()) return;
+  Tail tail = tail_ = sight.tail;
+  tail.member = sight.core.settings.node;
+  const std::optional<Tail> known = fact_at<Tail>(exchange_.facts(), tail.key());
+  tail.found_in = known ? known->found_in : sight.view.epoch;
+  tail.whole = known
+                   ? known->whole
+                   : lineage_of(tail.merge_id) == led_.lineage && sight.redis.run_id == led_run_id_;
+  exchange_.state(sight.unix_ms, tail);
+}
+
+void Observer::watch_own_end(const Sight& sight) {
+  const LocalRedis& redis = sight.redis;
+  // Until a later epoch is promised on disk, the term may go on.
+  const bool is_over = led_.epoch != 0 && sight.saved.promised > led_.epoch;
+  const bool stands = redis.alive && redis.done == OrderKind::kFence &&
+                      redis.done_epoch > led_.epoch && !redis.spared;
+  if (!is_over || !stands || redis.run_id != led_run_id_ ||
+      lineage_of(redis.replid) != led_.lineage)
+    return;
+  Ended ended = fact_at<Ended>(exchange_.facts(), led_.key()).value_or(Ended{led_, redis.offset});
+  // Pings and checkpoints move the offset too. A tail with nothing else is reported as merged at
+  // the very start of the present epoch, without a merge having begun.
+  const std::vector<Fork>& forks = sight.saved.forks;
+  const MergedTail& merged = sight.merged;
+  if (!merged.history.empty() && merged.history.back().epoch == led_.epoch && !forks.empty() &&
+      merged.at == Position{forks.back().epoch, forks.back().begin} &&
+      lineage_of(tail_.merge_id) != led_.lineage) {
+    ended.offset = std::min(ended.offset, reach_into(led_, forks).value_or(UINT64_MAX));
+  }
+  exchange_.state(sight.unix_ms, ended);
+}
+
+// The primary speaks for a former one, which may return without its disk or with an older release.
+void Observer::settle_former_primaries(const Sight& sight) {
+  const ConsensusState& core = sight.core;
+  for (const Term& term : unsettled_) {
+    if (term.epoch >= core.lead->epoch) continue;
+    const std::optional<Grant>& grant = core.known_of(term.primary).grant;
+    const bool removed = core.state.electorate.removes(term.primary);
+    if (removed || core.is_self(term.primary) || (grant && grant->in_sync))
+      exchange_.state(sight.unix_ms, Settled{term, removed});
+  }
+}
+
+// --- changes of members --------------------------------------------------------------------------
+
+void Observer::watch_members(const Sight& sight) {
+  const ConsensusState& core = sight.core;
+  const GroupState& state = core.state;
+  if (state.electorate == electorate_ && state.members.with_redis == with_redis_) return;
+  if (!sight.view.leader_ready || sight.view.epoch != state.accepted) return;
+  if (sight.view.leading && electorate_.version != 0) {
+    if (!core.leads_undisturbed(sight.now) || !core.committed()) return;
+    Names readers = names_without(state.members.with_redis, with_redis_);
+    std::erase_if(readers,
+                  [&](const std::string& node) { return core.known_of(node).facts.wants_vote; });
+    const std::string words = change_in_words(electorate_, state.electorate, readers);
+    if (!words.empty())
+      exchange_.state(sight.unix_ms, MembersChanged{state.accepted, sight.unix_ms, words});
+  }
+  electorate_ = state.electorate;
+  with_redis_ = state.members.with_redis;
+}
+
+// Nobody else could end the warning about the set-aside data of a member that is gone for good.
+void Observer::clear_removed_members(const Sight& sight) {
+  for (const std::string& member : sight.view.electorate.removed) {
+    if (exchange_.facts().find(Unresolved::kTopic, member) != nullptr)
+      exchange_.state(sight.unix_ms, Unresolved{member});
+  }
+}
+
+}  // namespace azimuth::history

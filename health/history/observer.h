@@ -1,0 +1,70 @@
+// Watches this node's leadership, Redis and merges, and states what the node knows at first hand
+// (facts.h). It only reads, so no election depends on it. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "health/history/exchange.h"
+#include "health/history/facts.h"
+#include "health/leadership/consensus/consensus_state.h"
+#include "session/floor.h"
+
+namespace azimuth::history {
+
+class Observer {
+ public:
+  struct Sight {
+    Instant now;
+    std::int64_t unix_ms;
+    const ConsensusState& core;
+    // The view that clients are served by, and the state on disk. Both may lag behind `core`.
+    const GroupView& view;
+    const GroupState& saved;
+    const LocalRedis& redis;
+    bool primary_keeps_history = true;
+    Tail tail = {};          // the id, state and counts of this node's last merge, if it had one
+    bool merging = false;    // some tail is still to be saved or merged
+    MergedTail merged = {};  // the last tail of which no write was left out
+  };
+
+  // `saved` is the state with which the node starts. `exchange` must outlive this object.
+  Observer(Exchange& exchange, const GroupState& saved);
+
+  // Call after each change of what `sight` shows.
+  void on_round(const Sight& sight);
+
+ private:
+  void watch_resignation(const Sight& sight);
+  void watch_term(const Sight& sight);
+  void state_beginning(const Sight& sight, const Term& term);
+  void watch_tail(const Sight& sight);
+  void watch_own_end(const Sight& sight);
+  void watch_members(const Sight& sight);
+  void settle_former_primaries(const Sight& sight);
+  void clear_removed_members(const Sight& sight);
+
+  Exchange& exchange_;
+  Term last_, last_of_majority_;  // the last terms whose primary this node has seen ready
+  Term led_;                      // this node's last term
+  std::string led_run_id_;        // the Redis process of that term
+  bool resigned_ = false;         // the end of that term has been stated
+
+  std::optional<Instant> primary_seen_;  // when a ready primary was last known to hold its lease
+  // On the primary: when Redis last answered, and since when a hand-over holds writes.
+  Instant redis_answered_ = kNever, holding_since_ = kNever;
+
+  Tail tail_;  // Sight::tail of the last round
+  // The members as they were after the last change that has its record.
+  Electorate electorate_;
+  std::vector<std::string> with_redis_;
+
+  // What is still open in the facts with this digest.
+  std::uint64_t digest_ = 0;
+  std::vector<Term> unsettled_;
+  std::vector<Tail> own_merging_;
+};
+
+}  // namespace azimuth::history

@@ -1,0 +1,121 @@
+#include "proxy/control/admin/history_text.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <ctime>
+#include <span>
+#include <utility>
+
+#include "conf/units.h"
+
+namespace azimuth {
+namespace {
+
+constexpr const char* kRecordTimeFormat = "%Y-%m-%dT%H:%M:%SZ";
+
+std::string record_time(std::int64_t unix_ms) {
+  const std::time_t unix_s = unix_ms / 1000;
+  std::tm parts{};
+  ::gmtime_r(&unix_s, &parts);
+  std::array<char, 32> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), kRecordTimeFormat, &parts)};
+}
+
+Json history_record_json(const history::Record& record) {
+  return {{"time", record_time(record.unix_ms)},
+          {"unix_ms", record.unix_ms},
+          {"kind", to_string(record.kind)},
+          {"epoch", record.epoch},
+          {"from", record.from},
+          {"to", record.to},
+          {"title", record.title},
+          {"cause", record.cause},
+          {"pause_ms", record.pause_ms ? Json(*record.pause_ms) : Json(nullptr)},
+          {"outcome", to_string(record.fate)},
+          {"outcome_text", record.outcome},
+          {"merged", record.merged},
+          {"superseded", record.superseded},
+          {"set_aside", record.set_aside}};
+}
+
+// Returns "-" if the pause is unknown, as text_of() does.
+std::string record_pause(const Json& record) {
+  if (!member(record, "pause_ms").is_number()) return "-";
+  const double ms = number_of(record, "pause_ms");
+  std::array<char, 32> text{};
+  if (ms < 1000)
+    std::snprintf(text.data(), text.size(), "%.0f ms", ms);
+  else
+    std::snprintf(text.data(), text.size(), "%.1f s", ms / 1000);
+  return text.data();
+}
+
+}  // namespace
+
+Json history_document(const history::Report& report, std::size_t records_max) {
+  Json records = Json::array();
+  const std::span<const history::Record> all = report.records;
+  for (const history::Record& each : all.last(std::min(all.size(), records_max)))
+    records.push_back(history_record_json(each));
+  return {{"records", std::move(records)}};
+}
+
+Json history_since(const Json& document, std::int64_t unix_ms) {
+  Json records = Json::array();
+  for (const Json& each : member(document, "records")) {
+    if (number_of(each, "unix_ms") >= static_cast<double>(unix_ms)) records.push_back(each);
+  }
+  return {{"records", std::move(records)}};
+}
+
+std::string history_text(const Json& document) {
+  std::string text;
+  const auto add = [&](const char* label, const std::string& value) {
+    if (value != "-") text.append(label).append(value).append("\n");
+  };
+  for (const Json& each : member(document, "records")) {
+    text += text_of(each, "time") + "  " + text_of(each, "title") + "\n";
+    add("    cause          ", text_of(each, "cause"));
+    add("    writes paused  ", record_pause(each));
+    add("    outcome        ", text_of(each, "outcome_text"));
+  }
+  return text.empty() ? "No change is recorded.\n" : text;
+}
+
+std::string last_change_line(const Json& document) {
+  const auto has_outcome = [](const Json& record) {
+    return text_of(record, "outcome_text") != "-";
+  };
+  const Json* last = nullptr;
+  for (const Json& each : member(document, "records")) {
+    if (last == nullptr || has_outcome(each) || !has_outcome(*last)) last = &each;
+  }
+  if (last == nullptr) return {};
+  std::string line = text_of(*last, "time") + " " + text_of(*last, "title");
+  if (has_outcome(*last)) add_item(line, text_of(*last, "outcome_text"), "; ");
+  return line;
+}
+
+std::optional<std::int64_t> parse_since(std::string text, std::int64_t now_unix_ms) {
+  // The settings' units end with the hour.
+  const std::int64_t factor = text.ends_with('d') && !text.ends_with("second") ? 24 : 1;
+  if (factor != 1) text.back() = 'h';
+  if (const std::optional<std::uint64_t> age_ms = count_with_unit("since_ms", text)) {
+    if (std::cmp_greater(*age_ms, now_unix_ms / factor)) return 0;
+    return now_unix_ms - static_cast<std::int64_t>(*age_ms) * factor;
+  }
+  std::ranges::replace(text, ' ', 'T');
+  if (text.ends_with('Z')) text.pop_back();
+  for (const char* omitted : {"Z", ":00Z", "T00:00:00Z"}) {
+    const std::string whole = text + omitted;
+    std::tm parts{};
+    if (::strptime(whole.c_str(), kRecordTimeFormat, &parts) == nullptr) continue;
+    // strptime() accepts February 31, and ignores what follows the time.
+    if (const std::int64_t unix_ms = ::timegm(&parts) * 1000; record_time(unix_ms) == whole)
+      return unix_ms;
+  }
+  return std::nullopt;
+}
+
+}  // namespace azimuth

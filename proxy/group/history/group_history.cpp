@@ -1,0 +1,44 @@
+// Shows the Group's state to its HistoryKeeper.
+#include <algorithm>
+#include <utility>
+
+#include "health/merge/rules.h"
+#include "proxy/base/clock.h"
+#include "proxy/group/group.h"
+
+namespace azimuth {
+namespace {
+
+// Counts are left out while the merge runs, or each step would be sent to all members.
+history::Tail tail_for_history(const merge::MergeStatus& status) {
+  using State = history::Tail::State;
+  if (status.stage < merge::Stage::kDone) return {.merge_id = status.id};
+  const auto count = [&](merge::Verdict verdict) {
+    return status.counts[static_cast<std::size_t>(verdict)];
+  };
+  return {.merge_id = status.id,
+          .state = status.stage == merge::Stage::kDone ? State::kDone : State::kFailed,
+          .merged = count(merge::Verdict::kTaken) + count(merge::Verdict::kMerged),
+          .superseded = status.replaced,
+          .set_aside = status.missing};
+}
+
+}  // namespace
+
+void Group::keep_history(Instant now) {
+  merge::MergeReport merges = merges_.report();
+  const NodeRecord* const primary = gossip_.find(published_.leader);
+  history_.on_round(
+      {.now = now,
+       .unix_ms = std::clamp<std::int64_t>((now + clock_day()).ms, 0, history::kUnixMsMax),
+       .core = leadership_.core(),
+       .view = published_,
+       .saved = barrier_.state(),
+       .redis = pilot() != nullptr ? pilot()->facts() : redis_.reported_facts(),
+       .primary_keeps_history = primary == nullptr || primary->keeps_history,
+       .tail = tail_for_history(merges.last),
+       .merging = merges_.pending() || merges.last.under_way(),
+       .merged = std::move(merges.merged)});
+}
+
+}  // namespace azimuth

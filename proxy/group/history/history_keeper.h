@@ -1,0 +1,53 @@
+// Runs the cluster's history (health/history) at this node: sends its datagrams, and keeps its
+// file.
+//
+// Invariants: only the destructor waits for the disk. A damaged file counts as empty, and the other
+// members then supply the facts. A client node keeps no file. Owned by the control thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+
+#include "health/history/observer.h"
+#include "health/history/record.h"
+#include "proxy/group/data_dir/background_file.h"
+#include "proxy/group/network/messenger.h"
+
+namespace azimuth {
+
+class HistoryKeeper {
+ public:
+  // `directory` and `messenger` must outlive this object. `state` is what the node starts with.
+  HistoryKeeper(const StateFile& directory, Messenger& messenger, const GroupState& state);
+  ~HistoryKeeper();
+
+  // Sets how much set-aside data at this member still needs an operator.
+  void set_unresolved(SetAside open) { unresolved_ = open; }
+  // Call at the end of each round of the Group, and at least once a second.
+  void on_round(const history::Observer::Sight& sight);
+  void on_datagram(Instant now, const Envelope& envelope);
+
+  // Never null. The same object is returned until the history changes.
+  const std::shared_ptr<const history::Report>& report() const;
+
+ private:
+  bool is_unsaved() const;
+  void state_unresolved(std::int64_t unix_ms);
+  void send_due(Instant now);
+  void save_if_due(Instant now);
+
+  Messenger& messenger_;
+  const bool takes_part_;  // false on a client node
+  history::Exchange exchange_;
+  history::Observer observer_;
+  std::optional<SetAside> unresolved_;
+  std::uint64_t epoch_ = 0;
+
+  BackgroundFile file_;
+  std::uint64_t saved_digest_;
+  Instant save_at_ = kNever;
+  mutable std::shared_ptr<const history::Report> report_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,57 @@
+// Holds the cluster's history (health/history) against the truth. If any node ever shows "nothing
+// lost" for a change of primary, the new primary must have begun with every acknowledged write that
+// its true predecessor held. Owned by one simulation.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "tests/sim/fake_redis.h"
+
+namespace azimuth::sim {
+
+class World;
+
+class OutcomeJudge {
+ public:
+  // Changes of primary of which some node has said "nothing lost".
+  struct Claims {
+    std::uint64_t all = 0, failovers = 0;
+  };
+
+  explicit OutcomeJudge(World& world) : world_(world) {}
+
+  void on_turn(std::size_t machine);
+  void on_executed(std::size_t machine, WriteId id);
+  void on_acked(WriteId id) { acked_.push_back(id); }
+  // Call at the end of a run, because a client may read its acknowledgement long after a change.
+  void audit();
+  const Claims& claims() const { return claims_; }
+
+ private:
+  struct TrueTerm {
+    std::size_t machine = 0;
+    std::uint32_t founding = 0;
+    std::uint64_t epoch = 0;
+    std::string replid;
+    DataSet began_with;
+    std::set<WriteId> executed = {};
+    std::string claim = {};  // the words of "nothing lost", if a node has shown them
+  };
+
+  TrueTerm* latest_term_at(std::size_t machine);
+  void note_term(std::size_t machine);
+  void note_claims(std::size_t machine);
+  void expect_carried(const TrueTerm& from, const TrueTerm& to, const TrueTerm& claimed);
+
+  World& world_;
+  std::vector<TrueTerm> terms_;                     // in the order in which they began
+  std::map<std::size_t, std::uint64_t> revisions_;  // the history that each machine last showed
+  std::vector<WriteId> acked_;
+  Claims claims_;
+};
+
+}  // namespace azimuth::sim
