@@ -41,7 +41,7 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {65536, &NodeRecord::knows_checkpoints},
     {2097152, &NodeRecord::was_busy},
     {268435456, &NodeRecord::keeps_nothing},
-    {536870912, &NodeRecord::keeps_history},
+    {131072, &NodeRecord::keeps_history},
 };
 
 // Encodes or decodes a text. The decoder accepts only printable ASCII without spaces.

@@ -76,13 +76,13 @@ struct NodeRecord {
   bool needs_checkpoints = false;  // its Redis saves its data (LocalRedis::persists)
   bool keeps_nothing = false;      // its Redis is known to save nothing
   bool knows_checkpoints = false;  // its release compares checkpoints in elections
-  bool keeps_history = false;      // it saves the cluster's history (health/history)
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
   std::uint8_t slow_save_tenths = 0;
   // Only a leader sets this. It is the epoch since which no change of primary has lost a write
   // (GroupView::lossless_from).
   std::uint64_t lossless_from = 0;
+  bool keeps_history = false;  // it saves the cluster's history (health/history)
 
   unsigned release_major() const { return release >> 8U & 0xFFU; }
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }

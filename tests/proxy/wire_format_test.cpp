@@ -177,7 +177,7 @@ NodeRecord node_record(Values& v) {
           v.flag(), v.flag(), v.flag(), v.flag(), v.n(), v.text(), v.text(), v.n(), v.n(), v.n(),
           v.n(), v.n(), v.n(), v.text(), v.n(), v.flag(), v.flag(), {v.n(), v.n(), v.n()}, v.flag(),
           v.flag(), v.flag(), false, v.flag(), {35, Impairment::Cause::kLargeLost, v.flag()}, 200,
-          v.n()};
+          v.n(), v.flag()};
 }
 // clang-format on
 
