@@ -177,7 +177,7 @@ std::vector<std::string> count_tails(const std::vector<Tail>& tails, Record& rec
     if (tail.set_aside != 0)
       parts.push_back(count_of_writes(tail.set_aside) + " set aside at " + tail.member);
     else if (tail.state == Tail::State::kFailed)
-      parts.push_back("data set aside at " + tail.member + ", because its merge failed");
+      parts.push_back("the merge failed, and data was set aside or discarded at " + tail.member);
   }
   const bool any_set_aside = !parts.empty();
   if (record.merged != 0) parts.push_back(count_of_writes(record.merged) + " merged");
@@ -207,9 +207,9 @@ std::pair<Fate, std::string> doubt_about(const Succession& change, const FactSet
     return {Fate::kPending, "unknown until " + former + " returns: its last writes may be lost"};
   if (settled && settled->removed)
     return {Fate::kUnknown, former + " was removed, and its last writes may be lost"};
-  if (change.resigned.stops && !change.in_split()) {
+  if (change.resigned.stops && leads_again) {
     return {Fate::kUnknown,
-            former + " stopped in order, so only writes that its Redis had not saved can be lost"};
+            former + " stopped in order, so only writes that its files lacked can be lost"};
   }
   return {Fate::kUnknown,
           "unknown: the last writes of " + former + " may be lost, and no member has reported any"};

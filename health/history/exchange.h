@@ -52,6 +52,13 @@ class Exchange {
   void state(std::int64_t unix_ms, const T& fact) {
     add_own({T::kTopic, fact.key(), unix_ms, to_wire(fact)});
   }
+  // Replaces a known fact by a guess whose bytes sort higher. The guess keeps that fact's stamp, so
+  // it loses against any later fact that this node has forgotten.
+  template <class T>
+  void presume(const T& guess) {
+    if (const Fact* const known = facts().find(T::kTopic, guess.key()))
+      archive_.facts.add({T::kTopic, known->key, known->stamp, to_wire(guess)});
+  }
   // Brings the next comparison forward, because new facts are likely.
   void compare_soon(Instant now);
 

@@ -90,10 +90,11 @@ void Observer::on_round(const Sight& sight) {
     settle_former_primaries(sight);
     clear_removed_members(sight);
   }
-  if (sight.merging) return;
+  // A fenced Redis may still hold a tail whose save has failed.
+  if (sight.merging || sight.redis.done == OrderKind::kFence) return;
   for (Tail& each : own_merging_) {
     each.state = Tail::State::kUncounted;
-    exchange_.state(sight.unix_ms, each);
+    exchange_.presume(each);
   }
 }
 
@@ -113,10 +114,12 @@ void Observer::watch_resignation(const Sight& sight) {
 void Observer::watch_term(const Sight& sight) {
   const ConsensusState& core = sight.core;
   const GroupView& view = sight.view;
+  if (sight.saved.promised > sight.saved.accepted) voted_in_ = sight.saved.promised;
+  diverged_ = sight.redis.diverged || (diverged_ && sight.redis.done != OrderKind::kFollow);
   if (!view.leader_ready || view.replid.empty()) return;
   const Term term{view.epoch, lineage_of(view.replid), view.leader};
   if (term.epoch != last_.epoch) {
-    if (view.leading || (!sight.primary_keeps_history && primary_seen_))
+    if (view.leading || (!sight.primary_keeps_history && voted_in_ == term.epoch))
       state_beginning(sight, term);
     resigned_ = resigned_ && !view.leading;
   } else if (view.leading && !primary_seen_ && fact_at<Resigned>(exchange_.facts(), term.key())) {
@@ -129,6 +132,7 @@ void Observer::watch_term(const Sight& sight) {
     return;
   }
   led_ = term;
+  diverged_ = false;
   led_run_id_ = sight.saved.intact_run_id;
   primary_seen_ = sight.now;
   if (sight.redis.alive) redis_answered_ = sight.redis.asked.at;
@@ -140,10 +144,10 @@ void Observer::state_beginning(const Sight& sight, const Term& term) {
   const ConsensusState& core = sight.core;
   Began began{term, last_of_majority_, sight.unix_ms};
   if (primary_seen_) began.vacant_ms = ms_until(sight.now, *primary_seen_);
-  // The offset of a Redis that has failed to apply a write proves nothing.
-  if (!sight.view.leading || !sight.redis.diverged)
-    began.holds = reach_into(began.before, sight.saved.forks);
   began.handed_over = is_lossless(began.before.epoch, sight.view.lossless_from);
+  // The offset of a Redis that has failed to apply a write proves nothing.
+  if (sight.view.leading ? !diverged_ : began.handed_over)
+    began.holds = reach_into(began.before, sight.saved.forks);
   if (core.lead && core.lead->epoch == term.epoch) {
     began.last_accepted = core.lead->last_accepted;
     began.forced = core.lead->forced;

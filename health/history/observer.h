@@ -52,6 +52,10 @@ class Observer {
   std::string led_run_id_;        // the Redis process of that term
   bool resigned_ = false;         // the end of that term has been stated
 
+  std::uint64_t voted_in_ = 0;  // the epoch of the last election in which this node took part
+  // Redis has failed to apply a write. LocalRedis::diverged ends too early, at the promotion.
+  bool diverged_ = false;
+
   std::optional<Instant> primary_seen_;  // when a ready primary was last known to hold its lease
   // On the primary: when Redis last answered, and since when a hand-over holds writes.
   Instant redis_answered_ = kNever, holding_since_ = kNever;

@@ -183,4 +183,35 @@ TEST_CASE_METHOD(Failover, "history: only the fenced Redis process that led says
   CHECK(last().fate == expected);
 }
 
+TEST_CASE_METHOD(Failover, "history: a winner that has failed to apply a write proves nothing") {
+  GroupState saved;
+  saved.node = "b", saved.leader = "a", saved.accepted = 4;
+  saved.forks = {{4, of_a.lineage, 0}};
+  const ConsensusState core({}, saved, {});
+  Observer observer(exchange, saved);
+  GroupView view;
+  LocalRedis redis;
+  const bool diverged = redis.diverged = GENERATE(false, true);
+  observer.on_round({{}, 0, core, view, saved, redis});
+  redis.diverged = false, redis.done = OrderKind::kLead;
+  saved.forks.push_back({5, of_b.lineage, 500});
+  view.epoch = 5, view.leader = "b", view.replid = of_b.lineage;
+  view.leading = view.leader_ready = true;
+  observer.on_round({{}, 0, core, view, saved, redis});
+  state(Ended{of_a, 500});
+  CHECK(last().fate == (diverged ? Fate::kPending : Fate::kNothingLost));
+}
+
+TEST_CASE_METHOD(Failover, "history: a guess after a restart does not erase a merge's result") {
+  state(began, tail);
+  Exchange restarted(exchange.archive(), 0);
+  tail.state = Tail::State::kUncounted;
+  restarted.presume(tail);
+  CHECK(account_of(restarted.facts()).records.back().fate == Fate::kUnknown);
+  tail.state = Tail::State::kDone, tail.set_aside = 51;
+  state(tail);
+  converse(restarted, exchange, restarted.on_tick({}, {"b"}).at(0).bytes, [] { return false; });
+  CHECK(account_of(restarted.facts()).records.back().set_aside == 51);
+}
+
 }  // namespace azimuth::history::history_test

@@ -30,7 +30,8 @@ TEST_CASE("the history's text has long pauses in full, and status names the last
         "    outcome        1 write merged\n"
         "2027-01-02T03:12:01Z  a was removed\n");
   CHECK(last_change_line(document) == "2027-01-02T03:12:00Z failover; 1 write merged");
-  CHECK(history_since(document, kNightMs + 1) == history_document(report, 1));
+  CHECK(history_since(document, kNightMs + 1)["records"].size() == 1);
+  CHECK(history_document(report, 1) == document);
   CHECK(last_change_line(Json()).empty());
 }
 

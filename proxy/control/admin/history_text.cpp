@@ -4,7 +4,6 @@
 #include <array>
 #include <cstdio>
 #include <ctime>
-#include <span>
 #include <utility>
 
 #include "conf/units.h"
@@ -55,9 +54,14 @@ std::string record_pause(const Json& record) {
 
 Json history_document(const history::Report& report, std::size_t records_max) {
   Json records = Json::array();
-  const std::span<const history::Record> all = report.records;
-  for (const history::Record& each : all.last(std::min(all.size(), records_max)))
-    records.push_back(history_record_json(each));
+  const std::vector<history::Record>& all = report.records;
+  const auto has_outcome = [](const history::Record& each) { return !each.outcome.empty(); };
+  for (auto each = all.begin(); each != all.end(); ++each) {
+    // Changes of members must not hide the last change of primary.
+    if (std::cmp_less_equal(all.end() - each, records_max) ||
+        (has_outcome(*each) && std::none_of(each + 1, all.end(), has_outcome)))
+      records.push_back(history_record_json(*each));
+  }
   return {{"records", std::move(records)}};
 }
 
