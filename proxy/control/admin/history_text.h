@@ -12,7 +12,8 @@
 
 namespace azimuth {
 
-// Returns the document of GET /history, with the last `records_max` records.
+// Returns the document of GET /history: the last `records_max` records, and in any case the last
+// change of primary.
 Json history_document(const history::Report& report, std::size_t records_max = SIZE_MAX);
 // Returns `document` without the records from before `unix_ms`.
 Json history_since(const Json& document, std::int64_t unix_ms);
