@@ -176,10 +176,11 @@ void Observer::watch_own_end(const Sight& sight) {
   const bool is_over = led_.epoch != 0 && sight.saved.promised > led_.epoch;
   const bool stands = redis.alive && redis.done == OrderKind::kFence &&
                       redis.done_epoch > led_.epoch && !redis.spared;
-  if (!is_over || !stands || redis.run_id != led_run_id_ ||
-      lineage_of(redis.replid) != led_.lineage)
-    return;
-  Ended ended = fact_at<Ended>(exchange_.facts(), led_.key()).value_or(Ended{led_, redis.offset});
+  if (!is_over || redis.run_id != led_run_id_ || lineage_of(redis.replid) != led_.lineage) return;
+  // Redis gets the order to follow in the very round in which its tail turns out to be empty.
+  const std::optional<Ended> known = fact_at<Ended>(exchange_.facts(), led_.key());
+  if (!known && !stands) return;
+  Ended ended = known.value_or(Ended{led_, redis.offset});
   // Pings and checkpoints move the offset too. A tail with nothing else is reported as merged at
   // the very start of the present epoch, without a merge having begun.
   const std::vector<Fork>& forks = sight.saved.forks;

@@ -119,7 +119,7 @@ constexpr auto kRows = std::to_array<Row>({
     {Defect::kStandbysNotAwaited, "standbys_not_awaited", "switchovers_go_unnoticed", 2},
     {Defect::kTailOverwritten, "tail_overwritten", "one_changes_sides", 1},
     {Defect::kPledgeIgnored, "pledge_ignored", "primary_leaves_alone", 1},
-    {Defect::kReturnProvesNoLoss, "return_proves_no_loss", "leader_dies", 1},
+    {Defect::kReturnProvesNoLoss, "return_proves_no_loss", "leader_is_cut_off", 1},
 });
 
 // A group that only hangs has not shown what the defect does.
