@@ -171,13 +171,13 @@ void Observer::watch_tail(const Sight& sight) {
 }
 
 void Observer::watch_own_end(const Sight& sight) {
-  const LocalRedis& redis = sight.redis;
+  // These facts are from the start of the round. An order to follow may have reset `done` since.
+  const LocalRedis& redis = sight.core.redis;
   // Until a later epoch is promised on disk, the term may go on.
   const bool is_over = led_.epoch != 0 && sight.saved.promised > led_.epoch;
   const bool stands = redis.alive && redis.done == OrderKind::kFence &&
                       redis.done_epoch > led_.epoch && !redis.spared;
   if (!is_over || redis.run_id != led_run_id_ || lineage_of(redis.replid) != led_.lineage) return;
-  // Redis gets the order to follow in the very round in which its tail turns out to be empty.
   const std::optional<Ended> known = fact_at<Ended>(exchange_.facts(), led_.key());
   if (!known && !stands) return;
   Ended ended = known.value_or(Ended{led_, redis.offset});

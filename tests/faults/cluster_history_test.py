@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Tests `azimuth history`: its records, their outcomes, and that they outlive restarts and lost files."""
-# load: 35 s, 10 % of a core
+# load: 40 s, 15 % of a core
 import json
 import pathlib
 import shutil
@@ -54,11 +54,11 @@ def planned_changes_are_shown_at_every_node(stage: Stage) -> None:
 def the_outcome_of_a_failover_is_updated_when_the_former_primary_returns(stage: Stage) -> None:
     with Cluster(stage) as cluster:
         # PUBLISH moves the offset as pings do, and changes no data.
-        for commands, outcome, merged in ((["PUBLISH c m"], "nothing_lost", 0), (["SET a 1", "SET b 1"], "merged", 2)):
+        for commands, merged in ((["GET a"], 0), (["PUBLISH c m"], 0), (["SET a 1", "SET b 1"], 2)):
             split = Split(cluster).write(loser=commands)
             epoch = wait_record(cluster, kind="failover", to=split.winner.id, outcome="pending")["epoch"]
             split.loser.start()
-            wait_record(cluster, epoch=epoch, outcome=outcome, merged=merged)
+            wait_record(cluster, epoch=epoch, outcome="merged" if merged else "nothing_lost", merged=merged)
 
 
 @only_azimuth

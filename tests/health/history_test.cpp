@@ -178,7 +178,8 @@ TEST_CASE_METHOD(Failover, "history: only the fenced Redis process that led says
   SECTION("Redis still takes writes") { redis.done = OrderKind::kLead; }
   SECTION("the term may go on") { saved.promised = 4; }
   state(began);
-  const ConsensusState core({}, saved, {});
+  ConsensusState core({}, saved, {});
+  core.redis = redis;
   Observer(exchange, saved).on_round({{}, 0, core, core.view, saved, redis});
   CHECK(last().fate == expected);
 }
