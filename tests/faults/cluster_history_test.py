@@ -20,7 +20,7 @@ def records_at(node: ClusterNode) -> list[dict[str, Any]]:
 
 def wait_record(cluster: Cluster, **fields: Any) -> dict[str, Any]:
     """Waits until every running node shows a record with these fields, and returns that record."""
-    for node in filter(ClusterNode.runs, cluster.nodes):
+    for node in [each for each in cluster.nodes if each.runs()]:
         found = wait_until(lambda: [each for each in records_at(node) if fields.items() <= each.items()], 60,
                            f"{node.id} shows {fields}")
     return dict(found[-1])
