@@ -82,6 +82,7 @@ struct NodeRecord {
   // Only a leader sets this. It is the epoch since which no change of primary has lost a write
   // (GroupView::lossless_from).
   std::uint64_t lossless_from = 0;
+  bool keeps_history = false;  // it saves the cluster's history (health/history)
 
   unsigned release_major() const { return release >> 8U & 0xFFU; }
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
