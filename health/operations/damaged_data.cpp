@@ -83,7 +83,7 @@ Finding cannot_load(const std::string& directory, const std::string& why_kept) {
       "redis_down", "redis.command",
       "this node's Redis cannot load its files in " + directory +
           (why_kept.empty() ? "" : ", which stay because " + why_kept),
-      "copy that folder, and find the damaged file under redis_log in this node's log. "
+      "copy that folder, and find the damaged file's name in this node's log. "
       "`redis-check-aof --fix FILE` drops all writes from the damage on. To give up this node's "
       "data instead, stop it, and move its snapshot and its append-only files away");
 }

@@ -38,8 +38,8 @@ Finding fine(std::string name, std::string subject, std::string text) {
 Finding or_remove(const std::string& id, Finding missing) {
   missing.advice_without_primary = missing.advice;
   if (id.empty()) return missing;
-  missing.advice += "; if it is gone for good, join a new machine with --name " + id +
-                    ", or run azimuth member remove " + id;
+  missing.advice += "; if it is gone for good, join a new machine with `--name " + id +
+                    "`, or run `azimuth member remove " + id + "`";
   return missing;
 }
 
@@ -281,7 +281,7 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs) {
   }
   if (!node_runs) return fine("redis_down", subject, "this node will start " + program + " itself");
   return problem_of("redis_down", subject, "this node's " + program + " does not run",
-                    "see redis_log in this node's log for its last words");
+                    "see this node's log for Redis's last words");
 }
 
 Finding login_refused(const std::string& address, const std::string& error, bool member) {
@@ -412,7 +412,7 @@ Finding members_differ(const std::string& difference) {
   if (const std::optional<Finding> problem = aof_problem(difference)) return *problem;
   if (const RedisTrouble told = difference_from_sentence(difference); !told.advice.empty())
     return warning_of("members_differ", difference, told.fact, told.advice);
-  const std::string align = "run azimuth align to give all members what the primary has";
+  const std::string align = "run `azimuth align` to give all members what the primary has";
   const std::string later = "once there is a primary, " + align;
   return {Finding::Level::kWarning, "members_differ", difference, difference, align, later};
 }
@@ -492,7 +492,7 @@ Finding redis_open(const std::string& address, const Settings& settings) {
 Finding settings_unknown() {
   return warning_of("no_settings", "node",
                     "without its settings, only the node's own findings are shown",
-                    "run azimuth doctor FILE on its machine");
+                    "run `azimuth doctor FILE` on its machine");
 }
 
 }  // namespace azimuth

@@ -256,7 +256,7 @@ Findings Scaling::findings(Instant now) const {
   } else {
     finding.text += ", of which nothing is heard";
     finding.advice = "if replicas was lowered, " +
-                     (view_.leader.empty() ? restore : "run azimuth member remove for each");
+                     (view_.leader.empty() ? restore : "run `azimuth member remove` for each");
   }
   all.push_back(std::move(finding));
   return all;

@@ -20,6 +20,7 @@
 #include "health/operations/takeover.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/control/admin/status_table.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
@@ -194,7 +195,7 @@ void add_member_commands(Commands& commands) {
   list.examples = {"member list"};
   auto& as_json = list.keep<bool>();
   ask_node(list, [&](const std::string& address) {
-    return AskedNode("status", address).print_status(as_json, true);
+    return AskedNode("status", address).print_status(as_json, StatusPart::kMembers);
   });
   list.flag("--json", "Print the JSON of GET /status", as_json);
 

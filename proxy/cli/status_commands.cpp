@@ -5,6 +5,7 @@
 #include "conf/quoted.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/control/admin/status_table.h"
 #include "proxy/tools/doctor.h"
 #include "proxy/tools/status_client.h"
 #include "proxy/tools/top.h"
@@ -84,13 +85,19 @@ void add_status_commands(Commands& commands) {
   status.examples = {"status  # the node on this machine", "status 10.0.0.2:9380  # another one"};
   auto& as_json = status.keep<bool>();
   auto& ready = status.keep<bool>();
+  auto& last_resort = status.keep<bool>();
   ask_node(status, [&](const std::string& address) {
     if (ready && as_json) return mistake(status, "--ready and --json: choose one.");
+    if (last_resort && (ready || as_json))
+      return mistake(status, "--last-resort goes with neither --ready nor --json.");
+    const StatusPart part = last_resort ? StatusPart::kLastResort : StatusPart::kAll;
     const AskedNode node("status", address);
-    return ready ? check_ready(node.endpoint()) : node.print_status(as_json, false);
+    return ready ? check_ready(node.endpoint()) : node.print_status(as_json, part);
   }).bare();
   status.flag("--ready", "Print only whether it can serve clients, and exit with 1 if not", ready);
   status.flag("--json", "Print the document itself, as GET /status gives it", as_json);
+  status.flag("--last-resort", "Print how to end an outage at the risk of losing writes",
+              last_resort);
   status.advice.push_back({{"--watch", "-w", "--follow"}, "To keep watching: azimuth top"});
   status.advice.push_back({{"--output", "-o", "--format"}, "Did you mean: --json"});
 

@@ -112,7 +112,7 @@ NodeReport Control::node_status() {
   if (node.redis && node.redis->writes_fail)
     node.findings.push_back(
         writes_fail(node.redis->address, trouble_with_writes(watch_->probe().state())));
-  if (site_) site_->add_primary_finding(node);
+  if (site_) site_->add_findings(node);
   if (!node.primary) advise_without_primary(node.findings);
   node.starting = starting_ = starting_ && live::is_still_starting(node);
   return node;

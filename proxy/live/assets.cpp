@@ -12,6 +12,8 @@ AZIMUTH_EMBED(azimuth_web_style, "proxy/live/web/style.css");
 AZIMUTH_EMBED(azimuth_web_icon, "proxy/live/web/icon.svg");
 AZIMUTH_EMBED(azimuth_web_main, "proxy/live/web/main.js");
 AZIMUTH_EMBED(azimuth_web_common, "proxy/live/web/common.js");
+AZIMUTH_EMBED(azimuth_web_verdict, "proxy/live/web/verdict.js");
+AZIMUTH_EMBED(azimuth_web_changes, "proxy/live/web/changes.js");
 AZIMUTH_EMBED(azimuth_web_map, "proxy/live/web/map.js");
 AZIMUTH_EMBED(azimuth_web_charts, "proxy/live/web/charts.js");
 AZIMUTH_EMBED(azimuth_web_rankings, "proxy/live/web/rankings.js");
@@ -30,6 +32,8 @@ constexpr Asset kAssets[] = {
     {"/live/icon.svg", "image/svg+xml", azimuth_web_icon},
     {"/live/main.js", kScriptType, azimuth_web_main},
     {"/live/common.js", kScriptType, azimuth_web_common},
+    {"/live/verdict.js", kScriptType, azimuth_web_verdict},
+    {"/live/changes.js", kScriptType, azimuth_web_changes},
     {"/live/map.js", kScriptType, azimuth_web_map},
     {"/live/charts.js", kScriptType, azimuth_web_charts},
     {"/live/rankings.js", kScriptType, azimuth_web_rankings},

@@ -153,7 +153,8 @@ void Collector::take(Instant now, Source& source, Excerpt excerpt) {
     source.read.event = each.number;
     each.at = each.at + *source.clock_shift;
     // Keep only a sidecar's warnings and errors, since sidecars start and stop all the time.
-    if (!is_sidecar(source.node) || each.tone >= Tone::kWarning) timeline_.add(std::move(each));
+    if (!is_sidecar(source.node) || each.tone >= Tone::kWarning)
+      timeline_.add(reworded(std::move(each), source.node.id));
   }
   const int64_t slots = std::llround(static_cast<double>(source.clock_shift->ms) / kSlot.ms);
   for (const auto& [slot, load] : excerpt.history) {

@@ -7,6 +7,7 @@
 
 #include "conf/text.h"
 #include "health/operations/aof_findings.h"
+#include "proxy/live/plain_words.h"
 
 namespace azimuth::live {
 namespace {
@@ -19,14 +20,21 @@ constexpr uint64_t kStartingSecondsMax = 5;
 constexpr std::array<std::string_view, 4> kFindingsOfSilence = {"not_ready", "missing",
                                                                 "udp_blocked", "redis_down"};
 
+// These problems never keep clients from being served.
+constexpr std::array<std::string_view, 2> kFindingsOfRisk = {"no_copy", "no_checkpoints"};
+// A finding has one text of advice, as `doctor --json` prints it. These words begin its last
+// resort.
+constexpr std::string_view kAsLastResort = ". As a last resort: ";
+
 // The order in which findings are shown. A finding about a missing node comes after the "not ready"
 // finding, whose advice already says to start that node.
-enum class Precedence : uint8_t { kCause, kNotReady, kMissing, kWarning, kOk };
+enum class Precedence : uint8_t { kCause, kNotReady, kMissing, kRisk, kWarning, kOk };
 
 Precedence precedence_of(const Finding& finding) {
   if (finding.level == Finding::Level::kOk) return Precedence::kOk;
   if (finding.level == Finding::Level::kWarning) return Precedence::kWarning;
   if (finding.name == "missing") return Precedence::kMissing;
+  if (std::ranges::count(kFindingsOfRisk, finding.name) != 0) return Precedence::kRisk;
   return finding.name == "not_ready" ? Precedence::kNotReady : Precedence::kCause;
 }
 
@@ -61,20 +69,43 @@ std::vector<std::string> loading_members(const NodeReport& node) {
   return loading;
 }
 
+// Returns a step that can bring a primary back without losing data, or "" if none is known.
+std::string safe_step_of(const NodeReport& node) {
+  if (node.primary) return "";
+  std::vector<std::string> absent = absent_voters(node);
+  for (const Why& why : node.not_ready_reason) {
+    if (why.code == WhyCode::kBestUncontrolled || why.code == WhyCode::kDataUncontrolled)
+      return "run `azimuth doctor` at that member, and follow its advice";
+    // These members need not be voters, and a client node has no list of voters.
+    const bool names_absent = why.code == WhyCode::kNoMajority ||
+                              why.code == WhyCode::kAwaitsNonVoter ||
+                              (why.code == WhyCode::kAwaitsData && node.role == NodeRole::kSidecar);
+    if (absent.empty() && names_absent) absent = why.nodes;
+  }
+  if (!absent.empty()) {
+    return fmt::format("{}{}{}; if it runs there, run `azimuth doctor` here and there",
+                       kStartAzimuthAt, listed(absent), kBySystemd);
+  }
+  const std::vector<std::string> loading = loading_members(node);
+  return loading.empty() ? "" : "wait until the data is loaded at " + listed(loading);
+}
+
+// A reason from /status has lost its Remedy, so only the commands can tell.
+bool may_lose_writes(const std::string& advice) {
+  return advice.find("elect --force") != std::string::npos ||
+         advice.find("member lost") != std::string::npos;
+}
+
 Finding outage_of(const NodeReport& node) {
   std::vector<std::string> remedies;
   for (const Why& each : node.not_ready_reason) remedies.push_back(each.advice(Spelling::kShell));
   std::erase(remedies, "");
   std::string advice = joined(remedies, "; ");
   if (!advice.empty() && node.role == NodeRole::kSidecar) advice.insert(0, "at a member, ");
-  const std::vector<std::string> absent = absent_voters(node);
-  if (!node.primary && !absent.empty()) {
-    advice = fmt::format(
-        "start azimuth at {}{}; if it runs there, run `azimuth doctor` here and there{}{}",
-        listed(absent), kBySystemd, advice.empty() ? "" : ". As a last resort: ", advice);
-  } else if (const auto loading = loading_members(node); !node.primary && !loading.empty()) {
-    advice = fmt::format("wait until the data is loaded at {}{}{}", listed(loading),
-                         advice.empty() ? "" : ". As a last resort: ", advice);
+  if (const std::string safe = safe_step_of(node); may_lose_writes(advice) && !safe.empty()) {
+    advice = fmt::format("{}{}{}", safe, kAsLastResort, advice);
+  } else if (!safe.empty()) {
+    advice += (advice.empty() ? "" : "; also ") + safe;
   }
   const auto fact_of = [](const Why& each) { return each.fact(); };
   return not_ready(joined(node.not_ready_reason, "; ", fact_of), advice);
@@ -123,13 +154,14 @@ std::string headline_of(const NodeReport& node) {
   // During the takeover of an existing Redis, that Redis serves the clients. So a node can be ready
   // before the cluster has a primary.
   if (node.ready) return "There is no primary yet";
-  return node.isolated ? "This node is cut off from most voters" : "There is no primary";
+  if (!node.isolated) return "There is no primary";
+  const std::vector<std::string> absent = absent_voters(node);
+  return "This node cannot reach " + (absent.empty() ? "most members" : listed(absent));
 }
 
 // Returns a sentence that says how clients are affected, or null if they are served normally.
 const char* how_clients_suffer(const NodeReport& node) {
   if (!node.ready) {
-    if (node.ready_for_reads) return "Clients get only eventual reads here";
     const bool others_serve = node.draining || (node.cluster && node.primary);
     return others_serve ? "This node is not ready for clients" : "Clients are not served";
   }
@@ -167,7 +199,10 @@ Diagnosis diagnose(const NodeReport& node) {
   if (shows_outage) findings.push_back(outage_of(node));
   if (node.starting && node.ready) diagnosis.notes.emplace_back("this node is starting");
   if (const Reasons rest = other_reasons(node, shows_outage); !rest.empty())
-    diagnosis.notes.push_back(rest.text(Spelling::kShell));
+    diagnosis.notes.push_back(in_plain_words(rest.text(Spelling::kShell)));
+  if (!node.ready && node.ready_for_reads)
+    diagnosis.notes.emplace_back(
+        "only clients that have chosen to accept stale data can still read here");
   if (node.cluster) {
     for (const config::Note& note : node.cluster->config) {
       if (!note.is_limit()) findings.push_back(members_differ(note.text));
@@ -182,6 +217,23 @@ Diagnosis diagnose(const NodeReport& node) {
   if (node.starting) advise_waiting(findings);
   std::ranges::stable_sort(findings, {}, precedence_of);
   return diagnosis;
+}
+
+std::vector<Notice> notices_of(const Diagnosis& diagnosis) {
+  const std::string repeats_headline = not_ready("", "").text;
+  std::vector<Notice> notices;
+  for (const Finding& each : diagnosis.findings) {
+    const size_t fact_at = each.text.starts_with(repeats_headline) ? repeats_headline.size() : 0;
+    const size_t cut = each.advice.find(kAsLastResort);
+    notices.push_back({each.level, each.name, in_plain_words(each.text.substr(fact_at)),
+                       each.advice.substr(0, cut),
+                       cut == std::string::npos
+                           ? ""
+                           : in_plain_words(each.advice.substr(cut + kAsLastResort.size())),
+                       diagnosis.clients_suffer && !notices.empty() &&
+                           precedence_of(each) > Precedence::kNotReady});
+  }
+  return notices;
 }
 
 }  // namespace azimuth::live

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "proxy/group/status/report.h"
@@ -27,5 +28,22 @@ struct Diagnosis {
 bool is_still_starting(const NodeReport& node);
 
 Diagnosis diagnose(const NodeReport& node);
+
+// A finding as the screens show it.
+struct Notice {
+  Finding::Level level = Finding::Level::kOk;
+  std::string name, text;
+  std::string step;         // what to do; commands stand between backticks
+  std::string last_resort;  // what to do if `step` is impossible; it may lose data
+  bool can_wait = false;    // clients suffer, and an earlier notice says why
+};
+// Returns the findings of `diagnosis` in their order, and in plain words.
+std::vector<Notice> notices_of(const Diagnosis& diagnosis);
+
+// The step of an outage begins with these words if members are missing.
+inline constexpr std::string_view kStartAzimuthAt = "start azimuth at ";
+// A terminal cannot fold text, so it shows this line in place of a last resort.
+inline constexpr std::string_view kLastResortHint =
+    "only if that is impossible: `azimuth status --last-resort`";
 
 }  // namespace azimuth::live

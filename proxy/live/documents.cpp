@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "health/base/received_text.h"
+#include "proxy/live/plain_words.h"
 
 namespace azimuth::live {
 namespace {
@@ -37,6 +38,7 @@ json card_json(const Card& card) {
   object["zone"] = card.zone;
   object["region"] = card.region;
   object["role"] = to_string(card.role);
+  object["role_text"] = role_in_plain_words(to_string(card.role));
   object["tone"] = to_string(card.tone);
   object["state"] = card.state;
   object["note"] = card.note;
@@ -75,6 +77,59 @@ json region_json(const Region& region) {
   return object;
 }
 
+// "notes" repeats "notices" and "remarks" as lines of text. `azimuth top` shows those, whichever
+// release it is of.
+void put_notices(json& document, const Picture& picture) {
+  constexpr size_t kNoticesInNotesMax = 3;
+  json notices = json::array(), notes = json::array();
+  for (const Notice& each : picture.notices) {
+    const Tone tone = each.level == Finding::Level::kProblem ? Tone::kBad : Tone::kWarning;
+    notices.push_back({{"tone", to_string(tone)},
+                       {"text", each.text},
+                       {"step", each.step},
+                       {"last_resort", each.last_resort},
+                       {"can_wait", each.can_wait}});
+    if (notices.size() > kNoticesInNotesMax) continue;
+    notes.push_back(each.text);
+    if (!each.can_wait) notes.push_back("To do: " + each.step);
+    if (!each.last_resort.empty()) notes.push_back(kLastResortHint);
+  }
+  for (const std::string& each : picture.notes) notes.push_back(each);
+  document["notices"] = std::move(notices);
+  document["remarks"] = picture.notes;
+  document["notes"] = std::move(notes);
+}
+
+// Only an outcome that accounts for every acknowledged write is green.
+Tone tone_of(history::Fate fate) {
+  switch (fate) {
+    case history::Fate::kNothingLost:
+    case history::Fate::kMerged:
+      return Tone::kGood;
+    case history::Fate::kSetAside:
+    case history::Fate::kPending:
+    case history::Fate::kUnknown:
+      return Tone::kWarning;
+    case history::Fate::kNone:
+    case history::Fate::kReplaced:
+      break;
+  }
+  return Tone::kPlain;
+}
+
+json change_json(const history::Record& record) {
+  json object = {{"at", record.unix_ms},
+                 {"tone", to_string(tone_of(record.fate))},
+                 {"title", record.title},
+                 {"cause", in_plain_words(record.cause)},
+                 {"outcome", record.outcome}};
+  // The primary of a split's smaller side does not end the term of the other primary.
+  if (record.kind != history::Kind::kMembers && record.kind != history::Kind::kSplit)
+    object["primary"] = record.to;
+  if (record.pause_ms) object["pause_ms"] = *record.pause_ms;
+  return object;
+}
+
 void put_rankings(json& document, const Picture& picture, Viewer viewer) {
   bool any_hidden = false;
   for (size_t list = 0; list < picture.rankings.size(); ++list) {
@@ -101,6 +156,12 @@ void put_rankings(json& document, const Picture& picture, Viewer viewer) {
   }
 }
 
+// An event outlives its outage, so it must not offer a forced election.
+std::string without_last_resort(const Event& event) {
+  const Why why = why_from_sentence(event.detail);
+  return in_shell_words(why.advises_force() ? why.fact() : event.detail);
+}
+
 }  // namespace
 
 std::string now_json(Instant now, const NodeReport& node, const Picture& picture,
@@ -114,12 +175,14 @@ std::string now_json(Instant now, const NodeReport& node, const Picture& picture
   document["tone"] = to_string(picture.tone);
   document["service"] = picture.service;
   document["headline"] = picture.headline;
-  document["notes"] = picture.notes;
+  put_notices(document, picture);
   document["total"] = load_json(picture.total);
   document["can_switch"] = viewer.has_password && node.cluster;
   if (picture.pause_ms) document["pause_ms"] = *picture.pause_ms;
+  if (picture.last_change) document["last_change"] = change_json(*picture.last_change);
   put_rankings(document, picture, viewer);
   document["revisions"] = {{"history", revisions.history}, {"events", revisions.events}};
+  if (node.cluster) document["revisions"]["changes"] = revisions.changes;
   json& cards = document["cards"] = json::array();
   for (const Card& card : picture.cards) cards.push_back(card_json(card));
   json& regions = document["regions"] = json::array();
@@ -145,6 +208,13 @@ std::string history_json(const History& history, int64_t last_slot) {
   return dumped(document);
 }
 
+std::string changes_json(const std::vector<history::Record>& records) {
+  json::array_t list;
+  for (const history::Record& each : records) list.push_back(change_json(each));
+  std::reverse(list.begin(), list.end());
+  return dumped(list);
+}
+
 std::string events_json(const Timeline& timeline) {
   std::vector<const Event*> sorted;
   for (const Event& each : timeline.events()) sorted.push_back(&each);
@@ -157,7 +227,7 @@ std::string events_json(const Timeline& timeline) {
                     {"tone", to_string(each->tone)},
                     {"name", each->name},
                     {"title", each->title},
-                    {"detail", in_shell_words(each->detail)}});
+                    {"detail", without_last_resort(*each)}});
   }
   return dumped(list);
 }

@@ -11,7 +11,7 @@ namespace azimuth::live {
 
 // Each revision changes when its document does, so that a page fetches only changed documents.
 struct Revisions {
-  std::string history, events;
+  std::string history, events, changes;
 };
 
 // Describes the client of the admin listener that requests a document.
@@ -30,5 +30,7 @@ std::string now_json(Instant now, const NodeReport& node, const Picture& picture
 std::string history_json(const History& history, int64_t last_slot);
 // Returns /live/events, with the newest event first.
 std::string events_json(const Timeline& timeline);
+// Returns /live/changes: the cluster's history, newest first. `records` has the oldest first.
+std::string changes_json(const std::vector<history::Record>& records);
 
 }  // namespace azimuth::live

@@ -11,7 +11,7 @@
 #include "conf/text.h"
 #include "health/base/lookup.h"
 #include "health/base/received_text.h"
-#include "proxy/live/diagnosis.h"
+#include "proxy/live/plain_words.h"
 
 namespace azimuth::live {
 namespace {
@@ -45,7 +45,7 @@ void show_clients(Card& card, const Vitals& vitals) {
 
 void show_trouble(Card& card, const std::string& trouble) {
   if (trouble.empty()) return;
-  card.note = in_shell_words(trouble);
+  card.note = in_plain_words(in_shell_words(trouble));
   if (card.tone == Tone::kGood) set_state(card, Tone::kWarning, "degraded");
 }
 
@@ -107,6 +107,7 @@ class Painter {
     if (!node_.shards) sort_cards();
     judge();
     add_clients_view();
+    if (node_.cluster) add_last_change(node_.cluster->history->records);
     return std::move(picture_);
   }
 
@@ -335,12 +336,9 @@ class Painter {
   void judge() {
     Diagnosis diagnosis = diagnose(node_);
     std::vector<std::string>& notes = picture_.notes;
-    std::vector<std::string> first = std::move(diagnosis.notes), troubled;
-    diagnosis.findings.resize(std::min(diagnosis.findings.size(), kTroublesNamedMax));
-    for (const Finding& each : diagnosis.findings) {
-      first.insert(first.end(), {each.text, "To do: " + each.advice});
-    }
-    notes.insert(notes.begin(), first.begin(), first.end());
+    picture_.notices = notices_of(diagnosis);
+    notes.insert(notes.begin(), diagnosis.notes.begin(), diagnosis.notes.end());
+    std::vector<std::string> troubled;
     for (const Card& card : picture_.cards) {
       if (card.tone == Tone::kGood || node_.shards) continue;
       if (card.id == node_.primary && card.role == NodeRole::kPrimary && card.tone == Tone::kBad) {
@@ -356,16 +354,16 @@ class Painter {
     if (!troubled.empty() && !diagnosis.clients_suffer) notes.push_back(some_of(troubled));
     const Vitals* const primary = primary_vitals();
     if (primary != nullptr && primary->write_delay_us > 0) notes.emplace_back("writes are slowed");
-    picture_.tone = diagnosis.clients_suffer ? Tone::kBad
-                    : notes.empty()          ? Tone::kGood
-                                             : Tone::kWarning;
+    picture_.tone = diagnosis.clients_suffer                    ? Tone::kBad
+                    : notes.empty() && picture_.notices.empty() ? Tone::kGood
+                                                                : Tone::kWarning;
     picture_.service = std::move(diagnosis.service);
     picture_.headline = std::move(diagnosis.headline);
   }
 
   // Adds three figures about the clients of all nodes: the load rankings, how long writes paused in
-  // the last failover, and how often clients were refused. Every sidecar contributes, although a
-  // zone's sidecars share one card.
+  // the last change of primary, and how often clients were refused. Every sidecar contributes,
+  // although a zone's sidecars share one card.
   void add_clients_view() {
     picture_.rankings = collector_.rankings(now_);
     std::vector<std::pair<std::string, const Vitals*>> nodes = {{node_.id, vitals_of(node_.id)}};
@@ -392,6 +390,21 @@ class Painter {
                                " s");
       picture_.tone = std::max(picture_.tone, Tone::kWarning);
     }
+  }
+
+  // A record's pause replaces the workers' figure, which misses the start of a long silence.
+  void add_last_change(const std::vector<history::Record>& records) {
+    for (const history::Record& each : records) {
+      if (each.epoch != node_.epoch || each.kind == history::Kind::kMembers ||
+          each.kind == history::Kind::kFounding)
+        continue;
+      picture_.last_change = each;
+      picture_.pause_ms = each.pause_ms;
+    }
+    // During an outage, the outcome of an earlier change would be taken for the present one's.
+    if (picture_.tone != Tone::kBad) return;
+    picture_.last_change.reset();
+    picture_.pause_ms.reset();
   }
 
   Instant now_;

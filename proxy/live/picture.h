@@ -7,8 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "health/history/record.h"
 #include "proxy/group/status/report.h"
 #include "proxy/live/collector.h"
+#include "proxy/live/diagnosis.h"
 
 namespace azimuth::live {
 
@@ -46,13 +48,15 @@ struct Picture {
   std::string name;  // the cluster's name, or else this node's id
   Tone tone = Tone::kGood;
   std::string service, headline;  // copies of the fields of the same names in Diagnosis
-  std::vector<std::string> notes;
+  std::vector<Notice> notices;
+  std::vector<std::string> notes;  // remarks without advice
   // The cards are sorted by region and zone. Within a zone, the primary and the nodes that
   // replicate from another zone come first. A Redis Cluster's cards are sorted by shard instead.
   std::vector<Card> cards;
   std::vector<Region> regions;  // sorted by name; empty if there is only one region
   Load total;
-  std::optional<uint64_t> pause_ms;  // how long writes waited for the present primary
+  std::optional<uint64_t> pause_ms;            // how long writes waited for the present primary
+  std::optional<history::Record> last_change;  // the change that made the present primary
   Rankings rankings;
   std::vector<std::string> unranked;  // nodes of a release that sends no rankings
 };

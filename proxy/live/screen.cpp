@@ -11,6 +11,7 @@
 
 #include "conf/units.h"
 #include "proxy/group/status/report.h"
+#include "proxy/live/plain_words.h"
 
 namespace azimuth::live {
 namespace {
@@ -25,6 +26,7 @@ struct Span {
 };
 using Line = std::vector<Span>;
 constexpr std::string_view kBold = "1", kFaint = "2", kAlarm = "1;31", kAccent = "36";
+constexpr std::string_view kCommandStyle = "1;36";
 
 std::string_view style_of(const json& item) {
   const std::string tone = item.value("tone", "");
@@ -100,7 +102,7 @@ Line node_row(const json& card) {
   const auto figure = [&card](const char* key, auto format, const char* unit) {
     return Span{card.contains(key) ? format(card.value(key, 0.0)) + unit : ""};
   };
-  const std::string role = text_at(card, "role");
+  const std::string role = role_in_plain_words(text_at(card, "role"));
   Line row = {{text_at(card, "id"), kBold},
               figure("shard", as_count, ""),
               {text_at(card, "zone")},
@@ -319,34 +321,72 @@ void add_charts(std::vector<Line>& lines, const json& total, const json& history
 
 // --- the frame -----------------------------------------------------------------------------------
 
-// Wraps `span` at spaces, so that advice is not cut off at the screen's edge.
-void add_wrapped(std::vector<Line>& lines, Span span, const std::string& indent, size_t columns) {
-  const size_t room = std::max<size_t>(columns, 20) - indent.size();
+// Splits `span` so that commands, which stand between backticks, are highlighted instead.
+Line with_commands(Span span, const Screen& screen) {
+  if (!screen.color || std::ranges::count(span.text, '`') % 2 != 0) return {std::move(span)};
+  Line line = {{"", span.style}};
+  for (const char c : span.text) {
+    if (c == '`') {
+      line.push_back({"", line.size() % 2 == 1 ? kCommandStyle : span.style});
+    } else {
+      line.back().text += c;
+    }
+  }
+  return line;
+}
+
+// Returns where to end a line of at most `room` columns: at a space, and if possible outside a
+// command, so that the command can be copied.
+size_t end_of_line(std::string_view text, size_t room) {
+  if (text.size() <= room) return room;
+  const std::string_view line = text.substr(0, std::min(text.rfind(' ', room), room));
+  if (std::ranges::count(line, '`') % 2 == 0) return line.size();
+  return std::min(line.rfind(" `"), line.size());
+}
+
+// Wraps `span`, so that advice is not cut off at the screen's edge.
+void add_wrapped(std::vector<Line>& lines, Span span, const std::string& indent,
+                 const Screen& screen) {
+  const size_t room = std::max<size_t>(screen.columns, 20) - indent.size();
   while (!span.text.empty()) {
-    const size_t end = span.text.size() <= room ? room : std::min(span.text.rfind(' ', room), room);
-    lines.push_back({{indent + span.text.substr(0, end), span.style}});
+    const size_t end = end_of_line(span.text, room);
+    lines.push_back(with_commands({indent + span.text.substr(0, end), span.style}, screen));
     span.text.erase(0, span.text.find_first_not_of(' ', end));
   }
+}
+
+// `shift_ms` turns the node's times into this machine's.
+void add_last_change(std::vector<Line>& lines, const json& now, double shift_ms,
+                     const Screen& screen) {
+  const json change = now.value("last_change", json::object());
+  std::string text = change.empty() ? "the last change of primary"
+                                    : time_of_day(change.value("at", 0.0) + shift_ms) + ": " +
+                                          text_at(change, "title");
+  if (now.contains("pause_ms")) {
+    const double ms = std::clamp(now.value("pause_ms", 0.0), 1.0, 1e15);
+    text += change.empty() ? " paused writes for " : "; writes paused for ";
+    text +=
+        (ms < 120'000 ? as_time(ms * 1000) : std::to_string(std::llround(ms / 60'000)) + " min");
+  } else if (change.empty()) {
+    return;
+  }
+  add_wrapped(lines, {text, kFaint}, "  ", screen);
+  add_wrapped(lines, {text_at(change, "outcome"), style_of(change)}, "  ", screen);
 }
 
 std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
                           const std::string& alert) {
   const json now = json::parse(snapshot.now);
   const auto taken = static_cast<double>(snapshot.taken_unix_ms);
-  std::string context = "  seen from " + text_at(now, "node") + ", " + time_of_day(taken);
-  if (now.contains("epoch"))
-    context += ", epoch " + std::to_string(now.value("epoch", uint64_t{0}));
+  const std::string context = "  seen from " + text_at(now, "node") + ", " + time_of_day(taken);
   std::vector<Line> lines;
   if (!alert.empty()) lines.push_back({{tamed(alert), kAlarm}});
   lines.push_back({{"azimuth " + text_at(now, "name"), kBold}, {context, kFaint}});
   const std::string service = now.contains("service") ? text_at(now, "service") + ". " : "";
-  add_wrapped(lines, {service + text_at(now, "headline"), style_of(now)}, "", screen.columns);
+  add_wrapped(lines, {service + text_at(now, "headline"), style_of(now)}, "", screen);
   for (const json& note : now.at("notes"))
-    add_wrapped(lines, {tamed(note.get<std::string>())}, "  ", screen.columns);
-  if (now.contains("pause_ms")) {
-    const double pause_us = std::max(now.value("pause_ms", 0.0), 1.0) * 1000;
-    lines.push_back({{"  the last failover paused writes for " + as_time(pause_us), kFaint}});
-  }
+    add_wrapped(lines, {tamed(note.get<std::string>())}, "  ", screen);
+  add_last_change(lines, now, taken - now.value("now", 0.0), screen);
   const json history = json::parse(snapshot.history);
   lines.emplace_back();
   add_nodes(lines, now.at("cards"), screen.columns);

@@ -52,6 +52,7 @@ void Site::on_tick(const NodeReport& node, std::span<const WorkerMetrics* const>
   static_assert(CLOCKS_PER_SEC == 1'000'000);
   reading.cpu_us = static_cast<uint64_t>(std::clock());
   collector_.record(node, reading);
+  copies_.on_tick(now(), node, collector_);
   take_events();
   const bool watched = now() < watched_until_;
   if (watched || node.role != NodeRole::kSidecar) return collector_.poll(now(), roster(), watched);
@@ -59,7 +60,8 @@ void Site::on_tick(const NodeReport& node, std::span<const WorkerMetrics* const>
   if (primary != nullptr) collector_.poll_vitals(now(), *primary);
 }
 
-void Site::add_primary_finding(NodeReport& node) const {
+void Site::add_findings(NodeReport& node) const {
+  if (auto lack = copies_.finding(now(), node)) node.findings.push_back(std::move(*lack));
   if (!node.primary || node.primary == node.id) return;
   const Vitals* const primary = collector_.vitals_of(now(), *node.primary);
   if (primary != nullptr && primary->epoch == node.epoch && primary->writes_fail) {
@@ -111,6 +113,10 @@ std::string Site::events_revision() const {
   return started_ + "-" + std::to_string(collector_.timeline().last_number());
 }
 
+std::string Site::changes_revision(const NodeReport& node) const {
+  return node.cluster ? started_ + "-" + std::to_string(node.cluster->history->revision) : "";
+}
+
 const std::string& Site::present(Viewer viewer) {
   Cached& cached = present_[viewer.has_password ? 2 : viewer.is_local ? 1 : 0];
   return cached.at(std::to_string(now().ms / kPresentLasts.ms), [&] {
@@ -120,7 +126,7 @@ const std::string& Site::present(Viewer viewer) {
     const NodeReport node = report_();
     collector_.observe(node);
     return now_json(now(), node, picture_of(now(), node, roster(), collector_),
-                    {history_revision(), events_revision()}, viewer);
+                    {history_revision(), events_revision(), changes_revision(node)}, viewer);
   });
 }
 
@@ -136,6 +142,12 @@ std::optional<Resource> Site::serve(std::string_view path, Viewer viewer) {
   if (path == "/live/events") {
     const auto make = [this] { return events_json(collector_.timeline()); };
     return Resource{kJsonType, events_.at(events_revision(), make)};
+  }
+  if (path == "/live/changes") {
+    const NodeReport node = report_();
+    if (!node.cluster) return std::nullopt;
+    const auto make = [&node] { return changes_json(node.cluster->history->records); };
+    return Resource{kJsonType, changes_.at(changes_revision(node), make)};
   }
   return find_asset(path);
 }

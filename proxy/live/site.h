@@ -15,6 +15,7 @@
 
 #include "proxy/live/assets.h"
 #include "proxy/live/collector.h"
+#include "proxy/live/copy_watch.h"
 #include "proxy/live/documents.h"
 
 namespace azimuth {
@@ -35,9 +36,9 @@ class Site {
 
   // Call once a second.
   void on_tick(const NodeReport& node, std::span<const WorkerMetrics* const> workers);
-  // Adds a diagnostic finding to the report `node` if another node is the primary and has reported
-  // that its Redis refuses writes.
-  void add_primary_finding(NodeReport& node) const;
+  // Adds the findings that rest on other nodes' vitals: the primary's Redis refuses writes, or no
+  // replica has a copy of the data.
+  void add_findings(NodeReport& node) const;
   // Adds the long steps that other members have reported. `node` must be in a cluster.
   void add_steps(NodeReport& node) const;
   // Call before this node leaves the cluster, so that the other nodes get its last events.
@@ -56,6 +57,7 @@ class Site {
   void take_events();
   std::string history_revision() const;
   std::string events_revision() const;
+  std::string changes_revision(const NodeReport& node) const;
   const std::string& present(Viewer viewer);
 
   const std::string node_;
@@ -67,11 +69,12 @@ class Site {
   // that a browser fetches the events again after the node restarts.
   const std::string started_;
   Collector collector_;
+  CopyWatch copies_;
   Instant watched_until_;
   // The cached /live/now document in three variants: for a remote viewer, for a local viewer, and
   // for a viewer with the password.
   std::array<Cached, 3> present_;
-  Cached history_, events_;
+  Cached history_, events_, changes_;
 };
 
 }  // namespace azimuth::live

@@ -7,6 +7,8 @@
 #include <string_view>
 #include <utility>
 
+#include "proxy/live/plain_words.h"
+
 namespace azimuth::live {
 namespace {
 
@@ -29,9 +31,9 @@ constexpr Wording kWordings[] = {
     {"flush_command", Tone::kWarning, "A client of {} sent {command}", "the log has its address"},
     {"ballot", Tone::kPlain, "{} called an election", "{text}"},
     {"re_election", Tone::kWarning, "{} cannot stay the primary", "{text}"},
-    {"lease_lost", Tone::kBad, "{} lost its lease", "no majority of the voters answers"},
+    {"lease_lost", Tone::kBad, "{} stopped taking writes", "most voting members do not answer"},
     {"vacant", Tone::kBad, "No primary can be elected", "{text}"},
-    {"leads", Tone::kGood, "{} became the primary", "epoch {epoch}"},
+    {"leads", Tone::kGood, "{} became the primary", ""},
     {"two_leaders", Tone::kBad, "Two nodes claim to be the primary", "{text}"},
     {"hand_over", Tone::kPlain, "Switchover {text}", ""},
     {"hand_over_failed", Tone::kWarning, "A switchover failed", "{text}"},
@@ -39,7 +41,7 @@ constexpr Wording kWordings[] = {
     {"disk_trouble", Tone::kBad, "{} cannot write to its disk", "{text}"},
     {"elect_without", Tone::kWarning, "{} stopped waiting for absent members", ""},
     {"elect_force", Tone::kWarning, "An operator asked to elect {to} by force", ""},
-    {"voters", Tone::kPlain, "The voters changed", "{text}"},
+    {"voters", Tone::kPlain, "The voting members changed", "{text}"},
     {"member_added", Tone::kPlain, "{text} may join again", ""},
     {"member_removed", Tone::kPlain, "{text} was removed", ""},
     {"node_dead", Tone::kBad, "{node} stopped answering", "as seen from {}"},
@@ -48,7 +50,7 @@ constexpr Wording kWordings[] = {
     {"upstream_lost", Tone::kWarning, "Connections to Redis were lost", "at {}: {reason}"},
     {"redis_keeps_nothing", Tone::kWarning, "{} keeps no data on disk",
      "save and appendonly are off"},
-    {"merge_done", Tone::kGood, "{} merged the writes of a split", ""},
+    {"merge_done", Tone::kPlain, "{} finished merging its last writes", ""},
     {"redis_up", Tone::kPlain, "{} reached Redis", "{addr}"},
     {"redis_down", Tone::kBad, "{} lost Redis", "{reason}"},
     {"redis_stuck", Tone::kBad, "{} gets no reply from Redis", "{reason}"},
@@ -59,13 +61,20 @@ constexpr Wording kWordings[] = {
     {"writes_free", Tone::kGood, "Writes run at full speed again", "{text}"},
     {"replica_hopeless", Tone::kBad, "{node} does not keep up", "{text}"},
     {"replica_back", Tone::kGood, "{node} is back", "{text}"},
-    {"follow_primary", Tone::kGood, "{primary} is the primary", "epoch {epoch}"},
+    {"follow_primary", Tone::kGood, "{primary} is the primary", ""},
     {"follow_holding", Tone::kPlain, "Writes are held for a failover", ""},
     {"shards_map", Tone::kPlain, "{} read the map of the cluster", "shards: {shards}"},
     {"shards_failover", Tone::kGood, "{primary} took over from {former}", "slots {slots}"},
     {"shards_not_whole", Tone::kBad, "The cluster is not whole", "{reason}"},
     {"shards_trouble", Tone::kWarning, "Trouble with {server}", "{reason}"},
     {"follow_trouble", Tone::kWarning, "Trouble with {server}{sentinel}", "{reason}"},
+};
+
+struct WarningTitle {
+  std::string_view name, title;
+};
+constexpr WarningTitle kWarningTitles[] = {
+#include "proxy/live/event_words.inc"
 };
 
 // For a warning that has no row in kWordings, the page shows only these fields. Other fields could
@@ -90,20 +99,43 @@ std::string filled(std::string_view pattern, const LoggedEvent& logged, std::str
   return text.append(pattern);
 }
 
+std::string warning_title(std::string_view name, std::string_view node) {
+  const auto* const row = std::ranges::find(kWarningTitles, name, &WarningTitle::name);
+  return filled(row != std::end(kWarningTitles) ? row->title : "{} logged a warning", {}, node);
+}
+
+// A merge is a success only if it has set nothing aside.
+void tell_merge_outcome(const LoggedEvent& logged, const std::string& node, Event& event) {
+  const auto counts = [&](std::string_view key) {
+    return !logged.field(key).empty() && logged.field(key) != "0";
+  };
+  if (counts("missing")) {
+    event.tone = Tone::kWarning;
+    event.title = node + " could not bring all of its last writes back";
+    event.detail = "`azimuth conflicts` lists those that were set aside";
+  } else if (counts("replaced") || counts("set_aside")) {
+    event.detail = "some had been replaced by later writes, or were never acknowledged";
+  } else {
+    event.tone = Tone::kGood;
+    event.title = node + " brought its last writes back";
+  }
+}
+
+// The text of an election is "for epoch N", followed by ", " and the cause if there is one.
+std::string plain_detail(const Event& event) {
+  std::string detail = event.detail;
+  if (event.name == "ballot" && detail.starts_with("for epoch "))
+    detail.erase(0, detail.find_first_not_of(", ", detail.find(',')));
+  return in_plain_words(std::move(detail));
+}
+
 bool repeats(const Event& one, const Event& other) {
   if (one.title != other.title) return false;
   const Duration apart{std::abs((one.at - other.at).ms)};
   const Wording* const wording = wording_of(one.name);
   if (wording == nullptr) return apart < kSameWarningWithin;
-  // While no primary can be elected, a node logs an election attempt ("ballot") every second. Its
-  // text is "for epoch N" followed by a cause. Ignore N, so that attempts with the same cause count
-  // as duplicates.
-  const auto cause = [](const Event& ballot) {
-    constexpr size_t kNumberAt = std::string_view("for epoch ").size();
-    const size_t at = ballot.detail.find_first_not_of("0123456789", kNumberAt);
-    return ballot.detail.substr(std::min(at, ballot.detail.size()));
-  };
-  if (one.name == "ballot") return apart < kSameWarningWithin && cause(one) == cause(other);
+  // While no primary can be elected, a node calls an election every second.
+  if (one.name == "ballot") return apart < kSameWarningWithin && one.detail == other.detail;
   const bool has_one_witness = wording->title.starts_with("{}");
   return !has_one_witness && apart < kSameEventWithin;
 }
@@ -135,9 +167,10 @@ std::optional<Event> word_event(const LoggedEvent& logged, const std::string& no
     event.tone = wording->tone;
     event.title = filled(wording->title, logged, node);
     event.detail = filled(wording->detail, logged, node);
+    if (logged.name == "merge_done") tell_merge_outcome(logged, node, event);
   } else if (logged.level >= LogLevel::kWarn) {
     event.tone = logged.level == LogLevel::kWarn ? Tone::kWarning : Tone::kBad;
-    event.title = node + " reports " + logged.name;
+    event.title = warning_title(logged.name, node);
     for (const std::string_view key : kExplainingFields) {
       const std::string_view value = logged.field(key);
       if (!value.empty()) event.detail.append(event.detail.empty() ? "" : "; ").append(value);
@@ -145,6 +178,21 @@ std::optional<Event> word_event(const LoggedEvent& logged, const std::string& no
   } else {
     return std::nullopt;
   }
+  event.detail = plain_detail(event);
+  return event;
+}
+
+Event reworded(Event event, const std::string& node) {
+  const Wording* const wording = wording_of(event.name);
+  if (event.title == node + " reports " + event.name) {
+    event.title = warning_title(event.name, node);
+  } else if (wording != nullptr && (event.name == "leads" || event.name == "lease_lost" ||
+                                    event.title.ends_with("the writes of a split"))) {
+    event.tone = wording->tone;
+    event.title = filled(wording->title, {}, node);
+    event.detail = wording->detail;
+  }
+  event.detail = plain_detail(event);
   return event;
 }
 

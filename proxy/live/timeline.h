@@ -31,6 +31,10 @@ struct Event {
 // list.
 std::optional<Event> word_event(const LoggedEvent& logged, const std::string& node);
 
+// Returns an event from the journal of `node` in this release's words. An older release sends the
+// log's name as the title of a warning, and calls every merge a success.
+Event reworded(Event event, const std::string& node);
+
 // Holds at most kEventsKept events. When full, it drops the oldest event of the most frequent kind,
 // so that a flood of warnings does not push out an election.
 class Timeline {

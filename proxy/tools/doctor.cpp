@@ -282,8 +282,10 @@ int print_diagnosis(const live::Diagnosis& diagnosis, bool as_json) {
   if (as_json) {
     std::puts(one_line(findings_json(all)).c_str());
   } else {
-    std::printf("%s\n%td problem%s, %td warning%s\n", diagnosis_text(diagnosis, "warning").c_str(),
-                problems, problems == 1 ? "" : "s", warnings, warnings == 1 ? "" : "s");
+    std::string text = diagnosis_text(diagnosis, true);
+    if (prints_colors()) text = with_commands_highlighted(std::move(text));
+    std::printf("%s\n%td problem%s, %td warning%s\n", text.c_str(), problems,
+                problems == 1 ? "" : "s", warnings, warnings == 1 ? "" : "s");
   }
   return problems == 0 && std::fflush(stdout) == 0 ? 0 : kExitFault;
 }

@@ -86,6 +86,13 @@ const char* password_for(const char* variable, const SocketAddress& admin) {
 
 }  // namespace
 
+bool prints_colors() {
+  const char* const refusal = std::getenv("NO_COLOR");
+  const char* const terminal = std::getenv("TERM");
+  return ::isatty(STDOUT_FILENO) == 1 && (refusal == nullptr || *refusal == 0) &&
+         (terminal == nullptr || std::string_view(terminal) != "dumb");
+}
+
 std::string why_withheld(const std::optional<SecretOrigin>& origin, const SocketAddress& admin) {
   if (!origin || admin.family() == AF_UNIX) return {};
   const auto listeners = is_local_address(admin) ? tcp_listeners(admin.port()) : std::nullopt;
@@ -183,12 +190,14 @@ Json AskedNode::status_before() const {
   return fetch_status(endpoint_, kTimeoutMs).value_or(Json());
 }
 
-int AskedNode::print_status(bool as_json, bool only_members) const {
+int AskedNode::print_status(bool as_json, StatusPart part) const {
   const HttpReply reply = authorized(http_request(endpoint_, "GET", "/status", kTimeoutMs));
   if (reply.status != 200) no_answer("HTTP status " + std::to_string(reply.status));
-  const auto table = status_table(reply.body, only_members);
+  const auto table = status_table(reply.body, part);
   if (!table.ok()) no_answer(table.error().message);
-  const std::string& text = as_json ? reply.body : *table;
+  const std::string text = as_json           ? reply.body
+                           : prints_colors() ? with_commands_highlighted(*table)
+                                             : *table;
   std::fputs(text.c_str(), stdout);
   if (!text.ends_with('\n')) std::fputc('\n', stdout);
   return std::fflush(stdout) == 0 ? 0 : 1;

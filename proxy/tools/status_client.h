@@ -27,6 +27,11 @@
 
 namespace azimuth {
 
+enum class StatusPart : std::uint8_t;  // status_table.h
+
+// Whether standard output is a terminal whose user has not turned colors off.
+bool prints_colors();
+
 inline constexpr std::uint16_t kUsualAdminPort = 9380;
 inline constexpr const char* kAdminPasswordVariable = "AZIMUTH_ADMIN_PASSWORD";
 // The environment variable in which this process keeps the operations password, which is derived
@@ -87,7 +92,7 @@ class AskedNode {
   // nothing, because the operation's own request will then fail too and report the error.
   Json status_before() const;
   // Prints /status as a table, or as raw JSON. Returns the exit code.
-  int print_status(bool as_json, bool only_members) const;
+  int print_status(bool as_json, StatusPart part) const;
   // Requests an operation such as a switchover (a "wish") by a POST to `target`, and polls /status
   // until the operation is done or refused. Calls `print_steps` after each poll, and `print_done`
   // on success. If `refusal` is not null, a refusal's reason is stored there instead of being

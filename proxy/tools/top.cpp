@@ -52,7 +52,7 @@ live::Screen present_screen() {
     screen.columns = size.ws_col;
     screen.rows = size.ws_row;
   }
-  screen.color = has_terminal() && *variable("NO_COLOR") == 0;
+  screen.color = has_terminal() && prints_colors();
   screen.unicode = locale_is_utf8();
   return screen;
 }

@@ -324,8 +324,10 @@ def an_outage_comes_first_everywhere_and_its_advice_works(stage: Stage) -> None:
                    "the outage, with the voters that are missing")
         for words in (["status"], ["doctor"], ["top", "--once"]):
             said = " ".join(said_by(stage, *words, "--config", last.file)[1].split())
-            assert re.search(r"Clients (are not served|get only).*no majority.*o do: start azimuth at", said), said
+            assert re.search(r"Clients are not served.*no majority.*o do: start azimuth at", said), said
             assert "AZIMUTH ELECT" not in said and "member remove" not in said, said
+            assert "member lost" not in said and "`azimuth status --last-resort`" in said, said
+        said = said_by(stage, "status", "--last-resort", "--config", last.file)[1]
         command = re.findall(r"`azimuth (member lost .*?)`", said)[0].split()
         said = wait_until(lambda: re.search(".*Missing.*", said_by(stage, *command, "--config", last.file)[1]), 60,
                           "what may be missing")[0]

@@ -1,9 +1,10 @@
 """Tests the status page in Chromium. `--screenshots DIR` saves pictures of the page in the light and dark themes."""
-# load: 35 s, 25 % of a core
+# load: 45 s, 25 % of a core
 import atexit
 import contextlib
 import functools
 import os
+import re
 import sys
 import urllib.parse
 
@@ -103,7 +104,7 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
             successor = cluster.wait_primary(but=primary)
             page.wait_text("h1.warning", f"{successor.id} is the primary")
             page.wait_text("#events", f"{successor.id} became the primary")
-            page.wait_text("#events", f"{primary.id} has not renewed its lease")
+            page.wait_text("#events", f"as {primary.id} stopped answering")
             photograph(stage, page, "after-failover")
 
             viewer.kill()
@@ -112,6 +113,47 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
             viewer.start()
             page.wait(lambda: page.count(".stale, #offline *") == 0, "up to date again")
             assert page.value("window.sameLoad")
+
+
+@only_azimuth
+def the_history_and_an_outage_read_at_once(stage):
+    with cluster_in(stage, "abc", text="lease_ms = 3000") as cluster:
+        first = cluster.wait_whole()
+        cluster.switch_over(first)
+        second = cluster.wait_whole()
+        with page_at(first.admin_port) as page:
+            page.wait_text("#changes li.good", f"switchover from {first.id} to {second.id}")
+            assert "failover" not in page.text("main")
+
+            harness.freeze(second.process)
+            page.wait_text("#changes li.warning", f"failover from {second.id}")
+            page.wait_text("#verdict .warning", f"until {second.id} returns")
+            # No member is elected before the lease ends, so a shorter figure would lack a part of the pause.
+            pause = re.search(r"([\d.]+) s", page.text("#changes li.warning .pause"))
+            assert pause and float(pause[1]) > 2, page.text("#changes")
+            assert page.count(".term") >= 3
+            photograph(stage, page, "history")
+            assert_fits_a_phone(stage, page, "history-phone")
+
+            lost = [node for node in cluster.nodes if node is not first]
+            for node in lost:
+                node.kill()
+            page.wait_text("h1.bad", "Clients are not served")
+            page.wait_text(".step", f"Start azimuth at {lost[0].id} and {lost[1].id}")
+            page.wait_text(".last-resort code", "azimuth member lost")
+            shown = page.value("document.body.innerText")
+            assert not re.search(r"`|force|member lost|epoch|\blease|[a-z]_[a-z]", shown), shown
+            photograph(stage, page, "outage")
+            assert_fits_a_phone(stage, page, "outage-phone")
+            page.resize(360, 740)
+            assert page.value("document.querySelector('.last-resort').getBoundingClientRect().bottom") < 740
+
+            page.tab_to(".last-resort summary")
+            page.press("Enter")
+            page.value("document.querySelector('h1').id = 'until-the-next-refresh'")
+            page.wait(lambda: not page.count("#until-the-next-refresh"), "a refresh")
+            assert "azimuth member lost" in page.value("document.body.innerText")
+            assert_fits_a_phone(stage, page, "last-resort-phone")
 
 
 @only_azimuth

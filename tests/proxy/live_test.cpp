@@ -7,6 +7,7 @@
 
 #include "health/base/received_text.h"
 #include "proxy/live/collector.h"
+#include "proxy/live/copy_watch.h"
 #include "proxy/live/diagnosis.h"
 #include "proxy/live/documents.h"
 #include "proxy/live/screen.h"
@@ -229,12 +230,14 @@ TEST_CASE("the timeline lists a death once, and keeps it through a flood") {
 TEST_CASE("elections that fail again and again are one event a minute") {
   Timeline timeline;
   const auto call = [&](int second, const std::string& cause) {
-    return timeline.add({0, kMorning + seconds(second), Tone::kPlain, "ballot",
-                         "b1 called an election", "for epoch " + std::to_string(second) + cause});
+    const std::string text = "for epoch " + std::to_string(second) + cause;
+    return timeline.add(
+        word_event({kMorning + seconds(second), LogLevel::kInfo, "ballot", {{"text", text}}}, "b1")
+            .value());
   };
-  for (int second = 0; second < 120; ++second) call(second, ": a1 is gone");
+  for (int second = 0; second < 120; ++second) call(second, ", as a1 is gone");
   CHECK(timeline.events().size() == 2);
-  CHECK(call(119, ": a2 is gone"));
+  CHECK(call(119, ", as a2 is gone"));
 }
 
 NodeReport report_without_primary(const std::string& why) {
@@ -296,9 +299,9 @@ TEST_CASE("without a primary, the advice to align says to wait for one") {
   NodeReport node = report_without_primary("waiting for other");
   node.cluster->config.push_back({config::Note::Kind::kSettings, "maxmemory differs"});
   CHECK_THAT(diagnose(node).findings.back().advice,
-             Catch::StartsWith("once there is a primary, run azimuth align"));
+             Catch::StartsWith("once there is a primary, run `azimuth align`"));
   node.primary = node.id;
-  CHECK_THAT(diagnose(node).findings.back().advice, Catch::StartsWith("run azimuth align"));
+  CHECK_THAT(diagnose(node).findings.back().advice, Catch::StartsWith("run `azimuth align`"));
 }
 
 TEST_CASE("a primary that refuses writes does not pass for one that serves") {
@@ -345,7 +348,7 @@ TEST_CASE("advice for an election that names nobody has only commands that can b
                                 !Catch::Contains("`azimuth elect") && !Catch::Contains("NODE"));
 }
 
-TEST_CASE("top shows all of the advice on a narrow screen") {
+TEST_CASE("top shows the safe step on a narrow screen, and only points to the last resort") {
   TwoNodes two;
   const NodeReport node =
       report_without_primary("no word; if lost, go on by `azimuth region lost other`");
@@ -355,9 +358,41 @@ TEST_CASE("top shows all of the advice on a narrow screen") {
   const std::vector<std::string> lines = draw(snapshot, {40, 40}).value();
   std::string text;
   for (const std::string& line : lines) text += line;
+  CHECK(std::ranges::all_of(
+      lines, [](const std::string& line) { return std::ranges::count(line, '`') % 2 == 0; }));
   std::erase(text, ' ');
-  CHECK_THAT(
-      text, Catch::Contains("Clientsarenotserved.") && Catch::Contains("`azimuthmemberlostother`"));
+  CHECK_THAT(text, Catch::Contains("Clientsarenotserved.") &&
+                       Catch::Contains("startazimuthatother") && Catch::Contains("--last-resort") &&
+                       !Catch::Contains("memberlost"));
+}
+
+TEST_CASE("a cluster without a working copy has a problem, unless a copy makes progress") {
+  const auto [step, is_problem] =
+      GENERATE(table<LongStep, bool>({{LongStep{}, true},
+                                      {LongStep{StepStage::kQueue}, true},
+                                      {LongStep{StepStage::kTransfer, 40, 0, 61}, true},
+                                      {LongStep{StepStage::kPrepare}, false},
+                                      {LongStep{StepStage::kTransfer, 40}, false}}));
+  TwoNodes two;
+  NodeReport node = report_of_two();
+  node.primary = "viewer";
+  node.members[0].ready = false;
+  NodeReport other = node;
+  other.id = "other";
+  other.cluster->steps["other"] = step;
+  two.other.observe(other);
+  CopyWatch watch;
+  for (const Instant end = two.now + kNoCopyPatience; two.now < end; two.pass_second()) {
+    two.exchange([] { return 1; });
+    watch.on_tick(two.now, node, two.viewer);
+    REQUIRE_FALSE(watch.finding(two.now, node));
+  }
+  CHECK((watch.finding(two.now, node).value_or(Finding{}).level == Finding::Level::kProblem) ==
+        is_problem);
+  node.members[0].ready = true;
+  CHECK_FALSE(watch.finding(two.now, node));
+  node.members.erase(node.members.begin());
+  CHECK_FALSE(watch.finding(two.now, node));
 }
 
 TEST_CASE("events show neither a line of the settings nor a user") {

@@ -403,6 +403,7 @@ def check_troubleshooting_quotes_the_code():
         names += in_source(r'\b(?:problem_of|warning_of|split_at|found)\(\s*"(\w+)"', f"health/operations/{file}")
     names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/group/group_mail.cpp")
     names += in_source(r'\bwarning_of\(\s*"(\w+)"', "proxy/group/follow/following.cpp")
+    names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/live/copy_watch.cpp")
     told = listed(table_rows("troubleshooting.md", "Findings of status and doctor"), column=1)
     compare("troubleshooting.md", "finding", names, told, 20)
 

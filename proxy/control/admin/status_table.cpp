@@ -10,6 +10,7 @@
 #include "health/replication/back_pressure.h"
 #include "health/replication/catch_up.h"
 #include "proxy/control/admin/status_reader.h"
+#include "proxy/live/plain_words.h"
 
 namespace azimuth {
 namespace {
@@ -177,9 +178,15 @@ std::string copy_line(const Json& copy) {
 std::string merge_line(const Json& merge) {
   std::string out = text_of(merge, "state");
   if (out == "-" || out == name_of(merge::kStageNames, merge::Stage::kNone)) return "";
-  for (const char* const name :
-       {"keys", "keys_left", "taken", "merged", "superseded", "set_aside"}) {
-    if (number_of(merge, name) > 0) out += std::string(", ") + name + " " + text_of(merge, name);
+  constexpr std::pair<const char*, const char*> kCounts[] = {
+      {"keys", "keys"},
+      {"keys_left", "left"},
+      {"taken", "brought back"},
+      {"merged", "combined"},
+      {"superseded", "replaced by later writes"},
+      {"set_aside", "set aside"}};
+  for (const auto& [name, words] : kCounts) {
+    if (number_of(merge, name) > 0) out += std::string(", ") + words + " " + text_of(merge, name);
   }
   return text_of(merge, "reason") == "-" ? out : out + " (" + text_of(merge, "reason") + ")";
 }
@@ -209,8 +216,8 @@ Rows node_rows(const Json& status) {
   const Json &counters = member(status, "counters"), &shards = member(status, "shards");
   const Json &clients = member(counters, "clients"), &latency = member(counters, "latency_us");
   const std::string io = status.contains("io") ? ", " + text_of(status, "io") : "";
-  const std::string role =
-      shards.is_object() ? "proxy of a Redis Cluster" : text_of(status, "role");
+  const std::string role = shards.is_object() ? "proxy of a Redis Cluster"
+                                              : live::role_in_plain_words(text_of(status, "role"));
   Rows rows = {{"node", text_of(status, "node") + " (azimuth " + text_of(status, "version") +
                             ", up " + text_of(status, "uptime_s") + " s" + io + ")"},
                {"ready", is_true(status, "ready") ? "yes" : "no"},
@@ -264,7 +271,7 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   for (const std::string& each : texts_of(cluster, "bypass")) add("bypass", each);
   add("writes", slowness_of(member(cluster, "back_pressure")));
   add("replicates", chains_of(status));
-  add("catches up", sync_line(member(cluster, "sync")));
+  add("catches up", live::in_plain_words(sync_line(member(cluster, "sync"))));
   for (const auto& [id, step] : steps_in(status)) add("progress", id + " is " + step.text());
   add("merge", merge_line(member(cluster, "merge")));
   for (const Json& each : member(cluster, "copies")) add("copy to", copy_line(each));
@@ -283,31 +290,62 @@ std::string other_nodes(const Json& cluster) {
   return columns(rows);
 }
 
+std::string last_resort_text(const live::Diagnosis& diagnosis) {
+  for (const live::Notice& each : live::notices_of(diagnosis)) {
+    if (each.last_resort.empty()) continue;
+    return "The last resort can lose acknowledged writes.\n" +
+           columns({{"problem", each.text},
+                    {"try first", each.step},
+                    {"last resort", each.last_resort}});
+  }
+  return diagnosis_text(diagnosis, false) + "This node has no further advice.\n";
+}
+
 }  // namespace
 
-std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences) {
-  Rows rows;
-  for (const std::string& each : diagnosis.notes) rows.push_back({"note", each});
-  for (const Finding& each : diagnosis.findings) {
-    const std::string_view label =
-        each.name == "members_differ" ? of_differences : to_string(each.level);
-    rows.push_back({std::string(label), without_controls(each.text)});
-    if (!each.advice.empty()) rows.push_back({"", "to do: " + without_controls(each.advice)});
+std::string diagnosis_text(const live::Diagnosis& diagnosis, bool for_doctor) {
+  Rows rows, later;
+  bool advised_start = false;
+  for (const std::string& each : diagnosis.notes)
+    (diagnosis.clients_suffer ? later : rows).push_back({"note", each});
+  for (const live::Notice& each : live::notices_of(diagnosis)) {
+    Rows& part = each.can_wait ? later : rows;
+    const bool differs = !for_doctor && each.name == "members_differ";
+    part.push_back(
+        {differs ? "differs" : std::string(to_string(each.level)), without_controls(each.text)});
+    if (each.step.empty() || (!for_doctor && advised_start && each.name == "missing")) continue;
+    advised_start = advised_start || each.step.starts_with(live::kStartAzimuthAt);
+    part.push_back({"", "to do: " + without_controls(each.step)});
+    if (!each.last_resort.empty()) part.push_back({"", std::string(live::kLastResortHint)});
   }
+  if (!later.empty()) rows.emplace_back();
+  rows.insert(rows.end(), later.begin(), later.end());
   if (diagnosis.service.empty()) return columns(rows);
   return diagnosis.service + ". " + diagnosis.headline + ".\n" + columns(rows);
 }
 
-Result<std::string> status_table(std::string_view document, bool only_members) {
+std::string with_commands_highlighted(std::string text) {
+  for (size_t open = 0; (open = text.find('`', open)) != std::string::npos; ++open) {
+    const size_t close = text.find_first_of("`\n", open + 1);
+    if (close == std::string::npos || text[close] != '`') continue;
+    text.replace(close, 1, "\033[m").replace(open, 1, "\033[1;36m");
+  }
+  return text;
+}
+
+Result<std::string> status_table(std::string_view document, StatusPart part) {
   const Json status = Json::parse(document, nullptr, false);
   if (!status.is_object() || !status.contains("node")) {
     return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there is no azimuth");
   }
   const Json& cluster = member(status, "cluster");
-  if (only_members && cluster.is_object()) return member_table(status, true) + other_nodes(cluster);
+  if (part == StatusPart::kMembers && cluster.is_object())
+    return member_table(status, true) + other_nodes(cluster);
+  const live::Diagnosis diagnosis = live::diagnose(report_in(status));
+  if (part == StatusPart::kLastResort) return last_resort_text(diagnosis);
   Rows rows = node_rows(status);
   if (cluster.is_object()) add_cluster_rows(status, rows);
-  std::string text = diagnosis_text(live::diagnose(report_in(status)), "differs");
+  std::string text = diagnosis_text(diagnosis, false);
   for (const std::string& table :
        {columns(rows), member_table(status, false) + other_nodes(cluster),
         shard_table(member(member(status, "shards"), "list")),

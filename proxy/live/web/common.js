@@ -24,12 +24,17 @@ export function h(tag, attributes = {}, ...children) {
 export const isolated = (text, attributes = {}) =>
   h('bdi', attributes, text.replace(/[\u202a-\u202e\u2066-\u2069]/g, '\ufffd'));
 
+// Like isolated(), and sets what stands between backticks as a command.
+/** @type {(text: string, attributes?: Attributes) => Element} */
+export const prose = (text, attributes = {}) => h('span', attributes,
+  text.split(/`([^`]+)`/).map((part, i) => (i % 2 ? h('code', {}, isolated(part)) : isolated(part))));
+
 export const dot = (tone = '') => h('span', { class: `dot ${tone}` });
 /** @type {(...parts: Child[]) => Child[]} */
 export const dotted = (...parts) => parts.filter(Boolean).map((part, i) => [i > 0 && ' · ', part]);
 
-// Gives `parent` these children by changing only what differs. That keeps the focus, selected text
-// and a screen reader's place.
+// Gives `parent` these children by changing only what differs. That keeps the focus, selected text,
+// open folds and a screen reader's place.
 /** @type {(parent: Element, ...children: Child[]) => void} */
 export function update(parent, ...children) {
   const wanted = present(children).map((child) => (child instanceof Node ? child : new Text(child)));
@@ -38,6 +43,7 @@ export function update(parent, ...children) {
     if (!old) parent.append(fresh);
     else if (old.isEqualNode(fresh)) return;
     else if (old instanceof Element && fresh instanceof Element && old.nodeName === fresh.nodeName) {
+      fresh.toggleAttribute('open', old.hasAttribute('open'));
       for (const name of old.getAttributeNames()) if (!fresh.hasAttribute(name)) old.removeAttribute(name);
       for (const { name, value } of fresh.attributes) old.setAttribute(name, value);
       update(old, [...fresh.childNodes]);
@@ -80,6 +86,15 @@ export const duration = (us) => (us > 0 ? scaled(1000, [' µs', ' ms', ' s'])(us
 export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 /** @type {(values: number[]) => number} */
 export const sum = (values) => values.reduce((a, b) => a + b, 0);
+
+// Formats milliseconds, from "40 ms" up to "12 days".
+/** @type {Format} */
+export function timespan(ms) {
+  const minutes = Math.round(ms / 60_000);
+  if (ms < 120_000) return duration(Math.max(ms, 1) * 1000);
+  if (minutes < 120) return `${minutes} min`;
+  return minutes < 48 * 60 ? `${Math.round(minutes / 60)} hours` : `${Math.round(minutes / (24 * 60))} days`;
+}
 
 const TIME = new Intl.DateTimeFormat([], { timeStyle: 'medium', hourCycle: 'h23' });
 const DAY = new Intl.DateTimeFormat([], { month: 'short', day: 'numeric' });

@@ -1,10 +1,12 @@
-// Keeps the status page up to date, and shows the health summary and the events. The node always sends whole JSON
+// Keeps the status page up to date, and shows the events. The node always sends whole JSON
 // documents, so polls that were missed during a sleep or a restart need not be repeated.
+import {showChanges} from './changes.js';
 import { showCharts } from './charts.js';
-import {byId, clock, dot, dotted, duration, getJson, h, isolated, plural, sleep, update} from './common.js';
+import {byId, clock, dot, dotted, getJson, h, isolated, prose, sleep, update} from './common.js';
 import { showMap } from './map.js';
 import {showRankings} from './rankings.js';
 import { offerSwitchover } from './switchover.js';
+import {showVerdict} from './verdict.js';
 
 const POLL_MS = 400;
 const STALE_AFTER_MS = 3000;
@@ -14,19 +16,13 @@ const EVENTS_AT_FIRST = 8;
 const state = {
   now: JSON.parse(byId('first').textContent),
   events: [],
+  changes: [],
   revisions: {},
   heardAt: 0,
   clockShift: 0, // added to the node's timestamps to get this browser's time
   allEvents: false,
   lockedOut: false,
 };
-
-/** @type {(now: Now) => string} */
-function allIsWell({ cards, total }) {
-  const replicas = cards.filter((card) => card.source && !('shard' in card)).length;
-  if (replicas > 0) return `${plural(replicas, 'replica')} in sync. Nothing needs attention.`;
-  return total.clients > 0 ? 'Nothing needs attention.' : 'Ready for clients.';
-}
 
 /** @type {(now: Now) => void} */
 function showPresent(now) {
@@ -39,13 +35,8 @@ function showPresent(now) {
 
   document.title = `${now.name} · azimuth`;
   update(byId('name'), now.name);
-  update(
-      byId('verdict'), h('h1', {class: now.tone}, dot(), isolated(`${now.service}. ${now.headline}`)),
-      (now.tone === 'good' ? [allIsWell(now)] : now.notes).map((note) => h('p', {}, isolated(note))),
-      now.pause_ms !== undefined &&
-          h('p', {},
-            `The last failover paused writes for ${duration(Math.max(now.pause_ms, 1) * 1000)}.`));
-  update(byId('about'), dotted(['Seen from ', isolated(now.node)], now.epoch && `epoch ${now.epoch}`, `azimuth ${now.version}`));
+  showVerdict(now);
+  update(byId('about'), dotted(['Seen from ', isolated(now.node)], `azimuth ${now.version}`));
   showMap(now);
   showRankings(now);
   offerSwitchover(now);
@@ -57,7 +48,7 @@ function showEvents() {
     h('li', { class: event.tone },
       h('time', { datetime: new Date(event.at + clockShift).toISOString() }, clock(event.at + clockShift)),
       dot(),
-      h('p', {}, isolated(event.title, { class: 'title' }), ' ', isolated(event.detail, { class: 'detail' })))));
+      h('p', {}, isolated(event.title, { class: 'title' }), ' ', prose(event.detail, { class: 'detail' })))));
   const button = byId('all-events');
   button.hidden = events.length <= EVENTS_AT_FIRST;
   button.setAttribute('aria-expanded', String(allEvents));
@@ -76,13 +67,14 @@ function showFreshness() {
 async function refresh() {
   showPresent(await getJson('live/now'));
   showFreshness();
-  for (const part of /** @type {const} */ (['history', 'events'])) {
+  for (const part of /** @type {const} */ (['history', 'events', 'changes'])) {
     const revision = state.now.revisions[part];
     if (revision === state.revisions[part]) continue;
     state[part] = await getJson(`live/${part}`);
     state.revisions[part] = revision;
   }
   showCharts(/** @type {Required<State>} */ (state));
+  showChanges(state);
   showEvents();
 }
 

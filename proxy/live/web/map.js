@@ -1,6 +1,6 @@
 // Draws the map of the cluster. Each node is a box (a "card"), grouped by region and zone, or by shard for a Redis
 // Cluster. A "stream" is an arrow that shows replication between two cards.
-import {byId, bytes, count, dot, dotted, duration, h, isolated, plural, READ_PLACES, sum, update} from './common.js';
+import {byId, bytes, count, dot, dotted, duration, h, isolated, plural, prose, READ_PLACES, sum, update} from './common.js';
 
 // These distances are in pixels, and must fit the gaps in style.css.
 const PORT = 24; // from a card's left edge to where streams meet it
@@ -59,7 +59,7 @@ function node(card, self) {
       'li', {class: `${card.tone} ${card.role}`, 'data-node': card.id}, inlet(card),
       h('div', {class: 'card panel'},
         h('div', {class: 'row'}, h('h4', {}, isolated(card.id)),
-          h('span', {class: 'role'}, card.role), h('span', {class: 'state'}, dot(), card.state)),
+          h('span', {class: 'role'}, card.role_text), h('span', {class: 'state'}, dot(), card.state)),
         h('p', {class: 'facts'},
           dotted(
               card.id === self && 'This node', card.slots && `Slots ${card.slots}`,
@@ -67,7 +67,7 @@ function node(card, self) {
               card.server && isolated(card.server),
               card.load && `proxy CPU ${Math.round(card.cpu_percent ?? 0)}%`)),
         card.redis && usage(card.redis), card.load && traffic(card.load),
-        card.note && h('p', {class: 'note'}, isolated(card.note))));
+        card.note && h('p', {class: 'note'}, prose(card.note))));
 }
 
 /** @type {(members: Card[], self: string) => Element} */

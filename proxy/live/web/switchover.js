@@ -1,5 +1,5 @@
 // The switchover button and its dialog.
-import { byId, getJson, h, isolated, request, sleep, update } from './common.js';
+import { byId, getJson, h, prose, request, sleep, update } from './common.js';
 
 const PATIENCE_MS = 20_000;
 
@@ -13,13 +13,13 @@ let candidates = [];
 /** @type {(now: Now) => void} */
 export function offerSwitchover(now) {
   candidates = now.cards.filter((card) => card.may_lead);
-  byId('switch').hidden = !now.can_switch;
+  byId('switch').hidden = !now.can_switch || !now.cards.some((card) => card.role === 'primary');
 }
 
 /** @type {(tone: string, text: string) => void} */
 function tell(tone, text) {
   byId('outcome').className = tone;
-  update(byId('outcome'), isolated(text));
+  update(byId('outcome'), prose(text));
 }
 
 // Runs a switchover, and returns the new primary. The POST returns only a request number, so

@@ -6,7 +6,7 @@ type Figure =
   | 'writes' | 'reads_local' | 'reads_remote' | 'reads_primary' | 'errors' | 'redis_errors'
   | 'clients' | 'read_p99_us' | 'write_p99_us' | 'lag_bytes';
 type Load = Record<Figure, number>;
-type Revisions = Record<'history' | 'events', number>;
+type Revisions = Record<'history' | 'events' | 'changes', number>;
 
 type Usage = Record<'memory_bytes'|'memory_bytes_max'|'keys'|'evicted_keys', number>;
 
@@ -25,6 +25,7 @@ interface Card {
   zone: string;
   region: string;
   role: string;
+  role_text: string;
   tone: string;
   state: string;
   note: string;
@@ -51,6 +52,24 @@ interface Region {
   lag_ms?: number;
 }
 
+interface Notice {
+  tone: string;
+  text: string;
+  step: string;
+  last_resort: string;
+  can_wait: boolean;
+}
+
+interface Change {
+  at: number;
+  tone: string;
+  title: string;
+  cause: string;
+  outcome: string;
+  primary?: string;
+  pause_ms?: number;
+}
+
 interface Now {
   now: number;
   node: string;
@@ -60,13 +79,15 @@ interface Now {
   tone: string;
   service: string;
   headline: string;
-  notes: string[];
+  notices: Notice[];
+  remarks: string[];
   total: Load;
   can_switch: boolean;
   revisions: Revisions;
   cards: Card[];
   regions: Region[];
   pause_ms?: number;
+  last_change?: Change;
   rankings: Rankings;
   ranking_notes: string[];
 }
@@ -94,6 +115,7 @@ type Format = (value: number) => string;
 interface State {
   now: Now;
   history?: LoadHistory;
+  changes: Change[];
   events: TimelineEvent[];
   revisions: Partial<Revisions>;
   heardAt: number;
