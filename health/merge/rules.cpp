@@ -76,6 +76,7 @@ class Planner {
     if (!merge_value()) {
       plan_.conflict = loser_.written != 0;
       plan_.losses = losses_of(change_, reason::kSuperseded);
+      for (Loss& loss : plan_.losses) loss.unreplaced = !gone && winner_.replaced < loser_.written;
       // The loser's value is rejected. The loser's TTL is still merged if setting it was the latest
       // change on either side. But if one command set both (SET with EX), both are rejected.
       const Timestamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
@@ -261,7 +262,9 @@ class Planner {
     const bool resets = theirs.written != 0 && theirs.only_incremented && outlived_the_loser();
     if (theirs.written >= write.timestamp || theirs.in_unit || (in_use && may_have_expired) ||
         resets) {
-      return supersede(std::move(write));
+      const bool is_replaced = theirs.written >= write.timestamp && !theirs.only_incremented;
+      const bool unreplaced = write.value && !is_replaced;
+      return supersede(std::move(write), unreplaced);
     }
     const Command current = part_read(key_, write.kind, write.field);
     const bool may_be_popped = theirs.written != 0 && winner_.trimmed >= write.timestamp;
@@ -386,9 +389,10 @@ class Planner {
 
   void take(const Write& write) { append_commands(plan_.commands, key_, write); }
 
-  void supersede(Write write) {
+  void supersede(Write write, bool unreplaced = false) {
     plan_.conflict = true;
     plan_.lose(std::move(write), reason::kSuperseded);
+    plan_.losses.back().unreplaced = unreplaced;
   }
 
   void keep_winners(Write write) {

@@ -22,6 +22,9 @@ struct Loss {
   Write write;
   std::string reason;
   bool of_winner = false;
+  // True if the write was superseded only because it cannot be combined with the winner's, as with
+  // an APPEND on both sides. No later write has replaced its value.
+  bool unreplaced = false;
 };
 
 // What the commands of one transaction add to a list or a stream.

@@ -24,12 +24,18 @@ Command run_job(Conversation& client, const std::string& peer, const Surrounding
                 const std::stop_token& stop) {
   const Command request = client.hear();
   const bool restores = request[0] == "restore", leaves = request[0] == "leave";
+  const bool settles = request[0] == "conflicts";
   const Job job{around, client, stop, request[1], request[2]};
   const std::string user = job.username.empty() ? "default" : job.username;
   try {
     if (leaves) {
       log_info("admin_command", {{"addr", peer}, {"command", "leave"}, {"subject", user}});
       return {"done", leave_cluster(job)};
+    }
+    if (settles) {
+      const std::string done = settle_conflicts(job);
+      log_info("conflicts_settled", {{"client", peer}, {"user", user}, {"text", done}});
+      return {"done", done};
     }
     if (!restores && request[0] != "backup") throw Failure("this node knows no such request");
     const std::string done =
@@ -40,6 +46,7 @@ Command run_job(Conversation& client, const std::string& peer, const Surrounding
   } catch (const std::exception& failure) {
     const std::string why = stop.stop_requested() ? "the node is stopping" : failure.what();
     log_warning(leaves     ? "leave_failed"
+                : settles  ? "conflicts_not_settled"
                 : restores ? "restore_failed"
                            : "backup_failed",
                 {{"client", peer}, {"user", user}, {"reason", why}});

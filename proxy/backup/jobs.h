@@ -60,6 +60,11 @@ struct Surroundings {
   std::function<void(std::function<void(Group&)>)> post;
   // Returns the members' long steps as they are now. Any thread may call this.
   std::function<StepsByMember()> steps;
+
+  // The following members are needed to apply the conflict log. `quorum_replicas` says how many
+  // replicas a `quorum` write needs, and is unset on a side of a split that has no majority.
+  std::optional<std::size_t> quorum_replicas;
+  bool is_merging = false;
 };
 
 // One backup or restore. Errors are thrown as exceptions, whose text is shown to the operator.
@@ -91,11 +96,12 @@ struct Job {
 // action `what`, and the ACL rule `right` that would allow it.
 void check_permission(const std::string& error, const char* what, const char* right);
 
-// These functions run the three kinds of job. Each returns a line that tells the operator what was
+// These functions run the four kinds of job. Each returns a line that tells the operator what was
 // done.
 std::string send_backup(const Job& job, bool from_primary);
 std::string take_restore(const Job& job);
 std::string leave_cluster(const Job& job);
+std::string settle_conflicts(const Job& job);
 
 inline constexpr std::size_t kJobsMax = 4;
 

@@ -1,12 +1,14 @@
 // The commands for a cluster's data: `backup`, `restore`, `conflicts` and `leave`. `conflicts`
-// works on local files. The others ask a running node to do the work (a "job"), and give that node
-// a Redis login to use.
+// lists local files. For all other work, the commands ask a running node (a "job"), and give that
+// node a Redis login to use.
 #include <climits>
+#include <cstdio>
 #include <cstdlib>
 
 #include "conf/outside_values.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/control/admin/status_reader.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/merge/losers_command.h"
 #include "proxy/tools/backup_client.h"
@@ -70,11 +72,52 @@ BackupOptions& add_transfer(Command& command, RunJob run) {
   return options;
 }
 
+// Says on standard error which members hold open writes, if the node of these settings answers.
+void name_holders(const SettingsArguments& arguments) {
+  constexpr std::uint32_t kPatienceMs = 2000;
+  SettingsArguments found = arguments;
+  if (found.config_file.empty()) found.config_file = usual_settings_file();
+  const Settings settings = unchecked_settings(found);
+  if (!settings.cluster || !settings.admin) return;
+  offer_admin_password(settings, found.config_file);
+  const Result<Json> status = fetch_status(reached_locally(settings.admin->address), kPatienceMs);
+  if (!status.ok()) {
+    std::fputs("azimuth conflicts: the node does not say what other members hold\n", stderr);
+    return;
+  }
+  const NodeReport node = report_in(*status);
+  for (const Finding& finding : node.findings) {
+    if (finding.name != "writes_set_aside") continue;
+    std::fprintf(stderr, "azimuth conflicts: %s%s\n", finding.text.c_str(),
+                 finding.subject == node.id ? "" : "; run this command there");
+  }
+}
+
+int ask_to_settle(const Command& command, const NodeArguments& node, BackupOptions login,
+                  const merge::LosersOptions& wanted) {
+  if (wanted.apply == wanted.dismiss || wanted.restore || wanted.discard || wanted.json) {
+    return mistake(command, "choose one of --apply, --dismiss, --restore, --discard and --json");
+  }
+  if (!wanted.data_dir.empty()) {
+    return mistake(command, "--apply and --dismiss ask a running node: give --config or --addr");
+  }
+  if (const std::string wrong = merge::mistake_in(wanted); !wrong.empty()) {
+    return mistake(command, wrong);
+  }
+  try {
+    const std::string address = node_address(command, node);
+    if (address.empty()) return kExitMistake;
+    find_redis_login(node, login);
+    return run_settle(address, login, merge::to_record(wanted));
+  } catch (const Reported& reported) {
+    return reported.exit_code;
+  }
+}
+
 int list_conflicts(const Command& command, const SettingsArguments& settings,
                    merge::LosersOptions wanted) {
-  if (wanted.unit != 0 && wanted.merge.empty()) {
-    return mistake(command, "--unit counts within one merge: add --merge ID");
-  }
+  const bool asks_node =
+      wanted.data_dir.empty() && !wanted.restore && !wanted.discard && !wanted.json;
   if (wanted.discard && (wanted.merge.empty() || wanted.restore)) {
     return mistake(command, "--discard takes the --merge ID that status names, and no --restore");
   }
@@ -92,20 +135,46 @@ int list_conflicts(const Command& command, const SettingsArguments& settings,
     const std::string text = read_settings_file(usual_settings_file()).value_or("");
     wanted.data_dir = parse_settings(text, {}).settings.node.data_dir;
   }
-  return merge::run_losers(wanted);
+  const int code = merge::run_losers(wanted);
+  if (asks_node && code != kExitMistake) name_holders(settings);
+  return code;
+}
+
+int run_conflicts(const Command& command, const SettingsArguments& settings,
+                  const std::string& address, const BackupOptions& login,
+                  const merge::LosersOptions& wanted) {
+  if (wanted.unit != 0 && wanted.merge.empty()) {
+    return mistake(command, "--unit counts within one merge: add --merge ID");
+  }
+  if (wanted.keep_existing && wanted.overwrite) {
+    return mistake(command, "--keep-existing and --overwrite contradict each other: choose one");
+  }
+  if ((wanted.keep_existing || wanted.overwrite) && !wanted.apply) {
+    return mistake(command, "--keep-existing and --overwrite go with --apply");
+  }
+  if (wanted.apply || wanted.dismiss) {
+    return ask_to_settle(command, {address, settings.config_file}, login, wanted);
+  }
+  if (!address.empty() || !login.user.empty()) {
+    return mistake(command, "--addr and --user go with --apply or --dismiss");
+  }
+  return list_conflicts(command, settings, wanted);
 }
 
 void add_conflicts(Commands& commands) {
   Command& command =
       commands.add("conflicts", "List or restore the writes that a merge did not keep");
-  command.examples = {"conflicts --key 'cart:*'",
+  command.examples = {"conflicts --open", "conflicts --key 'cart:*' --apply",
                       "conflicts --merge ID --restore | redis-cli --pipe"};
   command.notes =
       "It reads this node's conflict log. The former name, azimuth losers, still works.\n"
       "A unit, such as a transaction, is listed or restored whole if one of its lines matches.\n"
-      "--restore leaves out the reason inherited, unless --reason asks for it.";
+      "--restore leaves out the reason inherited, unless --reason asks for it.\n"
+      "--apply and --dismiss ask the running node, and log in to Redis as azimuth restore does.";
   auto& settings = command.keep<SettingsArguments>();
   auto& wanted = command.keep<merge::LosersOptions>();
+  auto& node = command.keep<NodeArguments>();
+  auto& login = command.keep<BackupOptions>();
   add_settings_options(command, settings);
   command
       .text("--data-dir", "DIR", "The node's data_dir; without it, the one in the settings",
@@ -118,12 +187,22 @@ void add_conflicts(Commands& commands) {
   command.text("--reason", "REASON", "Only this reason, such as superseded or unmerged",
                wanted.reason);
   command.text("--since", "YYYY-MM-DD[THH:MM:SS]", "Only from this time on, in UTC", wanted.since);
+  command.flag("--open", "Only the writes that still need attention", wanted.open);
   command.flag("--json", "Print the file's own lines, with whole values", wanted.json);
   command.flag("--restore", "Print the commands that bring the values back, for redis-cli --pipe",
                wanted.restore);
   command.flag("--discard", "Discard the data that this node cannot save, so that it rejoins",
                wanted.discard);
-  command.action = [&] { return list_conflicts(command, settings, wanted); };
+  command.flag("--apply", "Write the open writes back to the primary, each only once", wanted.apply);
+  command.flag("--keep-existing", "With --apply: keep the values that exist, and write the rest",
+               wanted.keep_existing);
+  command.flag("--overwrite", "With --apply: replace the values that exist, even newer ones",
+               wanted.overwrite);
+  command.flag("--dismiss", "End the warning about the open writes; they stay in the log",
+               wanted.dismiss);
+  command.text("--addr", "ADDRESS", "The node's admin address, to apply or dismiss", node.address);
+  command.text("--user", "NAME", "The user at Redis, to apply or dismiss", login.user);
+  command.action = [&] { return run_conflicts(command, settings, node.address, login, wanted); };
 }
 
 }  // namespace

@@ -13,6 +13,7 @@
 #include "conf/letters.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/merge/losers_ledger.h"
 #include "proxy/merge/save.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
@@ -112,6 +113,7 @@ class Applier {
   }
 
   void report(const std::string& failure) {
+    account();
     progress_.update([&](MergeReport& report) {
       for (std::size_t i = 0; i < report.counts.size(); ++i) report.counts[i] += status_.counts[i];
       report.done += failure.empty() ? 1 : 0;
@@ -119,18 +121,36 @@ class Applier {
     if (!failure.empty()) {
       return report_failure(progress_, status_.id, failure, data_dir_ / kLosersName);
     }
-    log_info("merge_done", {{"merge", status_.id},
-                            {"taken", count(Verdict::kTaken)},
-                            {"merged", count(Verdict::kMerged)},
-                            {"superseded", count(Verdict::kSuperseded)},
-                            {"set_aside", count(Verdict::kSetAside)},
-                            {"losers", losers_.lines()},
-                            {"ms", (clock_now() - began_).ms}});
+    log_event(status_.missing == 0 ? LogLevel::kInfo : LogLevel::kWarn, "merge_done",
+              {{"merge", status_.id},
+               {"taken", count(Verdict::kTaken)},
+               {"merged", count(Verdict::kMerged)},
+               {"superseded", count(Verdict::kSuperseded)},
+               {"set_aside", count(Verdict::kSetAside)},
+               {"losers", losers_.lines()},
+               {"ms", (clock_now() - began_).ms},
+               {"replaced", status_.replaced},
+               {"missing", status_.missing}});
     status_.stage = Stage::kDone;
     publish();
   }
 
  private:
+  // Counts what all attempts have left in the conflict log, and records the tail's range for the
+  // replicas that have inherited its writes. The merge is over, so a failure only gets logged.
+  void account() {
+    status_.missing = count(Verdict::kSetAside);
+    try {
+      const LosersTally tally = tally_losers(data_dir_, LosersLedger(data_dir_), status_.id);
+      status_.replaced = tally.replaced;
+      status_.missing = tally.open;
+      record_inheritance(data_dir_, {{}, {{split_.replid, split_.begin, split_.end}}});
+    } catch (const Failure& failure) {
+      log_warning("conflicts_not_counted", {{"reason", failure.what()}});
+    }
+    publish();
+  }
+
   void merge_all() {
     if (included_) {
       count(Verdict::kUnchanged) = std::exchange(status_.keys_left, 0);

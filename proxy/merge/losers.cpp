@@ -10,6 +10,7 @@
 
 #include "proxy/base/base64.h"
 #include "proxy/base/log.h"
+#include "proxy/merge/redis.h"
 
 namespace azimuth::merge {
 namespace {
@@ -34,10 +35,10 @@ std::string get_name(const Json& object, const std::string& field) {
   return exact != object.end() ? decoded(*exact) : object.at(field).get<std::string>();
 }
 
-// Hashes a line of the conflict log, to detect duplicates. The first field (the time) and the last
-// (the reason) are left out, since they may differ between attempts at the same merge.
+// Hashes a line of the conflict log, to detect duplicates. The first field (the time) and those
+// from the reason on are left out, since they may differ between attempts at the same merge.
 std::size_t line_hash(std::string_view line) {
-  line = line.substr(0, line.rfind(','));
+  line = line.substr(0, line.rfind(",\"reason\":"));
   return std::hash<std::string_view>()(line.substr(line.find(',') + 1));
 }
 
@@ -65,6 +66,7 @@ std::string to_line(const Loser& loser) {
   if (write.field_expires_ms != 0) object["field_expires_ms"] = write.field_expires_ms;
   object["offset"] = loser.offset;
   object["reason"] = loser.loss.reason;
+  if (loser.loss.unreplaced) object["replaced"] = false;
   return object.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
@@ -89,10 +91,53 @@ std::optional<Loser> loser_from(std::string_view line) {
     write.field_expires_ms = object.value("field_expires_ms", std::int64_t{0});
     object.at("offset").get_to(loser.offset);
     object.at("reason").get_to(loser.loss.reason);
+    loser.loss.unreplaced = !object.value("replaced", true);
     return loser;
   } catch (const std::exception&) {
     return std::nullopt;
   }
+}
+
+LosersReader::LosersReader(const std::filesystem::path& data_dir) {
+  for (const char* name : {kOlderLosersName, kLosersName}) {
+    const std::string path = data_dir / name;
+    if (!std::filesystem::exists(path)) continue;
+    if (!files_.emplace_back(File{path, std::ifstream(path)}).stream) unreadable_.push_back(path);
+  }
+}
+
+void LosersReader::check() const {
+  if (!unreadable_.empty()) throw Failure(unreadable_[0] + " cannot be read");
+}
+
+void LosersReader::each_line(const std::function<void(const LoggedLine&)>& take,
+                             std::string_view part) {
+  for (std::uint32_t file = 0; file < files_.size(); ++file) {
+    LoggedLine line;
+    for (line.place.file = file; std::getline(files_[file].stream, line.text);) {
+      if (line.text.find(part) != std::string::npos) {
+        line.loser = loser_from(line.text);
+        take(line);
+      }
+      line.place.position += static_cast<std::streamoff>(line.text.size() + 1);
+      ++line.place.number;
+    }
+  }
+}
+
+LoggedLine LosersReader::line_at(const LinePlace& place) {
+  File& file = files_[place.file];
+  LoggedLine line{place, {}, {}};
+  file.stream.clear();
+  if (file.position != place.position) file.stream.seekg(place.position);
+  std::getline(file.stream, line.text);
+  file.position = place.position + static_cast<std::streamoff>(line.text.size() + 1);
+  line.loser = loser_from(line.text);
+  return line;
+}
+
+std::string LosersReader::name_of(const LinePlace& place) const {
+  return files_[place.file].name + ":" + std::to_string(place.number);
 }
 
 LosersFile::LosersFile(std::filesystem::path data_dir, std::string merge_id,

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <fstream>
 #include <functional>
 #include <map>
 #include <memory>
@@ -41,6 +42,44 @@ struct Loser {
 
 // Parses one line of the log. Returns nothing if the line is damaged.
 std::optional<Loser> loser_from(std::string_view line);
+
+struct LinePlace {
+  std::streamoff position = 0;
+  std::uint32_t file = 0, number = 1;  // `number` is the line number
+};
+
+struct LoggedLine {
+  LinePlace place;
+  std::string text;
+  std::optional<Loser> loser;  // unset if the line is damaged
+};
+
+// Reads the log, with one line in memory at a time. The files stay open, since a running merge may
+// rename them.
+class LosersReader {
+ public:
+  explicit LosersReader(const std::filesystem::path& data_dir);
+
+  // Returns the files that exist, but cannot be opened. check() throws Failure if there is one.
+  const std::vector<std::string>& unreadable() const { return unreadable_; }
+  void check() const;
+  // Calls `take` with each line whose text contains `part`, oldest first. Call it only once.
+  void each_line(const std::function<void(const LoggedLine&)>& take, std::string_view part = {});
+  // Reads a line again, after each_line() has returned.
+  LoggedLine line_at(const LinePlace& place);
+  // Returns "FILE:NUMBER".
+  std::string name_of(const LinePlace& place) const;
+
+ private:
+  struct File {
+    std::string name;
+    std::ifstream stream;
+    std::streamoff position = -1;  // where line_at() has left `stream`
+  };
+
+  std::vector<File> files_;
+  std::vector<std::string> unreadable_;
+};
 
 // Appends the lines of one merge. The file is not created before the first add(). Throws Failure.
 class LosersFile {

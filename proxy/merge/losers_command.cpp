@@ -18,7 +18,7 @@
 #include "conf/text.h"
 #include "health/base/lookup.h"
 #include "proxy/base/log.h"
-#include "proxy/merge/losers.h"
+#include "proxy/merge/losers_ledger.h"
 #include "proxy/merge/save.h"
 
 namespace azimuth::merge {
@@ -37,28 +37,9 @@ bool matches_key(const std::string& pattern, const std::string& key) {
                    : matches_pattern(pattern, key);
 }
 
-// Returns an error message if a filter is invalid, or else "". Times are compared as text, so
-// --since must have the same format as the times in the conflict log.
-std::string mistake_in(const LosersOptions& wanted) {
-  constexpr std::string_view kTime = "0000-00-00T00:00:00Z";
-  const auto fits = [](char given, char form) {
-    return form == '0' ? is_digit(given) : given == form;
-  };
-  if (wanted.since.size() > kTime.size() ||
-      !std::equal(wanted.since.begin(), wanted.since.end(), kTime.begin(), fits)) {
-    return "--since takes a time in UTC such as 2026-01-31T23:59:59, or its beginning";
-  }
-  if (wanted.reason.empty() || is_in(wanted.reason, reason::kAll)) return {};
-  return "--reason takes one of: " + joined(reason::kAll, " ");
-}
-
-bool matches(const Loser& loser, const LosersOptions& wanted) {
-  return (wanted.key.empty() || matches_key(wanted.key, loser.key)) &&
-         (wanted.merge.empty() || wanted.merge == loser.merge) &&
-         (wanted.reason.empty() ||
-          present_name(wanted.reason) == present_name(loser.loss.reason)) &&
-         (wanted.unit == 0 || wanted.unit == loser.unit) &&
-         (wanted.db < 0 || wanted.db == loser.db) && loser.time >= wanted.since;
+void request_fields(auto& visit, auto& options) {
+  visit(options.apply, options.dismiss, options.keep_existing, options.overwrite, options.key,
+        options.merge, options.reason, options.unit, options.since, options.db);
 }
 
 std::string value_text(const Write& write) {
@@ -88,22 +69,21 @@ std::string listing(const Loser& loser) {
   return line;
 }
 
+void tell_operator(const std::string& text) { std::cerr << "azimuth conflicts: " << text << '\n'; }
+
 // Prints the conflict log. It reads the files twice: first to find the lines of each unit (a
-// transaction), then to print them together. So only one value is in memory at a time. The files
-// stay open between the passes, since a running merge may rename them.
+// transaction), then to print them together. So only one value is in memory at a time.
 class LosersPrinter {
  public:
-  explicit LosersPrinter(const LosersOptions& options) : options_(options) {}
-
-  void index_file(const std::filesystem::path& path) {
-    if (!std::filesystem::exists(path)) return;
-    File& file = files_.emplace_back(File{path.string(), std::ifstream(path)});
-    if (!file.stream) return complain(file.name + " cannot be read; run this as azimuth's user");
-    std::string line;
-    for (Place place{&file}; std::getline(file.stream, line); ++place.number) {
-      index_line(line, place);
-      place.position += static_cast<std::streamoff>(line.size() + 1);
-    }
+  // Throws Failure if the ledger is needed and cannot be read.
+  explicit LosersPrinter(const LosersOptions& options)
+      : options_(options), reader_(options.data_dir) {
+    for (const std::string& name : reader_.unreadable())
+      complain(name + " cannot be read; run this as azimuth's user");
+    if (options.open) ledger_.emplace(options.data_dir);
+    reader_.each_line([this](const LoggedLine& line) {
+      if (!ledger_ || ledger_->is_open(line)) index_line(line);
+    });
   }
 
   void print() {
@@ -113,6 +93,7 @@ class LosersPrinter {
       inherited += group.inherited;
       options_.restore ? restore(group) : list(group);
     }
+    if (ledger_) name_open_files(*ledger_);
     if (inherited == 0) return;
     std::cerr << "azimuth conflicts: left out " << inherited
               << (inherited == 1 ? " line" : " lines")
@@ -120,22 +101,10 @@ class LosersPrinter {
                  "restore them with --reason inherited\n";
   }
 
-  void complain(const std::string& text) {
-    std::cerr << "azimuth conflicts: " << text << '\n';
-    failed_ = true;
-  }
   bool failed() const { return failed_; }
 
  private:
-  struct File {
-    std::string name;
-    std::ifstream stream;
-    std::streamoff position = -1;  // the read position of `stream` in the second pass
-  };
-  struct Place {
-    File* file = nullptr;
-    std::streamoff position = 0;
-    std::size_t number = 1;  // the line number
+  struct Place : LinePlace {
     bool has_db = true;
   };
   // The lines of one unit (a transaction), or a single line outside any unit.
@@ -149,21 +118,33 @@ class LosersPrinter {
     bool has_commands = false;
   };
 
-  std::optional<Loser> parse(const std::string& line, const Place& place) {
-    std::optional<Loser> loser = loser_from(line);
-    if (!loser) skip(place, "the line is damaged");
+  void complain(const std::string& text) {
+    tell_operator(text);
+    failed_ = true;
+  }
+
+  void name_open_files(const LosersLedger& ledger) const {
+    for (const std::filesystem::path& file : ledger.open_files()) {
+      if (is_file_selected(file.filename(), options_))
+        tell_operator(file.string() + " may hold writes that the data lacks");
+    }
+  }
+
+  std::optional<Loser> parse(const LoggedLine& line) {
+    std::optional<Loser> loser = line.loser;
+    if (!loser) skip(line.place, "the line is damaged");
     if (loser && loser->db == kUnknownDb) loser->db = options_.db;
     return loser;
   }
 
-  void skip(const Place& place, const std::string& why) {
-    complain(place.file->name + ":" + std::to_string(place.number) + ": skipped: " + why);
+  void skip(const LinePlace& place, const std::string& why) {
+    complain(reader_.name_of(place) + ": skipped: " + why);
   }
 
-  void index_line(const std::string& line, Place place) {
-    const std::optional<Loser> loser = parse(line, place);
+  void index_line(const LoggedLine& line) {
+    const std::optional<Loser> loser = parse(line);
     if (!loser) return;
-    const bool wanted = matches(*loser, options_);
+    const bool wanted = is_selected(*loser, options_);
     if (!wanted && loser->unit == 0) return;
     Group& group = group_of(*loser);
     group.wanted = group.wanted || wanted;
@@ -174,8 +155,7 @@ class LosersPrinter {
       }
       group.has_commands = group.has_commands || !restore_commands(loser->key, loser->loss).empty();
     }
-    place.has_db = loser->db >= 0;
-    group.places.push_back(place);
+    group.places.push_back({line.place, loser->db >= 0});
   }
 
   Group& group_of(const Loser& loser) {
@@ -186,20 +166,11 @@ class LosersPrinter {
     return *group;
   }
 
-  std::optional<Loser> read_again(const Place& place, std::string& line) {
-    File& file = *place.file;
-    file.stream.clear();
-    if (file.position != place.position) file.stream.seekg(place.position);
-    if (!std::getline(file.stream, line)) line.clear();
-    file.position = place.position + static_cast<std::streamoff>(line.size() + 1);
-    return parse(line, place);
-  }
-
   void list(const Group& group) {
-    std::string line;
     for (const Place& place : group.places) {
-      const std::optional<Loser> loser = read_again(place, line);
-      if (loser) std::cout << (options_.json ? line : listing(*loser)) << '\n';
+      const LoggedLine line = reader_.line_at(place);
+      const std::optional<Loser> loser = parse(line);
+      if (loser) std::cout << (options_.json ? line.text : listing(*loser)) << '\n';
     }
   }
 
@@ -211,9 +182,8 @@ class LosersPrinter {
                                 "; name it with --db");
     }
     bool in_multi = false, selected_in_multi = false, whole = true;
-    std::string line;
     for (const Place& place : group.places) {
-      const std::optional<Loser> loser = read_again(place, line);
+      const std::optional<Loser> loser = parse(reader_.line_at(place));
       whole = loser.has_value();
       if (!whole) break;
       for (const Command& command : restore_commands(loser->key, loser->loss)) {
@@ -232,7 +202,8 @@ class LosersPrinter {
   }
 
   const LosersOptions& options_;
-  std::deque<File> files_;
+  LosersReader reader_;
+  std::optional<LosersLedger> ledger_;
   std::deque<Group> groups_;                               // in the order of their first lines
   std::map<std::string, std::map<UnitId, Group*>> units_;  // by merge id and unit number
   int selected_ = -1;
@@ -241,27 +212,83 @@ class LosersPrinter {
 
 }  // namespace
 
+// Times are compared as text, so --since must have the format of the times in the conflict log.
+std::string mistake_in(const LosersOptions& wanted) {
+  constexpr std::string_view kTime = "0000-00-00T00:00:00Z";
+  const auto fits = [](char given, char form) {
+    return form == '0' ? is_digit(given) : given == form;
+  };
+  if (wanted.since.size() > kTime.size() ||
+      !std::equal(wanted.since.begin(), wanted.since.end(), kTime.begin(), fits)) {
+    return "--since takes a time in UTC such as 2026-01-31T23:59:59, or its beginning";
+  }
+  if (wanted.reason.empty() || is_in(wanted.reason, reason::kAll)) return {};
+  return "--reason takes one of: " + joined(reason::kAll, " ");
+}
+
+bool is_selected(const Loser& loser, const LosersOptions& wanted) {
+  return (wanted.key.empty() || matches_key(wanted.key, loser.key)) &&
+         (wanted.merge.empty() || wanted.merge == loser.merge) &&
+         (wanted.reason.empty() ||
+          present_name(wanted.reason) == present_name(loser.loss.reason)) &&
+         (wanted.unit == 0 || wanted.unit == loser.unit) &&
+         (wanted.db < 0 || wanted.db == loser.db || loser.db == kUnknownDb) &&
+         loser.time >= wanted.since;
+}
+
+bool is_file_selected(const std::string& name, LosersOptions wanted) {
+  const std::string id = std::exchange(wanted.merge, {});
+  return !wanted.has_filter() && (id.empty() || name.starts_with("merge-" + id + "."));
+}
+
+std::string entry_name(const Loser& loser) {
+  std::string name = "merge=";
+  append_log_value(name, loser.merge);
+  name += loser.unit != 0 ? " unit=" : " key=";
+  append_log_value(name, loser.unit != 0 ? std::to_string(loser.unit) : loser.key);
+  return name;
+}
+
+Command to_record(const LosersOptions& options) {
+  RecordWriter write;
+  request_fields(write, options);
+  return write.record;
+}
+
+std::optional<LosersOptions> losers_options_from(const Command& record) {
+  const Words words(record.begin(), record.end());
+  RecordReader read(words);
+  LosersOptions options;
+  request_fields(read, options);
+  // A further field would be a filter of a later release, which must not be ignored.
+  const bool is_valid = read.ok() && read.at_end() && options.apply != options.dismiss;
+  return is_valid ? std::optional(options) : std::nullopt;
+}
+
 int run_losers(const LosersOptions& options) {
   const std::filesystem::path folder = options.data_dir;
-  LosersPrinter printer(options);
   if (const std::string mistake = mistake_in(options); !mistake.empty()) {
-    printer.complain(mistake);
+    tell_operator(mistake);
     return 2;
   }
   if (!std::filesystem::is_directory(folder)) {
-    printer.complain("there is no folder \"" + options.data_dir +
-                     "\"; name a node's data_dir with --data-dir, or its settings with --config");
+    tell_operator("there is no folder \"" + options.data_dir +
+                  "\"; name a node's data_dir with --data-dir, or its settings with --config");
     return 1;
   }
   if (options.discard) {
     if (std::ofstream(folder / kDiscardName) << options.merge << std::flush) return 0;
-    printer.complain("cannot write in " + options.data_dir + "; run this as azimuth's user");
+    tell_operator("cannot write in " + options.data_dir + "; run this as azimuth's user");
     return 1;
   }
-  printer.index_file(folder / kOlderLosersName);
-  printer.index_file(folder / kLosersName);
-  printer.print();
-  return std::cout.flush() && !printer.failed() ? 0 : 1;
+  try {
+    LosersPrinter printer(options);
+    printer.print();
+    return std::cout.flush() && !printer.failed() ? 0 : 1;
+  } catch (const Failure& failure) {
+    tell_operator(failure.what());
+    return 1;
+  }
 }
 
 }  // namespace azimuth::merge

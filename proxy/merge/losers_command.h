@@ -4,9 +4,14 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
+#include "health/merge/write_back.h"
+
 namespace azimuth::merge {
+
+struct Loser;
 
 struct LosersOptions {
   std::string data_dir;
@@ -19,12 +24,34 @@ struct LosersOptions {
   // Selects the lines of this database. A line whose database is unknown is assumed to belong to
   // this one.
   int db = -1;
+  bool open = false;  // selects only the writes that need attention (losers_ledger.h)
   bool json = false;
   bool restore = false;
   // If true, the command prints nothing. Instead it permits the node to overwrite its Redis,
   // although the merge with the id `merge` has failed to save that Redis's data.
   bool discard = false;
+  // A running node carries these options out (losers_settle.h).
+  bool apply = false, dismiss = false, keep_existing = false, overwrite = false;
+
+  bool has_filter() const { return !(key + merge + reason + since).empty() || unit != 0 || db >= 0; }
+  OnExisting on_existing() const {
+    if (overwrite) return OnExisting::kOverwrite;
+    return keep_existing ? OnExisting::kKeep : OnExisting::kHoldBack;
+  }
 };
+
+// Returns an error message if a filter is invalid, or else "".
+std::string mistake_in(const LosersOptions& wanted);
+// Whether a line passes the filters, apart from `open`.
+bool is_selected(const Loser& loser, const LosersOptions& wanted);
+// Whether the kept file `name` passes the filters. Of these, only `merge` can match a file.
+bool is_file_selected(const std::string& name, LosersOptions wanted);
+// Names the transaction or key of `loser` in the words of the listing.
+std::string entry_name(const Loser& loser);
+
+// These functions encode and decode a request to apply or dismiss. A malformed one gives nothing.
+Command to_record(const LosersOptions& options);
+std::optional<LosersOptions> losers_options_from(const Command& record);
 
 // Returns the exit code: 1 if a file or a line could not be read or used, 2 for a wrong filter.
 int run_losers(const LosersOptions& options);

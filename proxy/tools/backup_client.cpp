@@ -33,7 +33,7 @@ using backup::Failure;
 // admin listener.
 class NodeJob {
  public:
-  // Connects to the node at `address` and starts the job `what` ("backup", "restore" or "leave").
+  // Connects to the node at `address` and starts the job `what` (such as "backup").
   // `lost` is the error message to report if the connection breaks.
   NodeJob(const char* what, const std::string& address, const BackupOptions& options,
           std::string lost)
@@ -246,6 +246,23 @@ int run_restore(const std::string& address, const BackupOptions& options) {
     const std::string done = send_restore(node, input.fd, file, first);
     std::printf("restored: %s\n", printable(done).c_str());
   });
+}
+
+int run_settle(const std::string& address, const BackupOptions& options, const Command& request) {
+  std::string held;
+  const int code = run_transfer("conflicts", [&] {
+    NodeJob node("conflicts", address, options,
+                 "the connection to the node ended. Run the command again: it repeats no write");
+    node.send(request);
+    Command message = node.hear();
+    for (ProgressBar bar; message[0] != "done"; message = node.hear()) {
+      if (message[0] == "held") held += "held back " + printable(message[1]) + "\n";
+      if (message[0] == "progress") bar.show(message[1], leading_number(message[2]));
+    }
+    std::fputs(held.c_str(), stderr);
+    std::puts(printable(message[1]).c_str());
+  });
+  return held.empty() ? code : 1;
 }
 
 int run_leave(const std::string& address, const BackupOptions& options) {

@@ -1,10 +1,11 @@
-// The commands `azimuth backup`, `restore` and `leave`. Each is the client of a job that runs
-// inside a node (proxy/backup), and blocks until that job ends.
+// The commands `azimuth backup`, `restore`, `leave` and `conflicts --apply`. Each is the client of
+// a job that runs inside a node (proxy/backup), and blocks until that job ends.
 #pragma once
 
 #include <optional>
 #include <string>
 
+#include "health/merge/command.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth {
@@ -24,5 +25,9 @@ struct BackupOptions {
 int run_backup(const std::string& address, const BackupOptions& options);
 int run_restore(const std::string& address, const BackupOptions& options);
 int run_leave(const std::string& address, const BackupOptions& options);
+// Applies or dismisses conflicts. `request` holds the encoded LosersOptions. Also returns 1 if an
+// entry was held back.
+int run_settle(const std::string& address, const BackupOptions& options,
+               const merge::Command& request);
 
 }  // namespace azimuth

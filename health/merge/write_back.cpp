@@ -1,0 +1,136 @@
+#include "health/merge/write_back.h"
+
+#include <algorithm>
+
+#include "conf/letters.h"
+#include "health/merge/change.h"
+
+namespace azimuth::merge {
+namespace {
+
+constexpr std::size_t kKeyShownBytesMax = 100;
+
+// How much of an existing value a write can destroy.
+enum class Harm : std::uint8_t { kNothing, kPart, kTtl, kKey };
+
+std::vector<Effect> effects_in(const DbCommand& each) {
+  const auto& [db, command] = each;
+  const auto known = effects_of({command.begin(), command.end()}, db);
+  if (known && !known->empty() && known->front().has_key()) return *known;
+  // An XADD that lets Redis choose the id has no effect in a replication stream. Here it appends.
+  if (known && equal_ignoring_case(command[0], "xadd"))
+    return {{.op = Op::kPush, .style = Style::kStream, .db = db, .key = command[1]}};
+  return {{.op = Op::kUnknown, .db = db, .key = command[1]}};
+}
+
+Harm harm_of(const Effect& effect) {
+  const bool adds = effect.op == Op::kIncrement || effect.op == Op::kIncrementPart ||
+                    effect.op == Op::kPush || effect.style == Style::kSketch ||
+                    (effect.op == Op::kSetPart && effect.style == Style::kSet);
+  if (adds) return Harm::kNothing;
+  if (effect.has_part()) return Harm::kPart;
+  return effect.op == Op::kExpire ? Harm::kTtl : Harm::kKey;
+}
+
+// Returns kNone if the style does not tell the type.
+Kind type_written_by(Style style) {
+  if (style == Style::kCounter || style == Style::kSketch) return Kind::kString;
+  if (style == Style::kQueue || style == Style::kList) return Kind::kList;
+  return style == Style::kStream ? Kind::kStream : collection_of(style);
+}
+
+DbCommand type_check(const Effect& effect) { return {effect.db, {"TYPE", effect.key}}; }
+
+DbCommand part_check(const Effect& effect) {
+  return {effect.db, part_read(effect.key, collection_of(effect.style), effect.part)};
+}
+
+// What the primary holds of the keys that an entry writes.
+class ExistingData {
+ public:
+  ExistingData(const std::vector<DbCommand>& commands, const std::map<DbCommand, Reply>& answers)
+      : answers_(answers) {
+    for (const DbCommand& command : commands) {
+      for (const Effect& effect : effects_in(command)) {
+        if (harm_of(effect) == Harm::kKey) rewritten_.emplace(effect.db, effect.key);
+      }
+    }
+  }
+
+  bool has_wrong_type(const Effect& effect) const {
+    const Kind type = type_of(effect), wanted = type_written_by(effect.style);
+    return type != Kind::kNone && wanted != Kind::kNone && type != wanted && !is_rewritten(effect);
+  }
+
+  // All writes to a rewritten key clash together, since they are the pieces of one value.
+  bool clashes(const Effect& effect) const {
+    if (type_of(effect) == Kind::kNone) return false;
+    if (is_rewritten(effect) || has_wrong_type(effect)) return true;
+    if (harm_of(effect) != Harm::kPart) return harm_of(effect) == Harm::kTtl;
+    const Reply& part = answers_.at(part_check(effect));
+    return effect.style == Style::kSet ? part.text != "0" : part.text.has_value();
+  }
+
+ private:
+  Kind type_of(const Effect& effect) const {
+    return kind_named(answers_.at(type_check(effect)).text.value_or(""));
+  }
+  bool is_rewritten(const Effect& effect) const {
+    return rewritten_.contains({effect.db, effect.key});
+  }
+
+  const std::map<DbCommand, Reply>& answers_;
+  std::set<DbKey> rewritten_;  // the keys that the entry replaces, deletes or edits in place
+};
+
+WriteBack blocked_at(const Effect& effect, const char* why) {
+  return {{}, "the key " + effect.key.substr(0, kKeyShownBytesMax) + " " + why};
+}
+
+}  // namespace
+
+std::set<DbKey> keys_written_by(const DbCommand& command) {
+  std::set<DbKey> keys;
+  for (const Effect& effect : effects_in(command)) keys.emplace(effect.db, effect.key);
+  return keys;
+}
+
+WriteBackChecks checks_for(const std::vector<DbCommand>& commands, OnExisting on_existing) {
+  WriteBackChecks checks;
+  for (const DbCommand& command : commands) {
+    for (const Effect& effect : effects_in(command)) {
+      checks.reads.insert(type_check(effect));
+      if (on_existing == OnExisting::kOverwrite || harm_of(effect) == Harm::kNothing) continue;
+      checks.watched.emplace(effect.db, effect.key);
+      if (harm_of(effect) == Harm::kPart) checks.reads.insert(part_check(effect));
+    }
+  }
+  return checks;
+}
+
+WriteBack plan_write_back(const std::vector<DbCommand>& commands, OnExisting on_existing,
+                          const std::map<DbCommand, Reply>& answers) {
+  const ExistingData data(commands, answers);
+  WriteBack plan;
+  for (const DbCommand& command : commands) {
+    const std::vector<Effect> effects = effects_in(command);
+    std::size_t clashes = 0;
+    for (const Effect& effect : effects) {
+      if (on_existing != OnExisting::kKeep && data.has_wrong_type(effect))
+        return blocked_at(effect, "has another type now; add --keep-existing, or delete the key");
+      if (on_existing == OnExisting::kOverwrite) continue;
+      if (effect.op == Op::kUnknown)
+        return blocked_at(effect, "has a command that azimuth cannot check; add --overwrite");
+      if (!data.clashes(effect)) continue;
+      if (on_existing == OnExisting::kHoldBack)
+        return blocked_at(effect, "may hold a newer value; add --keep-existing or --overwrite");
+      ++clashes;
+    }
+    if (clashes == 0) plan.commands.push_back(command);
+    if (clashes != 0 && clashes != effects.size())
+      return blocked_at(effects[0], "has a command that writes both existing and missing values");
+  }
+  return plan;
+}
+
+}  // namespace azimuth::merge

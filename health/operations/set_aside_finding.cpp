@@ -1,0 +1,30 @@
+#include "health/operations/set_aside_finding.h"
+
+#include <fmt/core.h>
+
+#include <vector>
+
+#include "conf/text.h"
+
+namespace azimuth {
+
+Finding writes_set_aside(const std::string& member, const SetAside& held) {
+  std::vector<std::string> what;
+  if (held.writes != 0) {
+    what.push_back(fmt::format("{} acknowledged {} not in the data", held.writes,
+                               held.writes == 1 ? "write that is" : "writes that are"));
+  }
+  if (held.files != 0) {
+    what.push_back(fmt::format("{} {} with writes that the data may lack", held.files,
+                               held.files == 1 ? "file" : "files"));
+  }
+  return warning_of(
+      "writes_set_aside", member, member + " holds " + joined(what, ", and "),
+      fmt::format("at {}, list them with `azimuth conflicts --open`; then {}, or give them up with "
+                  "`azimuth conflicts --dismiss`",
+                  member,
+                  held.writes != 0 ? "write them back with `azimuth conflicts --apply`"
+                                   : "copy what you need"));
+}
+
+}  // namespace azimuth

@@ -1,0 +1,134 @@
+#include "proxy/merge/losers_ledger.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <array>
+#include <fstream>
+#include <mutex>
+#include <sstream>
+#include <utility>
+
+#include "conf/fnv.h"
+#include "proxy/merge/redis.h"
+#include "proxy/merge/tail_file.h"
+
+namespace azimuth::merge {
+namespace {
+
+constexpr std::array<std::string_view, 3> kSettlementNames = {"applied", "dismissed", "refused"};
+
+void append_to_ledger(const std::filesystem::path& data_dir, const std::string& lines) {
+  if (lines.empty()) return;
+  static std::mutex one_writer;
+  const std::lock_guard lock(one_writer);
+  OutputFile file(data_dir / kLedgerName);
+  file.append("\n");  // ends a line that a crash has cut short
+  file.append(lines);
+  file.sync();
+}
+
+}  // namespace
+
+WriteId write_id(const LoggedLine& line) {
+  if (!line.loser) return fnv1a(line.text);
+  const Loser& loser = *line.loser;
+  RecordWriter write;
+  write(loser.key, loser.offset, loser.loss.reason);
+  // Several replicas may have inherited the same command. It has the same id at all of them.
+  if (loser.loss.reason == reason::kInherited) {
+    write(loser.loss.write.value);
+  } else {
+    write(loser.merge, loser.unit, loser.db, loser.loss.of_winner);
+  }
+  return fnv1a(encode(write.record));
+}
+
+WriteId kept_file_id(const std::filesystem::path& file) {
+  std::error_code gone;
+  return fnv1a(file.filename().string() + std::to_string(std::filesystem::file_size(file, gone)));
+}
+
+void record_settlement(const std::filesystem::path& data_dir, Settlement settlement,
+                       const std::vector<WriteId>& ids) {
+  std::string lines;
+  for (const WriteId id : ids)
+    lines += fmt::format("{} {}\n", kSettlementNames[static_cast<std::size_t>(settlement)], id);
+  append_to_ledger(data_dir, lines);
+}
+
+void record_inheritance(const std::filesystem::path& data_dir, const Inheritance& news) {
+  std::string lines;
+  for (const auto& [id, range] : news.inherited)
+    lines += fmt::format("inherited {} {} {} {}\n", range.replid, range.begin, range.end, id);
+  for (const StreamRange& range : news.merged)
+    lines += fmt::format("merged {} {} {}\n", range.replid, range.begin, range.end);
+  append_to_ledger(data_dir, lines);
+}
+
+LosersLedger::LosersLedger(std::filesystem::path data_dir) : data_dir_(std::move(data_dir)) {
+  const std::filesystem::path path = data_dir_ / kLedgerName;
+  if (!std::filesystem::exists(path)) return;
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line);) {
+    std::istringstream words(line);
+    std::string kind, merge_id;
+    words >> kind;
+    if (WriteId id = 0; std::ranges::count(kSettlementNames, kind) != 0 && words >> id) {
+      if (kind == "refused") refused_.insert(id);
+      if (kind != "refused") settled_.push_back(id);
+    } else if (StreamRange range; words >> range.replid >> range.begin >> range.end) {
+      if (kind == "merged") inheritance_.merged.push_back(range);
+      if (kind == "inherited" && words >> merge_id) inheritance_.inherited[merge_id] = range;
+    }
+  }
+  if (!file.eof()) cannot("read", path);
+  keep_distinct(settled_);
+}
+
+bool LosersLedger::is_open(const LoggedLine& line) const {
+  if (const std::optional<Loser>& loser = line.loser) {
+    if (standing_of(loser->loss) != LossStanding::kMissing) return false;
+    const bool is_inherited = loser->loss.reason == reason::kInherited;
+    if (is_inherited && inheritance_.is_merged(loser->merge, loser->offset)) return false;
+  }
+  return !std::ranges::binary_search(settled_, write_id(line));
+}
+
+std::vector<std::filesystem::path> LosersLedger::open_files() const {
+  std::vector<std::filesystem::path> files;
+  for (const char* ending : {".rdb", ".tail.damaged"}) {
+    for (const std::filesystem::path& file : merge_files(data_dir_, ending)) {
+      if (!std::ranges::binary_search(settled_, kept_file_id(file))) files.push_back(file);
+    }
+  }
+  return files;
+}
+
+std::uint64_t keep_distinct(std::vector<WriteId>& ids) {
+  std::ranges::sort(ids);
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  return ids.size();
+}
+
+LosersTally tally_losers(const std::filesystem::path& data_dir, const LosersLedger& ledger,
+                         const std::string& merge_id, const std::stop_token& stop) {
+  std::vector<WriteId> open, replaced;
+  bool has_inherited = false;
+  LosersReader reader(data_dir);
+  reader.check();
+  const auto count = [&](const LoggedLine& line) {
+    if (stop.stop_requested()) throw Failure("the node is stopping");
+    if (!merge_id.empty() && (!line.loser || line.loser->merge != merge_id)) return;
+    if (ledger.is_open(line)) {
+      open.push_back(write_id(line));
+      has_inherited |= line.loser && line.loser->loss.reason == reason::kInherited;
+    } else if (line.loser && standing_of(line.loser->loss) == LossStanding::kReplaced) {
+      replaced.push_back(write_id(line));
+    }
+  };
+  reader.each_line(count, merge_id);
+  return {keep_distinct(open), keep_distinct(replaced), has_inherited};
+}
+
+}  // namespace azimuth::merge
