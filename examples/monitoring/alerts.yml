@@ -141,6 +141,14 @@ groups:
           summary: "Clients of {{ $labels.job }} get UNCERTAIN or CLUSTERDOWN"
           description: "Check the replicas that quorum writes wait for, and the connection limits."
 
+      - alert: AzimuthWritesSetAside
+        expr: max by (job, member) (azimuth_set_aside_writes + azimuth_set_aside_files) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.job }} holds acknowledged writes that are not in the data"
+          description: "Run azimuth conflicts --open there, then apply or dismiss them. See incident.md in the manual."
+
       - alert: AzimuthShardDown
         expr: max by (job) (azimuth_shards_slots_served) < 16384
         for: 1m

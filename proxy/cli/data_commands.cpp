@@ -93,18 +93,20 @@ void name_holders(const SettingsArguments& arguments) {
   }
 }
 
-int ask_to_settle(const Command& command, const NodeArguments& node, BackupOptions login,
+int ask_to_settle(const Command& command, const SettingsArguments& settings,
+                  const std::string& admin, BackupOptions login,
                   const merge::LosersOptions& wanted) {
   if (wanted.apply == wanted.dismiss || wanted.restore || wanted.discard || wanted.json) {
     return mistake(command, "choose one of --apply, --dismiss, --restore, --discard and --json");
   }
-  if (!wanted.data_dir.empty()) {
+  if (!wanted.data_dir.empty() || !settings.overrides.empty()) {
     return mistake(command, "--apply and --dismiss ask a running node: give --config or --addr");
   }
   if (const std::string wrong = merge::mistake_in(wanted); !wrong.empty()) {
     return mistake(command, wrong);
   }
   try {
+    const NodeArguments node{admin, settings.config_file};
     const std::string address = node_address(command, node);
     if (address.empty()) return kExitMistake;
     find_redis_login(node, login);
@@ -153,7 +155,7 @@ int run_conflicts(const Command& command, const SettingsArguments& settings,
     return mistake(command, "--keep-existing and --overwrite go with --apply");
   }
   if (wanted.apply || wanted.dismiss) {
-    return ask_to_settle(command, {address, settings.config_file}, login, wanted);
+    return ask_to_settle(command, settings, address, login, wanted);
   }
   if (!address.empty() || !login.user.empty()) {
     return mistake(command, "--addr and --user go with --apply or --dismiss");

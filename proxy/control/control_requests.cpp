@@ -4,6 +4,7 @@
 #include <tuple>
 #include <utility>
 
+#include "conf/split_epoch.h"
 #include "health/leadership/choice.h"
 #include "proxy/base/log.h"
 #include "proxy/control/control.h"
@@ -177,6 +178,10 @@ backup::Surroundings Control::surroundings() {
     around.data_dir = settings_->node.data_dir;
     around.announced = group_->announced();
     around.tunnel = process_.tls.tunnel;
+    if (const GroupView& view = group_->view(); !is_split_epoch(view.epoch))
+      around.quorum_replicas = std::max<std::size_t>(view.quorum_copies, 1) - 1;
+    const auto merges = board_.read().cluster.value_or(ClusterReport{}).merges;
+    around.is_merging = merges && merges->last.stage == merge::Stage::kSaving;
     around.steps = [this] { return board_.read().cluster.value_or(ClusterReport{}).steps; };
     around.post = process_.posted([this](const std::function<void(Group&)>& task) {
       if (!admin_->transfers().jobs.closed()) task(*group_);

@@ -50,6 +50,7 @@ MISTAKEN = [
     ("status --addr ADMIN --addr ADMIN", "more than once"), ("elect b1", "elect --force b1"),
     ("elect", "--force NODE"), ("backup", "FILE is missing"), ("backup -o x.rdb", "azimuth backup FILE"),
     ("dev --zones three", "from 1 to 9"), ("dev --nodes 3", "--zones"), ("losers --unit 1", "--merge"),
+    ("conflicts --apply --dismiss", "choose one"), ("conflicts --overwrite", "--apply"),
     ("losers --json --restore", "choose one"), ("keygen my.key", "keygen > "), ("'\x1b[2J'", "no command"),
     ("member lost", "NAME is missing"), ("region lost", "NAME is missing"), ("lost b1", "azimuth member lost"),
 ]

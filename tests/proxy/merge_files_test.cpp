@@ -15,6 +15,8 @@
 
 #include "proxy/merge/apply.h"
 #include "proxy/merge/losers.h"
+#include "proxy/merge/losers_entries.h"
+#include "proxy/merge/losers_settle.h"
 #include "proxy/merge/save.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
@@ -46,6 +48,42 @@ struct MergeFolder {
 
 using Names = std::vector<std::string>;
 Loss some_loss() { return {{Kind::kString, "", "value"}, "superseded"}; }
+
+TEST_CASE("merge: open writes form entries, and stay settled after damage and rotation") {
+  const MergeFolder folder;
+  LosersFile log(folder.path, "m");
+  const Loss unmerged{{Kind::kString, "", "value"}, "unmerged"};
+  log.add(0, "replaced", 1, some_loss());
+  log.add(0, "appended", 2, {unmerged.write, "superseded", false, true});
+  log.add(0, "k", 3, unmerged);
+  log.add(0, "k", 3, {{Kind::kTtl}, "unmerged"});
+  log.add(0, "k", 4, unmerged);
+  log.add(0, "k", 5, unmerged, 1);
+  log.add(0, "other", 5, unmerged, 1);
+  log.add(0, "k", 6, unmerged);
+  log.sync();
+  std::ofstream(folder.path / kLosersName, std::ios::app) << "{\"time";
+  std::ofstream(folder.path / kLedgerName) << "dismissed 12";
+  const auto tally = [&] { return tally_losers(folder.path, LosersLedger(folder.path)); };
+  CHECK(tally().open == 7);
+  CHECK(tally().replaced == 1);
+
+  LosersOptions wanted;
+  wanted.data_dir = folder.path;
+  LosersReader reader(folder.path);
+  Names sizes;
+  for (const OpenEntry& entry : open_entries(reader, LosersLedger(folder.path), wanted, [] {}))
+    sizes.push_back(std::to_string(entry.places.size()) + (entry.may_be_incomplete ? "?" : ""));
+  CHECK(sizes == Names{"1", "3", "2", "1?", "1"});
+
+  wanted.key = "other";
+  CHECK(dismiss_losers(wanted, [](std::uint64_t) {}).writes == 2);
+  std::filesystem::rename(folder.path / kLosersName, folder.path / kOlderLosersName);
+  CHECK(tally().open == 5);
+  wanted.key.clear();
+  CHECK(dismiss_losers(wanted, [](std::uint64_t) {}).writes == 5);
+  CHECK(tally().open == 0);
+}
 
 TEST_CASE("merge: the file of losers survives a torn line and repeats none") {
   const MergeFolder folder;

@@ -399,7 +399,7 @@ def check_troubleshooting_quotes_the_code():
             find("examples/manual/troubleshooting.md", f"quotes what the code does not say: {quote}")
     names = in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp")
     for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp", "damaged_data.cpp", "fsync_finding.cpp",
-                 "overcommit_finding.cpp", "aof_findings.cpp", "size_findings.cpp"):
+                 "overcommit_finding.cpp", "aof_findings.cpp", "size_findings.cpp", "set_aside_finding.cpp"):
         names += in_source(r'\b(?:problem_of|warning_of|split_at|found)\(\s*"(\w+)"', f"health/operations/{file}")
     names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/group/group_mail.cpp")
     names += in_source(r'\bwarning_of\(\s*"(\w+)"', "proxy/group/follow/following.cpp")

@@ -168,7 +168,9 @@ Json merge_json(const merge::MergeStatus& status) {
                  {"reason", status.reason},
                  {"tail_bytes", status.tail_bytes},
                  {"keys", status.keys},
-                 {"keys_left", status.keys_left}};
+                 {"keys_left", status.keys_left},
+                 {"replaced", status.replaced},
+                 {"missing", status.missing}};
   for (size_t i = 0; i < status.counts.size(); ++i) {
     object[std::string(merge::kVerdictNames[i])] = status.counts[i];
   }

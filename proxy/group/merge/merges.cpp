@@ -175,6 +175,7 @@ Instant Merges::next_wakeup(Instant now) const {
 
 void Merges::on_message(Instant now, std::string_view message) {
   news_.on_message(now, message);
+  set_aside_.on_message(message);
   const std::optional<merge::Past> told = merge::past_from(message);
   if (!told) return;
   notes_.tells |= told->origin.epoch < past_.origin.epoch && !past_.history.empty();
@@ -195,7 +196,8 @@ void Merges::add_findings(Findings& all) const {
                    "make room, or give that data up by `azimuth conflicts --data-dir " +
                        shell_word(data_dir_.string()) + " --merge " + id + " --discard`"});
   }
-  for (const std::filesystem::path& file : merge::merge_files(data_dir_, ".rdb")) {
+  for (const std::filesystem::path& file : set_aside_.open_files()) {
+    if (file.extension() != ".rdb") continue;
     all.push_back({Finding::Level::kWarning, "data_kept", file,
                    file.string() + " holds this member's data from before it was overwritten",
                    "start a separate Redis with a copy as its dump.rdb, take what the cluster "
@@ -457,6 +459,8 @@ void Merges::collect(Instant now) {
   const bool saves = job_ == Job::kSave || job_ == Job::kSnapshot;
   const bool is_for_rejoin = saves && job_epoch_ == rejoin_.epoch && rejoin_.found != kNever;
   pending_ = !merge::pending_tails(data_dir_).empty();
+  set_aside_.recount();
+  if (is_for_rejoin && outcome.ok() && rejoin_.split) set_aside_.on_saved(*rejoin_.split);
   if (outcome.ok()) {
     failures_ = {};
     if (saves) custody_.on_saved(job_end_);

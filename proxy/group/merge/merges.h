@@ -38,6 +38,7 @@
 #include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/merge/clock_record_feed.h"
+#include "proxy/group/merge/set_aside_watch.h"
 #include "proxy/group/redis/redis_control.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/progress.h"
@@ -84,6 +85,7 @@ class Merges {
   // Whether this node has saved unreplicated writes (a tail) that are still to be merged.
   bool pending() const { return pending_; }
   merge::News& news() { return news_; }
+  SetAsideWatch& set_aside() { return set_aside_; }
   // on_message() handles another node's merge datagram. origin_to_tell() returns a datagram that
   // tells all other nodes the origin of the fork table, or an empty string if none is due.
   void on_message(Instant now, std::string_view message);
@@ -154,6 +156,7 @@ class Merges {
   Instant apart_since_ = kNever;
   merge::Progress progress_;
   merge::News news_;
+  SetAsideWatch set_aside_{data_dir_};
   struct {
     BackgroundFile file;
     merge::Reign stored;      // the value last passed to `file`

@@ -1,0 +1,149 @@
+"""Follows examples/manual/incident.md on a real cluster, and interrupts `azimuth conflicts --apply` (I10)."""
+# load: 25 s, 20 % of a core
+# checks: release
+import json
+import pathlib
+import re
+import shlex
+import subprocess
+
+from splits import Split, ask, at_redis, wait_settled
+
+import harness
+from cluster import Cluster, ClusterNode
+from harness import Stage, only_azimuth, wait_until
+
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "examples/manual/incident.md"
+
+
+def begin(node: ClusterNode, command: str) -> subprocess.Popen[str]:
+    return subprocess.Popen([node.binary, *shlex.split(command), "--config", node.file], text=True,
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+
+def output_of(node: ClusterNode, command: str, code: int = 0) -> str:
+    with begin(node, command) as process:
+        output = process.communicate(timeout=120)[0]
+    assert process.returncode == code, output
+    return output
+
+
+def wait_open(cluster: Cluster, holder: ClusterNode, writes: int, files: int = 0) -> None:
+    """Waits until each running member reports that `holder` has set these numbers of writes and files aside."""
+    samples = {f'azimuth_set_aside_{name}{{member="{holder.id}"}} {number}'
+               for name, number in (("writes", writes), ("files", files))}
+
+    def agrees(node: ClusterNode) -> bool:
+        warned = [each["subject"] for each in node.status()["findings"] if each["name"] == "writes_set_aside"]
+        metrics = str(node.get("/metrics")[1])
+        return warned == [holder.id] * bool(writes + files) and all(each in metrics for each in samples)
+    wait_until(lambda: all(agrees(node) for node in cluster.members() if node.runs()), 60, str(samples))
+
+
+@only_azimuth
+def the_page_leads_from_the_alert_to_the_restored_writes(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "SET revenue 100")
+        split = Split(cluster).write(
+            loser=["MULTI", "SET order:7 book", "INCRBY revenue 30", "SET last-order 7", "EXEC",
+                   "MSET seat:12 ann ticket:ann 12", "SET greeting old"],
+            winner=["SET last-order 8", "INCRBY revenue 5", "SET seat:12 bob", "SET greeting new"])
+        merge = split.heal()
+        assert (merge["missing"], merge["replaced"]) == (5, 1), merge
+        nodes = {"a": split.loser, "b": wait_settled(cluster)}
+        wait_open(cluster, split.loser, 5)
+        for command in ("status", "doctor"):
+            assert "5 acknowledged writes" in output_of(nodes["b"], command)
+        assert json.loads(nodes["b"].get("/live/now")[1])["tone"] != "good"
+        commands = output_of(split.loser, "conflicts --restore")
+
+        steps = re.findall(r"^([ab])\$ sudo azimuth (.*)\n((?:(?![ab]\$|```).*\n)*)", PAGE.read_text(), re.M)
+        assert len(steps) == 6, steps
+        for machine, command, shown in steps:
+            lines = output_of(nodes[machine], command, int("held back" in shown)).splitlines()
+            expected = re.sub(r"\ba(?= holds|;|\n)", split.loser.id, shown).splitlines()
+            assert len(lines) == len(expected), lines
+            for each in expected:
+                assert any(re.fullmatch(".*".join(map(re.escape, each.split("..."))), line) for line in lines), lines
+
+        wait_open(cluster, split.loser, 0)
+        assert ask(nodes["b"], "MGET order:7 revenue last-order seat:12 ticket:ann greeting", "KEYS azimuth:m*") == [
+            [b"book", b"135", b"8", b"bob", None, b"new"], []]
+        assert output_of(split.loser, "conflicts --restore") == commands
+
+
+def restart_with_log(node: ClusterNode, *lines: dict[str, object]) -> None:
+    """Gives the node a conflict log in the format of earlier releases. By default, a line adds 1 to its key."""
+    usual = {"time": "2026-01-31T00:00:00Z", "merge": "m", "side": "loser", "database": 0, "type": "string",
+             "field": "", "value": "MQ==", "increment": "1", "reason": "unmerged"}
+    node.kill()
+    pathlib.Path(node.data_dir, "losers.jsonl").write_text(
+        "".join(json.dumps({**usual, "offset": offset, **line}) + "\n" for offset, line in enumerate(lines)))
+    node.start()
+
+
+@only_azimuth
+def no_write_is_applied_twice(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        holder = next(node for node in cluster.members() if node is not primary)
+        ask(primary, "MSET text words old 2")
+        pathlib.Path(holder.data_dir, "merge-other.rdb").touch()
+        restart_with_log(holder, {"key": "n"}, {"key": "far", "database": 3}, {"key": "old", "increment": ""},
+                         {"key": "half", "unit": 1}, {"key": "text", "unit": 1}, {"key": "x", "database": 99})
+        primary = cluster.wait_whole()
+        wait_open(cluster, holder, 6, 1)
+
+        # Without WAIT, the run ends as a killed one would: Redis has the write, and the node has no record of it.
+        at_redis(primary, "ACL SETUSER hasty on nopass ~* +@all -wait")
+        assert "Run the command again" in output_of(holder, "conflicts --apply --key n --user hasty", 1)
+        assert ask(primary, "GET n") == [b"1"]
+        cluster.wait_primary(but=Split(cluster).loser)
+        primary.start()
+        cluster.wait_whole()
+        with begin(holder, "conflicts --apply") as first, begin(holder, "conflicts --apply") as second:
+            ends = sorted(each.communicate(timeout=120)[0].splitlines()[-1] for each in (first, second))
+        assert ends == [f"applied {count} writes of {holder.id}; held back 4" for count in (0, 2)], ends
+        assert ask(holder, "MGET n half old x", "SELECT 3", "GET far")[::2] == [[b"1", b"1", b"2", None], b"1"]
+
+        output_of(holder, "conflicts --apply --overwrite", 1)
+        assert ask(holder, "MGET n half old") == [[b"1", b"1", b"1"]]
+        output_of(holder, "conflicts --dismiss --merge m")
+        wait_open(cluster, holder, 0, 1)
+        assert "merge-other.rdb" in output_of(holder, "conflicts --open")
+        output_of(holder, "conflicts --dismiss")
+        wait_open(cluster, holder, 0)
+
+
+@only_azimuth
+def inherited_writes_are_open_until_their_primary_merges_them(stage: Stage) -> None:
+    with Cluster(stage, members=2, witnesses=1) as cluster:
+        cluster.wait_whole()
+        wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
+        ahead = cluster.add("r1", voter=False).start()
+        primary = cluster.wait_whole()
+        behind = next(node for node in cluster.members() if node not in (primary, ahead))
+        ask(primary, "INCR n")
+        wait_until(lambda: at_redis(behind, "GET n") == [b"1"], 60, "replicated")
+        behind.kill()
+        at_redis(primary, "INCRBY n 10")
+        Split(cluster, primary)
+        ahead.kill()
+        behind.start()
+
+        def is_elected() -> bool:
+            with begin(behind, f"elect --force {behind.id}") as process:
+                process.communicate(timeout=60)
+            return bool(behind.status()["role"] == "primary")
+        wait_until(is_elected, 60, "elected")
+        wait_open(cluster, ahead.start(), 1)
+        assert "--reason inherited" in output_of(ahead, "conflicts --apply", 1)
+        primary.start()
+        wait_open(cluster, ahead, 0)
+        wait_settled(cluster)
+        assert "applied 0 writes" in output_of(ahead, "conflicts --apply --reason inherited")
+        assert ask(behind, "GET n") == [b"11"]
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)

@@ -1,0 +1,103 @@
+// Tests which lines of the conflict log need attention, and how they are written back (I10).
+#include "health/merge/write_back.h"
+
+#include "conf/text.h"
+#include "health/merge/news.h"
+#include "health/merge/rules.h"
+#include "health/merge/split.h"
+#include "health/merge/standing.h"
+#include "tests/catch.h"
+
+namespace azimuth::merge::write_back_test {
+namespace {
+
+// Merges the loser's write to the key "k" after the winner's, and judges the logged value.
+LossStanding standing_after(const Words& ours, const Words& theirs, Kind type = Kind::kString) {
+  Touches loser = Touches::of_loser(0), winner = Touches::of_winner("id");
+  winner.track(0, "k");
+  loser.add(ours, 1, 3);
+  winner.add({"SELECT", "0"}, 1, kLatest);
+  winner.add(theirs, 2, kLatest);
+  Change change = begin_change(0, "k", loser.track(0, "k"), type);
+  add_values(change, loser.track(0, "k"), {Reply{"1"}});
+  const Plan plan = plan_merge(change, winner.track(0, "k"), {type, 0, 1000, {}, false}, "marker");
+  REQUIRE(plan.losses.size() == 1);
+  return standing_of(plan.losses[0]);
+}
+
+TEST_CASE("conflicts: only a write that replaces the value ends the need for attention") {
+  using enum LossStanding;
+  CHECK(standing_after({"SET", "k", "1"}, {"SET", "k", "2"}) == kReplaced);
+  CHECK(standing_after({"INCR", "k"}, {"SET", "k", "2"}) == kReplaced);
+  CHECK(standing_after({"APPEND", "k", "1"}, {"APPEND", "k", "2"}) == kMissing);
+  CHECK(standing_after({"SET", "k", "1"}, {"INCR", "k"}) == kMissing);
+  const Words hset = {"HSET", "k", "f", "1"};
+  CHECK(standing_after(hset, {"HSET", "k", "f", "2"}, Kind::kHash) == kReplaced);
+  CHECK(standing_after(hset, {"HINCRBY", "k", "f", "2"}, Kind::kHash) == kMissing);
+  CHECK(standing_of({{}, "quorum-listeners"}) == kHarmless);
+  CHECK(standing_of({{}, "of a later release"}) == kMissing);
+}
+
+TEST_CASE("conflicts: an inherited write is settled only by a merge that held it") {
+  Inheritance known{{{"id", {"a", 100, 300}}}, {{"other", 100, 300}}};
+  CHECK(!known.is_merged("id", 200));
+  const std::string text = to_text(MergedRanges{false, {{"a", 100, 200}}});
+  const StreamRange told = merged_ranges_from(text).value_or(MergedRanges{}).ranges.at(0);
+  CHECK(known.is_news(told));
+  known.merged.push_back(told);
+  CHECK(!known.is_news(told));
+  CHECK(known.is_merged("id", 200));
+  CHECK(!known.is_merged("id", 201));
+  CHECK(!known.is_merged("unknown", 200));
+
+  // The readers of the other merge datagrams, which older releases have too, ignore this one.
+  News news;
+  news.on_message({}, text);
+  CHECK(!news.tails());
+  CHECK(!past_from(text));
+  CHECK(!merged_ranges_from(to_text(Past{})));
+}
+
+// Returns the names of the planned commands, or "held". Each key is named after its type at the
+// primary, and the only existing field is "old".
+std::string planned(OnExisting on_existing, const std::vector<Command>& entry) {
+  std::vector<DbCommand> commands;
+  commands.reserve(entry.size());
+  for (const Command& command : entry) commands.emplace_back(0, command);
+  std::map<DbCommand, Reply> answers;
+  for (const DbCommand& read : checks_for(commands, on_existing).reads) {
+    Reply& reply = answers[read];
+    if (read.second[0] == "TYPE" || read.second[2] == "old") reply.text = read.second[1];
+  }
+  const WriteBack plan = plan_write_back(commands, on_existing, answers);
+  if (!plan.obstacle.empty()) return "held";
+  return joined(plan.commands, " ", [](const DbCommand& each) { return each.second[0]; });
+}
+
+// Returns the plans without an option, with --keep-existing and with --overwrite.
+std::string plans(const std::vector<Command>& entry) {
+  using enum OnExisting;
+  return planned(kHoldBack, entry) + "|" + planned(kKeep, entry) + "|" + planned(kOverwrite, entry);
+}
+
+TEST_CASE("conflicts: an existing value changes only on request") {
+  CHECK(plans({{"SET", "none", "1"}}) == "SET|SET|SET");
+  CHECK(plans({{"INCRBY", "string", "1"}}) == "INCRBY|INCRBY|INCRBY");
+  CHECK(plans({{"XADD", "stream", "*", "f", "1"}}) == "XADD|XADD|XADD");
+  CHECK(plans({{"HSET", "hash", "new", "1"}}) == "HSET|HSET|HSET");
+  CHECK(plans({{"HSET", "hash", "old", "1"}}) == "held||HSET");
+  CHECK(plans({{"SET", "string", "1"}, {"RPUSH", "list", "1"}}) == "held|RPUSH|SET RPUSH");
+  CHECK(plans({{"UNLINK", "list"}, {"RPUSH", "list", "1"}}) == "held||UNLINK RPUSH");
+  CHECK(plans({{"INCR", "string"}, {"PEXPIREAT", "string", "1"}}) == "held|INCR|INCR PEXPIREAT");
+  CHECK(plans({{"RPUSH", "hash", "1"}}) == "held||held");
+  CHECK(plans({{"MSET", "string", "1", "none", "1"}}) == "held|held|MSET");
+  CHECK(plans({{"JSON.SET", "none", "$", "1"}}) == "held|held|JSON.SET");
+}
+
+TEST_CASE("conflicts: a busy counter does not keep an entry from being applied") {
+  const std::vector<DbCommand> entry = {{0, {"INCR", "n"}}, {2, {"SET", "k", "1"}}};
+  CHECK(checks_for(entry, OnExisting::kHoldBack).watched == std::set<DbKey>{{2, "k"}});
+}
+
+}  // namespace
+}  // namespace azimuth::merge::write_back_test
