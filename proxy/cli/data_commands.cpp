@@ -195,7 +195,7 @@ void add_conflicts(Commands& commands) {
                wanted.restore);
   command.flag("--discard", "Discard the data that this node cannot save, so that it rejoins",
                wanted.discard);
-  command.flag("--apply", "Write the open writes back to the primary, each only once", wanted.apply);
+  command.flag("--apply", "Write the open writes back to the primary, each once", wanted.apply);
   command.flag("--keep-existing", "With --apply: keep the values that exist, and write the rest",
                wanted.keep_existing);
   command.flag("--overwrite", "With --apply: replace the values that exist, even newer ones",

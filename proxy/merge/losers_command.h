@@ -33,7 +33,9 @@ struct LosersOptions {
   // A running node carries these options out (losers_settle.h).
   bool apply = false, dismiss = false, keep_existing = false, overwrite = false;
 
-  bool has_filter() const { return !(key + merge + reason + since).empty() || unit != 0 || db >= 0; }
+  bool has_filter() const {
+    return !(key + merge + reason + since).empty() || unit != 0 || db >= 0;
+  }
   OnExisting on_existing() const {
     if (overwrite) return OnExisting::kOverwrite;
     return keep_existing ? OnExisting::kKeep : OnExisting::kHoldBack;

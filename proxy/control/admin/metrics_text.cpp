@@ -232,6 +232,15 @@ void append_merges(Text& text, const merge::MergeReport& merges) {
   text.single("azimuth_merge_losers_total", "Lines added to the conflict log.", merges.losers);
 }
 
+void append_set_aside(Text& text, const NodeReport& node) {
+  SetAsideByMember all = node.cluster->history->unresolved;
+  for (const MemberStatus& each : node.members) all.try_emplace(each.id);
+  text.family("azimuth_set_aside_writes", "A member's acknowledged writes that the data lacks.");
+  for (const auto& [id, held] : all) text.sample(held.writes, {{"member", id}});
+  text.family("azimuth_set_aside_files", "A member's files with writes that the data may lack.");
+  for (const auto& [id, held] : all) text.sample(held.files, {{"member", id}});
+}
+
 void append_member_facts(Text& text, const NodeReport& node) {
   text.single("azimuth_vacant", "Whether this node knows of no primary.", !node.primary);
   text.each("azimuth_member_alive", "Whether a member is alive.", node.members,
@@ -332,6 +341,7 @@ void append_group_facts(Text& text, const NodeReport& node) {
   append_peers(text, node.cluster->peers);
   if (node.cluster->syncs) append_syncs(text, *node.cluster->syncs);
   if (node.cluster->merges) append_merges(text, *node.cluster->merges);
+  append_set_aside(text, node);
 }
 
 void append_certificates(Text& text, const NodeReport& node) {

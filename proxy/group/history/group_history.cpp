@@ -26,6 +26,7 @@ history::Tail tail_for_history(const merge::MergeStatus& status) {
 }  // namespace
 
 void Group::keep_history(Instant now) {
+  if (const auto open = merges_.set_aside().open()) history_.set_unresolved(*open);
   merge::MergeReport merges = merges_.report();
   const NodeRecord* const primary = gossip_.find(published_.leader);
   history_.on_round(
