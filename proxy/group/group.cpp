@@ -162,7 +162,7 @@ void Group::run_round(Instant now) {
   if (has_left()) checkpoints_.close();
   messenger_.send_merge_news(merges_.news().on_tick(now));
   messenger_.send_merge_news(merges_.origin_to_tell(now));
-  messenger_.send_merge_news(merges_.set_aside().on_tick(now));
+  if (redis_.started()) messenger_.send_merge_news(merges_.set_aside().on_tick(now));
   topology_stale_ |= merges_.news().tails() != topology_->merged;
   publish(now);
   apply_back_pressure(now);

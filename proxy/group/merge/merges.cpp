@@ -109,7 +109,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
     : data_dir_(settings.node.data_dir),
       directory_(*membership.file),
       quorum_only_(is_quorum_only(settings)),
-      sides_go_on_(settings.cluster->partition == Partition::kMerge),
+      sides_{settings.cluster->partition == Partition::kMerge},
       pipe_(std::move(pipe)),
       keys_(settings.merge.keys),
       clock_records_(loop),
@@ -140,7 +140,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   collect(sight.now);
   if (has_begun) keep_custody(wanted, sight);
   note_past(wanted, has_begun, sight);
-  if (sides_go_on_ && !closed_) prepare_for_merge(sight);
+  if (sides_.go_on && !closed_) prepare_for_merge(sight);
   // Retry the merge as soon as the local Redis follows the primary. The merge keeps a copy of the
   // primary's replication stream (the spool). A full resync restarts this Redis's backlog, so there
   // may be a gap between the spool and that backlog. The retry should close that gap soon, in case
@@ -153,7 +153,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   // With partition = "pause", the file merge.reign is not written until this node first has to
   // delay following a primary. Before that, group.state holds all that a restart needs. Skipping
   // merge.reign means that elections need not wait for another disk write.
-  if (sides_go_on_ || holding || !reign_.stored.forks.empty()) store_reign();
+  if (sides_.go_on || holding || !reign_.stored.forks.empty()) store_reign();
   if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ != Job::kApply && !holding))) {
     stop_.request_stop();
   }
@@ -273,8 +273,8 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
 // enlarge their backlogs too, since any replica may be the primary when the split ends.
 void Merges::prepare_for_merge(const Sight& sight) {
   const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
-  apart_since_ = apart ? earlier_of(apart_since_, sight.now) : kNever;
-  sight.redis.pilot().stretch_backlog(apart && sight.now - apart_since_ >= kStretchAfter);
+  sides_.apart_since = apart ? earlier_of(sides_.apart_since, sight.now) : kNever;
+  sight.redis.pilot().stretch_backlog(apart && sight.now - sides_.apart_since >= kStretchAfter);
   clock_records_.on_round(sight.now, apart, sight.view, sight.redis);
 }
 

@@ -147,13 +147,15 @@ class Merges {
   const std::filesystem::path data_dir_;
   const StateFile& directory_;
   const bool quorum_only_;
-  // True with the setting partition = "merge", which lets each side of a network split take writes.
-  const bool sides_go_on_;
+  struct {
+    // True with the setting partition = "merge", which lets each side of a split take writes.
+    bool go_on;
+    Instant apart_since = kNever;
+  } sides_;
   const PipeToPrimary pipe_;
   // The setting merge.keys. A reload can change the setting, so each job works on a copy.
   std::vector<std::string> keys_;
   ClockRecordFeed clock_records_;
-  Instant apart_since_ = kNever;
   merge::Progress progress_;
   merge::News news_;
   SetAsideWatch set_aside_{data_dir_};
