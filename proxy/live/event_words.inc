@@ -141,6 +141,8 @@
 {"merge_untimed", "{} does not know when some writes were made"},
 {"merge_snapshot_dropped", "{} deleted its oldest snapshot of writes that were set aside"},
 {"losers_rotated", "{} began a new file for writes that are set aside"},
+{"conflicts_not_counted", "{} cannot count the writes that it has set aside"},
+{"conflicts_not_settled", "{} could not apply or dismiss the writes that it has set aside"},
 {"backup_failed", "A backup failed at {}"},
 {"restore_failed", "A restore failed at {}"},
 {"leave_failed", "Dissolving the cluster failed at {}"},

@@ -3,6 +3,7 @@
 import atexit
 import contextlib
 import functools
+import json
 import os
 import re
 import sys
@@ -115,6 +116,21 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
             assert page.value("window.sameLoad")
 
 
+def assert_shows_weeks(page, changes):
+    """Repeats the real changes over three weeks, and hands them to the page in place of the node's."""
+    day_ms, now = 86_400_000, changes[0]["at"]
+    spread = [{**changes[i % 2], "at": now - days * day_ms} for i, days in enumerate((1, 2, 5, 6, 11, 14, 21))]
+    state = json.dumps({"changes": spread, "now": {"now": now}, "clockShift": 0})
+    counts = page.value(f"""import('./live/changes.js').then(({{showChanges}}) => {{
+        const seen = () => ['#changes li', '.term'].map((each) => document.querySelectorAll(each).length);
+        showChanges({state});
+        const folded = seen();
+        document.getElementById('all-changes').click();
+        return [folded, seen(), document.querySelector('.band .axis span').textContent];
+    }})""")
+    assert counts == [[6, 6], [7, 7], "Primaries of the last 21 days"], counts
+
+
 @only_azimuth
 def the_history_and_an_outage_read_at_once(stage):
     with cluster_in(stage, "abc", text="lease_ms = 3000") as cluster:
@@ -134,6 +150,7 @@ def the_history_and_an_outage_read_at_once(stage):
             assert page.count(".term") >= 3
             photograph(stage, page, "history")
             assert_fits_a_phone(stage, page, "history-phone")
+            assert_shows_weeks(page, document(first, "changes"))
 
             lost = [node for node in cluster.nodes if node is not first]
             for node in lost:

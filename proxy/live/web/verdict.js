@@ -14,9 +14,9 @@ function allIsWell({cards, total}) {
 /** @type {(text: string) => Child} */
 const sentence = (text) => prose(text.replace(/^[a-z]+\b(?![.:])/, (word) => word[0].toUpperCase() + word.slice(1)));
 
-// The first clause of advice is the step to take. Further clauses say what to do if it fails.
+// The first clause of advice is the step to take. Further clauses say what follows, or what to do if it fails.
 /** @type {(text: string) => Child} */
-const clauses = (text) => text.split(/; (?=if |until |or, )|(?<=\.) (?=Before |Then )/).map((each) => h('p', {}, sentence(each)));
+const clauses = (text) => text.split(/; (?=if |then |until |or, )|(?<=\.) (?=Before |Then )/).map((each) => h('p', {}, sentence(each)));
 
 /** @type {(each: Notice, label: string) => Element} */
 function notice(each, label) {
