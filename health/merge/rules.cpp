@@ -76,7 +76,9 @@ class Planner {
     if (!merge_value()) {
       plan_.conflict = loser_.written != 0;
       plan_.losses = losses_of(change_, reason::kSuperseded);
-      for (Loss& loss : plan_.losses) loss.unreplaced = !gone && winner_.replaced < loser_.written;
+      const bool may_be_expiry = gone && (change_.maybe_expired || change_.maybe_evicted);
+      for (Loss& loss : plan_.losses)
+        loss.unreplaced = !may_be_expiry && winner_.replaced < loser_.written;
       // The loser's value is rejected. The loser's TTL is still merged if setting it was the latest
       // change on either side. But if one command set both (SET with EX), both are rejected.
       const Timestamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
@@ -263,7 +265,7 @@ class Planner {
     if (theirs.written >= write.timestamp || theirs.in_unit || (in_use && may_have_expired) ||
         resets) {
       const bool is_replaced = theirs.written >= write.timestamp && !theirs.only_incremented;
-      const bool unreplaced = write.value && !is_replaced;
+      const bool unreplaced = !may_have_expired && !is_replaced;
       return supersede(std::move(write), unreplaced);
     }
     const Command current = part_read(key_, write.kind, write.field);

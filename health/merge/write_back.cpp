@@ -45,6 +45,23 @@ DbCommand part_check(const Effect& effect) {
   return {effect.db, part_read(effect.key, collection_of(effect.style), effect.part)};
 }
 
+// Returns the read of the integer that `effect` increments, if it increments one.
+std::optional<DbCommand> counter_check(const Effect& effect) {
+  if (effect.op == Op::kIncrement) return DbCommand(effect.db, {"GET", effect.key});
+  if (effect.op == Op::kIncrementPart && effect.style == Style::kHash) return part_check(effect);
+  return std::nullopt;
+}
+
+DbCommand clock_check() { return {0, {"TIME"}}; }
+
+// Returns the deadline that `command` sets, in Unix milliseconds, or 0.
+std::uint64_t deadline_set_by(const Command& command) {
+  const std::string name = lower_case(command[0]);
+  if (name.ends_with("pexpireat") && command.size() > 2) return leading_number(command[2]);
+  const bool has_pxat = name == "set" && command.size() > 4 && lower_case(command[3]) == "pxat";
+  return has_pxat ? leading_number(command[4]) : 0;
+}
+
 // What the primary holds of the keys that an entry writes.
 class ExistingData {
  public:
@@ -59,7 +76,19 @@ class ExistingData {
 
   bool has_wrong_type(const Effect& effect) const {
     const Kind type = type_of(effect), wanted = type_written_by(effect.style);
-    return type != Kind::kNone && wanted != Kind::kNone && type != wanted && !is_rewritten(effect);
+    if (type == Kind::kNone || wanted == Kind::kNone || is_rewritten(effect)) return false;
+    const std::optional<DbCommand> counter = counter_check(effect);
+    std::int64_t number = 0;
+    return type != wanted ||
+           (counter && !read_number(answers_.at(*counter).text.value_or("0"), number));
+  }
+
+  // Whether `command` would delete existing data by giving it a deadline that has passed.
+  bool would_expire(const Command& command, const Effect& effect) const {
+    const std::uint64_t deadline_ms = deadline_set_by(command);
+    if (deadline_ms == 0 || type_of(effect) == Kind::kNone) return false;
+    return std::cmp_less_equal(deadline_ms / 1000,
+                               answers_.at(clock_check()).elements.at(0).number());
   }
 
   // All writes to a rewritten key clash together, since they are the pieces of one value.
@@ -100,6 +129,8 @@ WriteBackChecks checks_for(const std::vector<DbCommand>& commands, OnExisting on
   for (const DbCommand& command : commands) {
     for (const Effect& effect : effects_in(command)) {
       checks.reads.insert(type_check(effect));
+      if (const auto counter = counter_check(effect)) checks.reads.insert(*counter);
+      if (deadline_set_by(command.second) != 0) checks.reads.insert(clock_check());
       if (on_existing == OnExisting::kOverwrite || harm_of(effect) == Harm::kNothing) continue;
       checks.watched.emplace(effect.db, effect.key);
       if (harm_of(effect) == Harm::kPart) checks.reads.insert(part_check(effect));
@@ -118,6 +149,8 @@ WriteBack plan_write_back(const std::vector<DbCommand>& commands, OnExisting on_
     for (const Effect& effect : effects) {
       if (on_existing != OnExisting::kKeep && data.has_wrong_type(effect))
         return blocked_at(effect, "has another type now; add --keep-existing, or delete the key");
+      if (on_existing != OnExisting::kKeep && data.would_expire(command.second, effect))
+        return blocked_at(effect, "is in use, but its logged TTL has passed; add --keep-existing");
       if (on_existing == OnExisting::kOverwrite) continue;
       if (effect.op == Op::kUnknown)
         return blocked_at(effect, "has a command that azimuth cannot check; add --overwrite");

@@ -18,9 +18,6 @@ merge::SettledWrites apply_at_primary(const Job& job, const merge::LosersOptions
   const Surroundings& around = job.around;
   if (!around.primary || !around.quorum_replicas)
     throw Failure("there is no primary with a majority; azimuth status says why");
-  // A running merge may have logged only a part of a transaction so far.
-  if (around.is_merging || !merge::pending_tails(around.data_dir).empty())
-    throw Failure(around.node + " is still merging; try again when it has finished");
   merge::Redis redis = job.connect_as_operator(*around.primary, seconds(15));
   try {
     return merge::apply_losers(wanted, redis, *around.quorum_replicas, report);
@@ -43,6 +40,9 @@ std::string settle_conflicts(const Job& job) {
   static std::mutex one_job;
   std::unique_lock lock(one_job, std::defer_lock);
   for (; !lock.try_lock(); job.pause()) job.client.report("waiting for another run", 0);
+  // A running merge may have logged only a part of a transaction so far.
+  if (around.is_merging || !merge::pending_tails(around.data_dir).empty())
+    throw Failure(around.node + " is still merging; try again when it has finished");
   const auto report = [&](std::uint64_t percent) { job.client.report("working", percent); };
   const merge::SettledWrites settled = wanted->apply ? apply_at_primary(job, *wanted, report)
                                                      : merge::dismiss_losers(*wanted, report);

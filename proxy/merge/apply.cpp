@@ -89,6 +89,7 @@ class Applier {
     } catch (const Failure& failure) {
       if (!last_attempt && dynamic_cast<const LastingFailure*>(&failure) == nullptr) throw;
       set_rest_aside();
+      if (may_have_merged_more_) doubt_additions();
       return failure.what();
     }
   }
@@ -212,6 +213,7 @@ class Applier {
     const bool timed = reader_.header().timed;
     const bool by_time = winner.read_history(timed);
     knows_history_ = true;
+    if (winner.has_tail()) may_have_merged_more_ = false;
     if (timed && !by_time && winner.has_tail()) {
       log_warning("merge_untimed", {{"merge", status_.id},
                                     {"reason", "the primary's writes have no time marks"},
@@ -306,6 +308,19 @@ class Applier {
     losers_.sync();
   }
 
+  // Keeps `azimuth conflicts --apply` from repeating an increment or a push that was merged.
+  void doubt_additions() {
+    std::vector<WriteId> ids;
+    const auto take = [&](const LoggedLine& line) {
+      if (!line.loser || line.loser->loss.reason != reason::kUnmerged) return;
+      const Write& write = line.loser->loss.write;
+      if (!write.increment.empty() || write.kind == Kind::kList || write.kind == Kind::kStream)
+        ids.push_back(write_id(line));
+    };
+    LosersReader(data_dir_).each_line(take, '"' + status_.id + '"');
+    record_settlement(data_dir_, Settlement::kRefused, ids);
+  }
+
   // Learns from the spool file which changes earlier attempts have merged, so that these stay out
   // of the conflict log. Used when the primary's stream could not be read.
   void recall_earlier_attempts() {
@@ -353,6 +368,8 @@ class Applier {
   // position.
   bool at_fork_ = true;
   bool knows_history_ = false;
+  // An earlier attempt has run, and the primary's stream has not shown how far that attempt got.
+  bool may_have_merged_more_ = std::filesystem::exists(spool_path_);
   std::int64_t shift_ms_ = 0;
   std::optional<UnitId> oversized_;
 };

@@ -70,6 +70,18 @@ std::string to_line(const Loser& loser) {
   return object.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
+// Removes a last line that a crash has cut short. That line was never synced, so the repeated merge
+// logs its write again.
+void drop_torn_line(const std::filesystem::path& path) {
+  std::ifstream file(path);
+  if (!file.seekg(-1, std::ios::end) || file.get() == '\n') return;
+  file.seekg(0);
+  std::uintmax_t whole_bytes = 0;
+  for (std::string line; std::getline(file, line).good();) whole_bytes += line.size() + 1;
+  if (file.bad()) cannot("read", path);
+  std::filesystem::resize_file(path, whole_bytes);
+}
+
 }  // namespace
 
 std::optional<Loser> loser_from(std::string_view line) {
@@ -166,14 +178,11 @@ void LosersFile::sync() {
 
 void LosersFile::open() {
   time_ = time_text();
+  drop_torn_line(data_dir_ / kLosersName);
   file_ = std::make_unique<OutputFile>(data_dir_ / kLosersName);
   const auto recall = [&](const std::string& line) { known_.insert(line_hash(line)); };
   in_older_ = each_line(kOlderLosersName, recall) != 0;
   in_newer_ = each_line(kLosersName, recall) != 0;
-  std::ifstream earlier(data_dir_ / kLosersName);
-  const bool is_torn = earlier.seekg(-1, std::ios::end) && earlier.get() != '\n';
-  // A crash may have cut the last line short. End that line, so that the next one stays readable.
-  if (is_torn) file_->append("\n");
 }
 
 std::map<UnitId, std::string> LosersFile::units() const {

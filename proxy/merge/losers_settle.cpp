@@ -90,6 +90,7 @@ class EntryWriter {
     std::vector<std::pair<WriteId, DbCommand>> commands;
     std::set<DbKey> keys;
     bool is_inherited = false;
+    bool has_commands = false;  // the log holds the commands, and not the keys' last values
     std::string obstacle;
   };
 
@@ -107,8 +108,11 @@ class EntryWriter {
       if (!line.loser) continue;
       bytes += line.text.size();
       hold_if(bytes > kEntryBytesMax, "it is too large for one transaction; use --restore");
-      hold_if(ledger_.was_refused(id), "Redis has refused a part of it before; repair it by hand");
+      hold_if(ledger_.was_refused(id),
+              "it may be in the data already, or partly; check it by hand");
       if (loaded.obstacle.empty()) loaded.obstacle = obstacle_in(*line.loser, wanted_);
+      const Write& write = line.loser->loss.write;
+      loaded.has_commands |= write.kind == Kind::kCommand && write.field.empty();
       loaded.is_inherited |= line.loser->loss.reason == reason::kInherited;
       for (DbCommand& command : commands_of(*line.loser, wanted_.db)) {
         loaded.keys.merge(keys_written_by(command));
@@ -151,6 +155,8 @@ class EntryWriter {
     }
     WriteBack plan = watch_and_plan(commands);
     entry.obstacle = plan.obstacle;
+    if (entry.has_commands && plan.obstacle.empty() && plan.commands.size() < commands.size())
+      entry.obstacle = "an earlier logged command may have written the value; use --overwrite";
     if (!entry.obstacle.empty()) return true;
     for (const WriteId id : due) plan.commands.push_back(receipt("SADD", id));
     const Reply result = commit(std::move(plan.commands));

@@ -82,10 +82,10 @@ def no_write_is_applied_twice(stage: Stage) -> None:
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         holder = next(node for node in cluster.members() if node is not primary)
-        ask(primary, "MSET text words old 2")
+        ask(primary, f"MSET full {2**63 - 1} old 2")
         pathlib.Path(holder.data_dir, "merge-other.rdb").touch()
         restart_with_log(holder, {"key": "n"}, {"key": "far", "database": 3}, {"key": "old", "increment": ""},
-                         {"key": "half", "unit": 1}, {"key": "text", "unit": 1}, {"key": "x", "database": 99})
+                         {"key": "half", "unit": 1}, {"key": "full", "unit": 1}, {"key": "x", "database": 99})
         primary = cluster.wait_whole()
         wait_open(cluster, holder, 6, 1)
 

@@ -67,7 +67,8 @@ std::string planned(OnExisting on_existing, const std::vector<Command>& entry) {
   std::map<DbCommand, Reply> answers;
   for (const DbCommand& read : checks_for(commands, on_existing).reads) {
     Reply& reply = answers[read];
-    if (read.second[0] == "TYPE" || read.second[2] == "old") reply.text = read.second[1];
+    if (read.second[0] == "TIME") reply.elements = {Reply{"5"}};
+    if (read.second[0] == "TYPE" || read.second.back() == "old") reply.text = read.second[1];
   }
   const WriteBack plan = plan_write_back(commands, on_existing, answers);
   if (!plan.obstacle.empty()) return "held";
@@ -88,7 +89,9 @@ TEST_CASE("conflicts: an existing value changes only on request") {
   CHECK(plans({{"HSET", "hash", "old", "1"}}) == "held||HSET");
   CHECK(plans({{"SET", "string", "1"}, {"RPUSH", "list", "1"}}) == "held|RPUSH|SET RPUSH");
   CHECK(plans({{"UNLINK", "list"}, {"RPUSH", "list", "1"}}) == "held||UNLINK RPUSH");
-  CHECK(plans({{"INCR", "string"}, {"PEXPIREAT", "string", "1"}}) == "held|INCR|INCR PEXPIREAT");
+  CHECK(plans({{"INCR", "string"}, {"PEXPIREAT", "string", "9000"}}) == "held|INCR|INCR PEXPIREAT");
+  CHECK(plans({{"INCR", "string"}, {"PEXPIREAT", "string", "1000"}}) == "held|INCR|held");
+  CHECK(plans({{"HINCRBY", "hash", "old", "1"}}) == "held||held");
   CHECK(plans({{"RPUSH", "hash", "1"}}) == "held||held");
   CHECK(plans({{"MSET", "string", "1", "none", "1"}}) == "held|held|MSET");
   CHECK(plans({{"JSON.SET", "none", "$", "1"}}) == "held|held|JSON.SET");

@@ -92,7 +92,7 @@ TEST_CASE("merge: the file of losers survives a torn line and repeats none") {
   LosersFile again(folder.path, "id");
   for (const char* key : {"\xff\n", "b", "b"}) again.add(0, key, 1, some_loss());
   again.sync();
-  CHECK(folder.keys_in(kLosersName) == Names{"\xff\n", "damaged", "b"});
+  CHECK(folder.keys_in(kLosersName) == Names{"\xff\n", "b"});
 }
 
 TEST_CASE("merge: a full file of losers replaces the one before") {
