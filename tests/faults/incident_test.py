@@ -12,7 +12,8 @@ from splits import Split, ask, at_redis, wait_settled
 import harness
 from cluster import Cluster, ClusterNode
 from harness import Stage, only_azimuth, wait_until
-from manual_test import MANUAL, steps_in
+
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "examples/manual/incident.md"
 
 
 def begin(node: ClusterNode, command: str) -> subprocess.Popen[str]:
@@ -56,10 +57,12 @@ def the_page_leads_from_the_alert_to_the_restored_writes(stage: Stage) -> None:
         assert json.loads(nodes["b"].get("/live/now")[1])["tone"] != "good"
         commands = output_of(split.loser, "conflicts --restore")
 
-        for step in steps_in(re.sub(r"\ba(?= holds|;|\n)", split.loser.id, (MANUAL / "incident.md").read_text())):
-            code = int("held back" in step.output[-1])
-            printed = output_of(nodes[step.machine], step.command.removeprefix("sudo azimuth"), code)
-            assert step.matches(printed), step.complaint(printed)
+        page = re.sub(r"\ba(?= holds|;|\n)", split.loser.id, PAGE.read_text())
+        steps = re.findall(r"^([ab])\$ sudo azimuth (.*)\n((?:(?![ab]\$|```).*\n)*)", page, re.M)
+        assert len(steps) == 6, steps
+        for machine, command, shown in steps:
+            printed = output_of(nodes[machine], command, int("held back" in shown))
+            assert re.fullmatch(".*".join(map(re.escape, shown.split("..."))), printed), printed
 
         wait_open(cluster, split.loser, 0)
         assert ask(nodes["b"], "MGET order:7 revenue last-order seat:12 ticket:ann greeting", "KEYS azimuth:m*") == [
