@@ -34,7 +34,8 @@ def wait_open(cluster: Cluster, holder: ClusterNode, writes: int, files: int = 0
                for name, number in (("writes", writes), ("files", files))}
 
     def agrees(node: ClusterNode) -> bool:
-        warned = [each["subject"] for each in node.status()["findings"] if each["name"] == "writes_set_aside"]
+        findings = node.status().get("findings", [])
+        warned = [each["subject"] for each in findings if each["name"] == "writes_set_aside"]
         metrics = str(node.get("/metrics")[1])
         return warned == [holder.id] * bool(writes + files) and all(each in metrics for each in samples)
     wait_until(lambda: all(agrees(node) for node in cluster.members() if node.runs()), 60, str(samples))
