@@ -1,5 +1,5 @@
 """Follows examples/manual/incident.md on a real cluster, and interrupts `azimuth conflicts --apply` (I10)."""
-# load: 25 s, 20 % of a core
+# load: 40 s, 20 % of a core
 # checks: release
 import json
 import pathlib

@@ -251,7 +251,7 @@ TEST_CASE("merge: a tail's file stays until a quorum has its writes") {
   const Split split{1, "a", 100, 130, "a", 100};
   const std::filesystem::path file = tail_path(folder.path, split);
   TailWriter writer(folder.path, {split});
-  writer.add(encode(to_record({})));
+  writer.add(encode(to_record(Change{})));
   writer.commit();
 
   std::string copies = ":0\r\n";
