@@ -334,8 +334,8 @@ Findings Group::findings() const {
   }
   for (Finding& each : health_findings(sight())) all.push_back(std::move(each));
   merges_.add_findings(all);
-  const std::shared_ptr<const history::Report> told = history_.report();
-  for (const auto& [member, held] : told->unresolved) all.push_back(writes_set_aside(member, held));
+  for (const auto& [member, held] : history_.report()->unresolved)
+    all.push_back(writes_set_aside(member, held));
   if (const unsigned copies = pilot() != nullptr ? pilot()->repeated_copies() : 0; copies != 0)
     all.push_back(copies_repeat(gossip_.self().id, copies));
   if (const std::string trouble = checkpoints_.trouble(); !trouble.empty()) {

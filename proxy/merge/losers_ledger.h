@@ -33,8 +33,8 @@ WriteId kept_file_id(const std::filesystem::path& file);
 enum class Settlement : std::uint8_t {
   kApplied,
   kDismissed,
-  // Redis ran the write's transaction, but refused a command in it. The write stays open, and is
-  // never applied again.
+  // The write may be in the data, wholly or partly: Redis refused one command of its transaction,
+  // or an interrupted merge may have written it. It stays open, and is never applied.
   kRefused,
 };
 

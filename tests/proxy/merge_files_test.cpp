@@ -277,6 +277,7 @@ TEST_CASE("merge: a tail's file stays until a quorum has its writes") {
   REQUIRE(std::filesystem::exists(file));
   copies = ":1\r\n";
   apply_tail(file, primary, true, progress);
+  CHECK(std::filesystem::remove(folder.path / kLedgerName));
   CHECK(std::filesystem::is_empty(folder.path));
   CHECK(progress.get().done == 1);
 }

@@ -83,7 +83,7 @@ void SetAsideWatch::advance(Instant now) {
                        stop_.get_token());
 }
 
-SetAsideWatch::Seen SetAsideWatch::look(const std::filesystem::path& data_dir, Seen seen,
+SetAsideWatch::Seen SetAsideWatch::look(const std::filesystem::path& data_dir, const Seen& seen,
                                         const merge::Inheritance& news,
                                         const std::stop_token& stop) {
   merge::record_inheritance(data_dir, news);

@@ -49,8 +49,8 @@ class SetAsideWatch {
     merge::Inheritance inheritance;
   };
 
-  static Seen look(const std::filesystem::path& data_dir, Seen seen, const merge::Inheritance& news,
-                   const std::stop_token& stop);
+  static Seen look(const std::filesystem::path& data_dir, const Seen& seen,
+                   const merge::Inheritance& news, const std::stop_token& stop);
   void advance(Instant now);
 
   const std::filesystem::path data_dir_;
