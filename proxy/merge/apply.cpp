@@ -13,6 +13,7 @@
 #include "conf/letters.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/merge/losers_ledger.h"
 #include "proxy/merge/save.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
@@ -88,6 +89,7 @@ class Applier {
     } catch (const Failure& failure) {
       if (!last_attempt && dynamic_cast<const LastingFailure*>(&failure) == nullptr) throw;
       set_rest_aside();
+      if (may_have_merged_more_) doubt_additions();
       return failure.what();
     }
   }
@@ -112,6 +114,7 @@ class Applier {
   }
 
   void report(const std::string& failure) {
+    account();
     progress_.update([&](MergeReport& report) {
       for (std::size_t i = 0; i < report.counts.size(); ++i) report.counts[i] += status_.counts[i];
       report.done += failure.empty() ? 1 : 0;
@@ -119,18 +122,36 @@ class Applier {
     if (!failure.empty()) {
       return report_failure(progress_, status_.id, failure, data_dir_ / kLosersName);
     }
-    log_info("merge_done", {{"merge", status_.id},
-                            {"taken", count(Verdict::kTaken)},
-                            {"merged", count(Verdict::kMerged)},
-                            {"superseded", count(Verdict::kSuperseded)},
-                            {"set_aside", count(Verdict::kSetAside)},
-                            {"losers", losers_.lines()},
-                            {"ms", (clock_now() - began_).ms}});
+    log_event(status_.missing == 0 ? LogLevel::kInfo : LogLevel::kWarn, "merge_done",
+              {{"merge", status_.id},
+               {"taken", count(Verdict::kTaken)},
+               {"merged", count(Verdict::kMerged)},
+               {"superseded", count(Verdict::kSuperseded)},
+               {"set_aside", count(Verdict::kSetAside)},
+               {"losers", losers_.lines()},
+               {"ms", (clock_now() - began_).ms},
+               {"replaced", status_.replaced},
+               {"missing", status_.missing}});
     status_.stage = Stage::kDone;
     publish();
   }
 
  private:
+  // Counts what all attempts have left in the conflict log, and records the tail's range for the
+  // replicas that have inherited its writes. The merge is over, so a failure only gets logged.
+  void account() {
+    status_.missing = count(Verdict::kSetAside);
+    try {
+      const LosersTally tally = tally_losers(data_dir_, LosersLedger(data_dir_), status_.id);
+      status_.replaced = tally.replaced;
+      status_.missing = tally.open;
+      record_inheritance(data_dir_, {{}, {{split_.replid, split_.begin, split_.end}}});
+    } catch (const Failure& failure) {
+      log_warning("conflicts_not_counted", {{"reason", failure.what()}});
+    }
+    publish();
+  }
+
   void merge_all() {
     if (included_) {
       count(Verdict::kUnchanged) = std::exchange(status_.keys_left, 0);
@@ -192,6 +213,7 @@ class Applier {
     const bool timed = reader_.header().timed;
     const bool by_time = winner.read_history(timed);
     knows_history_ = true;
+    if (winner.has_tail()) may_have_merged_more_ = false;
     if (timed && !by_time && winner.has_tail()) {
       log_warning("merge_untimed", {{"merge", status_.id},
                                     {"reason", "the primary's writes have no time marks"},
@@ -286,6 +308,19 @@ class Applier {
     losers_.sync();
   }
 
+  // Keeps `azimuth conflicts --apply` from repeating an increment or a push that was merged.
+  void doubt_additions() {
+    std::vector<WriteId> ids;
+    const auto take = [&](const LoggedLine& line) {
+      if (!line.loser || line.loser->loss.reason != reason::kUnmerged) return;
+      const Write& write = line.loser->loss.write;
+      if (!write.increment.empty() || write.kind == Kind::kList || write.kind == Kind::kStream)
+        ids.push_back(write_id(line));
+    };
+    LosersReader(data_dir_).each_line(take, '"' + status_.id + '"');
+    record_settlement(data_dir_, Settlement::kRefused, ids);
+  }
+
   // Learns from the spool file which changes earlier attempts have merged, so that these stay out
   // of the conflict log. Used when the primary's stream could not be read.
   void recall_earlier_attempts() {
@@ -333,6 +368,8 @@ class Applier {
   // position.
   bool at_fork_ = true;
   bool knows_history_ = false;
+  // An earlier attempt has run, and the primary's stream has not shown how far that attempt got.
+  bool may_have_merged_more_ = std::filesystem::exists(spool_path_);
   std::int64_t shift_ms_ = 0;
   std::optional<UnitId> oversized_;
 };

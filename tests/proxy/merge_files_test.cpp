@@ -15,6 +15,8 @@
 
 #include "proxy/merge/apply.h"
 #include "proxy/merge/losers.h"
+#include "proxy/merge/losers_entries.h"
+#include "proxy/merge/losers_settle.h"
 #include "proxy/merge/save.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
@@ -47,6 +49,42 @@ struct MergeFolder {
 using Names = std::vector<std::string>;
 Loss some_loss() { return {{Kind::kString, "", "value"}, "superseded"}; }
 
+TEST_CASE("merge: open writes form entries, and stay settled after damage and rotation") {
+  const MergeFolder folder;
+  LosersFile log(folder.path, "m");
+  const Loss unmerged{{Kind::kString, "", "value"}, "unmerged"};
+  log.add(0, "replaced", 1, some_loss());
+  log.add(0, "appended", 2, {unmerged.write, "superseded", false, true});
+  log.add(0, "k", 3, unmerged);
+  log.add(0, "k", 3, {{Kind::kTtl}, "unmerged"});
+  log.add(0, "k", 4, unmerged);
+  log.add(0, "k", 5, unmerged, 1);
+  log.add(0, "other", 5, unmerged, 1);
+  log.add(0, "k", 6, unmerged);
+  log.sync();
+  std::ofstream(folder.path / kLosersName, std::ios::app) << "{\"time";
+  std::ofstream(folder.path / kLedgerName) << "dismissed 12";
+  const auto tally = [&] { return tally_losers(folder.path, LosersLedger(folder.path)); };
+  CHECK(tally().open == 7);
+  CHECK(tally().replaced == 1);
+
+  LosersOptions wanted;
+  wanted.data_dir = folder.path;
+  LosersReader reader(folder.path);
+  Names sizes;
+  for (const OpenEntry& entry : open_entries(reader, LosersLedger(folder.path), wanted, [] {}))
+    sizes.push_back(std::to_string(entry.places.size()) + (entry.may_be_incomplete ? "?" : ""));
+  CHECK(sizes == Names{"1", "3", "2", "1?", "1"});
+
+  wanted.key = "other";
+  CHECK(dismiss_losers(wanted, [](std::uint64_t) {}).writes == 2);
+  std::filesystem::rename(folder.path / kLosersName, folder.path / kOlderLosersName);
+  CHECK(tally().open == 5);
+  wanted.key.clear();
+  CHECK(dismiss_losers(wanted, [](std::uint64_t) {}).writes == 5);
+  CHECK(tally().open == 0);
+}
+
 TEST_CASE("merge: the file of losers survives a torn line and repeats none") {
   const MergeFolder folder;
   LosersFile(folder.path, "id").add(0, "\xff\n", 1, some_loss());
@@ -54,7 +92,7 @@ TEST_CASE("merge: the file of losers survives a torn line and repeats none") {
   LosersFile again(folder.path, "id");
   for (const char* key : {"\xff\n", "b", "b"}) again.add(0, key, 1, some_loss());
   again.sync();
-  CHECK(folder.keys_in(kLosersName) == Names{"\xff\n", "damaged", "b"});
+  CHECK(folder.keys_in(kLosersName) == Names{"\xff\n", "b"});
 }
 
 TEST_CASE("merge: a full file of losers replaces the one before") {
@@ -213,7 +251,7 @@ TEST_CASE("merge: a tail's file stays until a quorum has its writes") {
   const Split split{1, "a", 100, 130, "a", 100};
   const std::filesystem::path file = tail_path(folder.path, split);
   TailWriter writer(folder.path, {split});
-  writer.add(encode(to_record({})));
+  writer.add(encode(to_record(Change{})));
   writer.commit();
 
   std::string copies = ":0\r\n";
@@ -239,6 +277,7 @@ TEST_CASE("merge: a tail's file stays until a quorum has its writes") {
   REQUIRE(std::filesystem::exists(file));
   copies = ":1\r\n";
   apply_tail(file, primary, true, progress);
+  CHECK(std::filesystem::remove(folder.path / kLedgerName));
   CHECK(std::filesystem::is_empty(folder.path));
   CHECK(progress.get().done == 1);
 }
