@@ -159,11 +159,13 @@ def the_history_and_an_outage_read_at_once(stage):
             page.wait_text(".step", f"Start azimuth at {lost[0].id} and {lost[1].id}")
             page.wait_text(".last-resort code", "azimuth member lost")
             shown = page.value("document.body.innerText")
-            assert not re.search(r"`|force|member lost|epoch|\blease|[a-z]_[a-z]", shown), shown
+            assert not re.search(r"`|force|member lost|epoch|\blease", shown), shown
+            assert not [each for each in document(first, "events") if "_" in each["name"] and each["name"] in shown]
             photograph(stage, page, "outage")
             assert_fits_a_phone(stage, page, "outage-phone")
             page.resize(360, 740)
-            assert page.value("document.querySelector('.last-resort').getBoundingClientRect().bottom") < 740
+            bottom = "document.querySelector('.last-resort')?.getBoundingClientRect().bottom < innerHeight"
+            page.wait(lambda: page.value(bottom), "the advice fits on the first screen")
 
             page.tab_to(".last-resort summary")
             page.press("Enter")

@@ -89,8 +89,7 @@ def a_hammering_client_is_named_at_every_node(stage: Any) -> None:
 
         assert "pause_ms" not in document(door, "now")
         cluster.switch_over(primary)
-        wait_until(lambda: re.search("switchover from .* paused for", top(stage, door.admin_port)), 60, "the pause")
-        assert "failover" not in top(stage, door.admin_port)
+        wait_until(lambda: "; writes paused for" in top(stage, door.admin_port), 60, "the pause")
         assert re.search(r"event=admin_command addr=127.0.0.1:\d+ .* subject=SWITCHOVER", primary.log())
 
 

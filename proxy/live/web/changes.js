@@ -9,7 +9,8 @@ const TIME = new Intl.DateTimeFormat([], {timeStyle: 'medium', hourCycle: 'h23'}
 let state;
 let showsAll = false;
 
-// `changes` has the newest first. A term ends when the pause before the next term begins.
+// `changes` has the newest first. A term ends when the pause before the next term begins. During an outage
+// the end of the last term is not on record yet, so its bar fades.
 /** @type {(changes: Change[]) => Child} */
 function band(changes) {
   const terms = changes.filter((each) => each.primary);
@@ -20,7 +21,7 @@ function band(changes) {
   const share = (ms) => `${(100 * Math.max(ms, 0) / (end - begin)).toFixed(1)}%`;
   /** @type {(term: Change, next?: Change) => Element} */
   const bar = (term, next) => h('span', {
-    class: `term ${term.tone}`,
+    class: `term ${term.tone}${!next && state.now.tone === 'bad' ? ' fading' : ''}`,
     title: `${clock(term.at + state.clockShift)}: ${term.title}`,
     style: `left: ${share(term.at - begin)}; width: ${share((next ? next.at - (next.pause_ms ?? 0) : end) - term.at)}`,
   }, dot());
