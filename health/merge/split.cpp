@@ -5,11 +5,13 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
-#include "health/merge/aof_end.h"
 #include "health/merge/command.h"
 
 namespace azimuth::merge {
 namespace {
+
+// The size of a PING in the replication stream. Every write is longer.
+constexpr std::uint64_t kPingBytes = 14;
 
 // Returns the offset at which the data would end without a final checkpoint. `end` is the real end,
 // under the replication id `replid`. If the last command did not store a checkpoint, the result is
@@ -289,6 +291,8 @@ std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split
 }
 
 bool is_included(const Split& split, const std::vector<Fork>& forks) {
+  // An AOF gives only a lower bound for the tail's end.
+  if (split.evidence >= Evidence::kLog) return false;
   return !fork_in(forks, split) && reach_of(forks, split.replid) >= split.end;
 }
 

@@ -158,6 +158,12 @@ struct Split {
   // replicated these writes from an earlier primary, which remains responsible for merging them.
   std::uint64_t inherited_from() const { return std::max(fork, saved); }
   bool inherits() const { return inherited_from() < begin && replid != shared_replid; }
+  // Whether an AOF can give the tail. Only the fork can be located in such a file, so all writes
+  // beyond the fork must be this node's to merge.
+  bool may_be_in_aof() const {
+    const bool lost_offset = evidence == Evidence::kLog || evidence == Evidence::kNone;
+    return lost_offset && begin == fork && saved < fork;
+  }
 };
 
 // Returns the offset up to which `forks` includes the lineage `replid`. The result is UINT64_MAX

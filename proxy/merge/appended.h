@@ -1,14 +1,17 @@
-// Reads the end of the local Redis's append-only file.
+// Reads a former primary's unreplicated writes (its tail) from the end of its append-only file.
 #pragma once
 
-#include <string>
+#include <optional>
 
+#include "health/merge/aof_tail.h"
 #include "proxy/merge/redis.h"
+#include "proxy/merge/save.h"
 
 namespace azimuth::merge {
 
-// The last megabyte of the file that `redis` appends to. Empty if azimuth cannot read it, as when
-// Redis runs as another user or in another container.
-std::string last_appended(Redis& redis);
+// `redis` is connected to the local Redis, and `info` is its INFO. Returns nothing if Redis has not
+// restarted from such a file, or if the file cannot tell. Throws Failure if a Redis does not
+// answer.
+std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info);
 
 }  // namespace azimuth::merge

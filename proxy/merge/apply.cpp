@@ -159,7 +159,8 @@ class Applier {
 
   void merge_keys(Winner& winner) {
     const bool compares = next_ && next_->maybe_same && next_->share.unit != 0;
-    const auto others = compares ? winner.track_other_keys() : std::vector<const Touch*>();
+    const bool scans = compares && !reader_.header().has_deletions;
+    const auto others = scans ? winner.track_other_keys() : std::vector<const Touch*>();
     read_history(winner);
     // If the loser's backlog is lost, its whole data set is compared as one unit. `others` then
     // holds the keys that only the winner has. If the winner has not written such a key since the

@@ -1,6 +1,7 @@
-// Saves the tail: the local Redis's writes that the new primary lacks. The replication backlog
-// shows which keys were written, and their values are then read from Redis. A unit is a transaction
-// or script with several writes. The conflict log keeps the writes that are not merged.
+// Saves the tail: the local Redis's writes that the new primary lacks. The replication backlog or
+// the append-only file (AOF) shows which keys were written, and their values are then read from
+// Redis. A unit is a transaction or script with several writes. The conflict log keeps the writes
+// that are not merged.
 #include "proxy/merge/save.h"
 
 #include <algorithm>
@@ -15,7 +16,6 @@
 
 #include "conf/letters.h"
 #include "health/base/numbers.h"
-#include "health/merge/aof_end.h"
 #include "health/merge/rules.h"
 #include "health/merge/units.h"
 #include "proxy/base/log.h"
@@ -31,9 +31,9 @@ constexpr std::size_t kKeysPerRead = 200;
 // A collection with more elements than this is read by DUMP, because reading it element by element
 // takes about 700 bytes of memory per element.
 constexpr std::int64_t kBulkyAbove = 50'000;
-// If the backlog has lost the unreplicated writes (the tail), the whole data set is compared. These
-// constants limit the size of that data set, because the member cannot rejoin the cluster while its
-// data is being read.
+// If neither the backlog nor an AOF has the tail, the whole data set is compared. These constants
+// limit the size of that data set, because the member cannot rejoin the cluster while its data is
+// being read.
 constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
 
@@ -81,6 +81,13 @@ void by_database(std::span<Source> sources, const auto& take) {
   }
 }
 
+// Makes a key count as replaced, so that its value is compared with the new primary's. The lowest
+// timestamp keeps that value from overriding a known write of the new primary.
+void mark_for_comparison(Touch& touch, std::uint64_t offset) {
+  touch.written = touch.replaced = touch.ttl = 1;
+  touch.offset = offset;
+}
+
 class Saver {
  public:
   Saver(const FormerPrimary& loser, const std::filesystem::path& data_dir, Progress& progress)
@@ -90,16 +97,25 @@ class Saver {
         progress_(progress),
         redis_(loser.server),
         info_(loser.verified_info(redis_)),
-        has_tail_(split_.evidence == Evidence::kProcess && info_.backlog_reaches(split_.begin)),
+        aof_(read_aof_tail(loser, redis_, info_)),
+        has_tail_(aof_ ? aof_->exact
+                       : split_.evidence == Evidence::kProcess &&
+                             info_.backlog_reaches(split_.begin)),
         losers_(data_dir, split_.id()) {
-    if (has_tail_) split_.end = info_.number("master_repl_offset");
+    if (!has_tail_) return;
+    split_.end = aof_ ? replay_aof(aof_->commands, split_.begin, [](const Words&, std::uint64_t) {})
+                      : info_.number("master_repl_offset");
   }
 
   void run() {
-    if (has_aof_without_tail()) return;
+    if (aof_ && aof_->commands.empty()) return;
     try {
-      split_.evidence == Evidence::kCopied ? file_copied()
-                                           : save(has_tail_ ? read_tail() : list_all_keys());
+      if (split_.evidence == Evidence::kCopied)
+        file_copied();
+      else if (has_tail_)
+        save(read_tail());
+      else
+        save(aof_ ? list_written_keys() : list_all_keys());
     } catch (const LastingFailure& failure) {
       if (!has_tail_) throw;
       file_commands(split_.begin, split_.end, first_db_, all_as(reason::kUnmerged));
@@ -109,27 +125,13 @@ class Saver {
   }
 
  private:
-  bool has_aof_without_tail() {
-    const bool from_aof = split_.evidence == Evidence::kLog || split_.evidence == Evidence::kNone;
-    if (!from_aof || info_.number("aof_enabled") == 0 || split_.inherits() ||
-        loser_.checkpoint.replid != split_.replid) {
-      return false;
-    }
-    const std::string bytes = last_appended(redis_);
-    return ends_by({.checkpoint = loser_.checkpoint,
-                    .bytes = bytes,
-                    .verbatim = !info_.text("redis_version").starts_with("6."),
-                    .has_expired = loser_.verified_info(redis_).number("expired_keys") != 0,
-                    .last_seen = loser_.last_seen},
-                   split_.begin);
-  }
-
   // --- which keys --------------------------------------------------------------------------------
 
   Touches read_tail() {
     const Survey survey = survey_of(split_.begin, split_.end);
-    timed_ = !survey.timeline().empty();
-    std::optional<int> db = survey.find_database(loser_.server, split_.begin);
+    timed_ = has_tail_ && !survey.timeline().empty();
+    std::optional<int> db = survey.find_database(loser_.server, aof_ ? 0 : split_.begin);
+    if (aof_ && aof_->db != kUnknownDb) db = aof_->db;
     pops_are_sure_ = db.has_value();
     if (!db) db = survey.guess_database(loser_.server);
     if (!db) throw LastingFailure("the database of the unreplicated writes is unknown");
@@ -158,12 +160,30 @@ class Saver {
   }
 
   void each_command(std::uint64_t begin, std::uint64_t end, const TakeCommand& take) {
-    Feed(loser_.server, split_.replid, begin).read_commands(end, take);
+    if (aof_)
+      replay_aof(aof_->commands, begin, take);
+    else
+      Feed(loser_.server, split_.replid, begin).read_commands(end, take);
   }
 
-  // Lists every key as written, for use when the backlog has lost the tail. Each key gets the
-  // lowest timestamp, so that its value never overrides a known write of the new primary.
+  // Lists the keys to compare if the AOF does not show exactly where the tail begins.
+  Touches list_written_keys() {
+    const Touches written = read_tail();
+    if (!written.skipped().empty()) {
+      aof_.reset();  // a flush or SWAPDB changes keys without naming them
+      return list_all_keys();
+    }
+    Touches touches = Touches::of_loser(0);
+    for (const auto& [db, keys] : written.databases()) {
+      for (const auto& [key, touch] : keys) mark_for_comparison(touches.track(db, key), split_.end);
+    }
+    return touches;
+  }
+
+  // Lists the keys to compare if nothing shows which of them were written.
   Touches list_all_keys() {
+    if (split_.evidence == Evidence::kUnplaced)
+      throw LastingFailure("the written keys are unknown");
     // Redis computes used_memory_dataset by subtracting an estimate of its overhead. For a small
     // data set the result can wrap around to a huge number, so cap it at used_memory.
     const std::uint64_t bytes =
@@ -175,9 +195,7 @@ class Saver {
     }
     Touches touches = Touches::of_loser(0);
     redis_.scan([&](int db, const std::string& key) {
-      Touch& touch = touches.track(db, key);
-      touch.written = touch.replaced = touch.ttl = 1;
-      touch.offset = split_.end;
+      mark_for_comparison(touches.track(db, key), split_.end);
       return true;
     });
     return touches;
@@ -188,8 +206,9 @@ class Saver {
   void save(const Touches& touches) {
     std::uint64_t total = 0;
     for (const auto& [db, keys] : touches.databases()) total += keys.size();
-    TailHeader header{.split = split_, .timed = timed_};
-    if (has_tail_ && split_.fork == split_.begin && touches.is_complete()) {
+    TailHeader header{.split = split_, .timed = timed_, .has_deletions = has_tail_ || aof_};
+    // An AOF may have lost its last second, so sessions are not told that all writes are merged.
+    if (has_tail_ && !aof_ && split_.fork == split_.begin && touches.is_complete()) {
       header.history = loser_.history;
     }
     if (total == 0 && touches.skipped().empty()) {
@@ -225,7 +244,9 @@ class Saver {
                                 {"epoch", split_.epoch},
                                 {"tail_bytes", bytes},
                                 {"keys", keys},
-                                {"from", has_tail_ ? "backlog" : "data"}});
+                                {"from", !has_tail_ ? "data"
+                                         : aof_     ? "aof"
+                                                    : "backlog"}});
     progress_.update([&](MergeReport& report) {
       report.last = {Stage::kSaving, split_.id(), bytes, keys, keys};
     });
@@ -292,29 +313,38 @@ class Saver {
     std::vector<std::string> names;
     for (const Source& source : sources) names.push_back(*source.key);
     const auto found = redis_.look_up(names, {{"SELECT", std::to_string(db)}});
-    if (has_tail_) note_expiries(touches);
+    const bool knows_expiries = !has_tail_ || note_expiries(touches);
+    const bool may_be_old = !has_tail_ && split_.evidence >= Evidence::kNone;
     std::vector<Change> changes;
     for (std::size_t i = 0; i < found.size(); ++i) {
       const Touch& touch = *sources[i].touch;
       Change change = begin_change(db, names[i], touch, kind_named(found[i].type));
-      const bool has_expired = expired_.contains(names[i]);
+      const bool has_expired = !knows_expiries || expired_.contains(names[i]);
       change.expires_ms = found[i].expires_ms;
-      change.maybe_evicted = info_.number("evicted_keys") != 0;
-      change.maybe_expired = info_.number("expired_keys") != 0 || has_expired;
+      change.maybe_evicted = may_have_evicted();
+      change.maybe_expired = aof_ || info_.number("expired_keys") != 0 || has_expired;
       change.fields_expire = fields_expire_;
       if (change.type == Kind::kNone && has_expired) change.did.deleted = change.did.had_ttl = true;
       change.maybe_same = !has_tail_;
-      // Without the backlog, transaction boundaries are unknown, so all changes count as one unit.
-      if (!has_tail_ && split_.evidence != Evidence::kNone) change.share = {1, true};
+      // Without the tail, transaction boundaries are unknown, so all changes count as one unit.
+      if (!has_tail_ && !may_be_old) change.share = {1, true};
       if (touch.unknown) change.withheld = reason::kUnknownCommand;
       if (touches.swapped(db)) change.withheld = reason::kUnmerged;
-      if (split_.evidence == Evidence::kNone) change.withheld = reason::kUnverified;
+      if (may_be_old) change.withheld = reason::kUnverified;
       if (loser_.quorum_only) change.withheld = reason::kQuorumListeners;
       if (found[i].forbidden) leave_unread(change, sources[i], reason::kForbidden);
       changes.push_back(std::move(change));
     }
     weigh(changes, sources);
     return changes;
+  }
+
+  // A restart resets Redis's count of evictions, so then only the use of memory can tell.
+  bool may_have_evicted() const {
+    const std::uint64_t limit = info_.number("maxmemory");
+    const bool evicts = limit != 0 && info_.text("maxmemory_policy") != "noeviction";
+    return info_.number("evicted_keys") != 0 ||
+           (aof_ && evicts && info_.number("used_memory") > limit / 2);
   }
 
   // Skips reading the key's value. The commands that wrote the key go to the conflict log instead.
@@ -330,17 +360,24 @@ class Saver {
   }
 
   // Records which keys have expired since the last unreplicated write. This class's key lookups can
-  // themselves trigger expiries.
-  void note_expiries(const Touches& touches) {
-    if (!behind_tail_)
-      behind_tail_ = std::make_unique<Feed>(loser_.server, split_.replid, split_.end);
-    const std::uint64_t end = loser_.verified_info(redis_).number("master_repl_offset");
-    behind_tail_->read_commands(end, [&](const Words& words, std::uint64_t) {
+  // themselves trigger expiries. Returns false if further keys may have expired.
+  bool note_expiries(const Touches& touches) {
+    const auto note = [&](const Words& words, std::uint64_t) {
       if (!equal_ignoring_case(words[0], "del") && !equal_ignoring_case(words[0], "unlink")) return;
       for (const auto& [db, keys] : touches.databases()) {
         if (keys.contains(words.back())) expired_.emplace(words.back());
       }
-    });
+    };
+    const Info now = loser_.verified_info(redis_);
+    if (aof_) {
+      replay_aof(std::exchange(aof_->expiries, {}), split_.end, note);
+      return now.number("expired_keys") == info_.number("expired_keys") &&
+             info_.number("aof_buffer_length") == 0;
+    }
+    if (!behind_tail_)
+      behind_tail_ = std::make_unique<Feed>(loser_.server, split_.replid, split_.end);
+    behind_tail_->read_commands(now.number("master_repl_offset"), note);
+    return true;
   }
 
   // Finds the keys that are too large to be read whole, and those that are best read by DUMP.
@@ -472,7 +509,8 @@ class Saver {
   Redis redis_;
   std::unique_ptr<Redis> second_;
   const Info info_;
-  const bool has_tail_;
+  std::optional<AofTail> aof_;  // if set, commands are read from here and not from the backlog
+  const bool has_tail_;         // the unreplicated commands are known exactly
   const bool fields_expire_ = info_.has_field_ttls();
   LosersFile losers_;
   int first_db_ = kUnknownDb;

@@ -1,10 +1,11 @@
 // The first half of a merge: saves the tail (the local Redis's writes that the new primary lacks)
-// in `data_dir`. Afterwards that Redis may be overwritten. This step needs no other node, and
-// writes nothing to Redis.
+// in `data_dir`. Afterwards that Redis may be overwritten. This step can do without any other node,
+// and writes nothing to Redis.
 #pragma once
 
 #include <cstddef>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -30,7 +31,17 @@ struct FormerPrimary {
   Checkpoint checkpoint = {};
   // The replication offset at which this node saw the local Redis's stream end; 0 if unknown.
   std::uint64_t last_seen = 0;
+  bool has_saved = false;  // this node has already saved the tail of its last term
+  // The present primary and its replication id. Its backlog shows where the tail begins in an AOF.
+  std::optional<Server> primary = {};
+  std::string primary_replid = {};
+  Origin origin = {};  // the data from which the cluster last began a new history
 
+  // Whether the cluster began a new history at a checkpoint that the local Redis may hold too.
+  bool shares_origin() const {
+    return split.evidence == Evidence::kUnplaced && !origin.replid.empty() &&
+           origin.replid == checkpoint.replid && origin.known.offset <= checkpoint.offset;
+  }
   // Returns INFO from the connection `redis`. Throws Failure if Redis has restarted or become a
   // replica.
   Info verified_info(Redis& redis) const;
@@ -53,7 +64,8 @@ inline constexpr const char* kDiscardName = "merge.discard";
 
 // Writes all of the local Redis's data to an RDB file as a last resort (snapshot.cpp), and reports
 // that the merge has failed because of `why`. Makes one attempt, and throws Failure if that fails.
-// Does nothing if the backlog shows that the new primary lacks no write.
+// Does nothing if the backlog shows that the new primary lacks no write. Writes a tail file
+// instead if the AOF names the keys that can differ.
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress);
 

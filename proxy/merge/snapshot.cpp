@@ -42,6 +42,22 @@ bool has_no_write_to_keep(const FormerPrimary& loser) {
   return !writes;
 }
 
+// After an election from files, the new primary holds its last checkpoint and an unknown number of
+// later writes. So nothing is merged, but only the keys written since that checkpoint can differ.
+// Saves those for the conflict log, and returns false if that fails.
+bool save_keys_since_origin(FormerPrimary loser, const std::filesystem::path& data_dir,
+                            Progress& progress) {
+  if (!loser.shares_origin()) return false;
+  const auto [epoch, offset] = loser.origin.known;
+  loser.split = {epoch, loser.origin.replid, offset, offset, "", offset, Evidence::kUnplaced};
+  try {
+    save_tail(loser, data_dir, progress);
+    return true;
+  } catch (const Failure&) {
+    return false;
+  }
+}
+
 FullCopy begin_copy(const FormerPrimary& loser) {
   Redis redis(loser.server);
   loser.verified_info(redis);
@@ -89,7 +105,7 @@ void drop_snapshots_before(const std::filesystem::path& newest) {
 
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress) {
-  if (has_no_write_to_keep(loser)) return;
+  if (has_no_write_to_keep(loser) || save_keys_since_origin(loser, data_dir, progress)) return;
   const std::string id = loser.split.id();
   const std::filesystem::path path = data_dir / ("merge-" + id + ".rdb");
   progress.update([&](MergeReport& report) {

@@ -11,6 +11,19 @@
 
 namespace azimuth::merge {
 
+std::string backlog_before(const Server& server, const Info& info, std::uint64_t offset,
+                           std::uint64_t count) {
+  // A full backlog keeps dropping its oldest bytes, so stay this far from its start.
+  constexpr std::uint64_t kMargin = 256 * kKiB;
+  const bool full =
+      info.number("repl_backlog_histlen") + kMargin >= info.number("repl_backlog_size");
+  const std::uint64_t oldest =
+      info.number("repl_backlog_first_byte_offset") - 1 + (full ? kMargin : 0);
+  if (!info.backlog_reaches(offset) || oldest >= offset) return {};
+  count = std::min(count, offset - oldest);
+  return Feed(server, info.text("master_replid"), offset - count).read_bytes(count);
+}
+
 void Survey::add(const Words& words) {
   constexpr std::size_t kKeysMax = 1000;
   timeline_.add(words);
@@ -28,16 +41,7 @@ void Survey::add(const Words& words) {
 std::optional<int> Survey::find_database(const Server& server, std::uint64_t offset) const {
   if (has_clock_record_) return 0;
   if (keys_.empty()) return kUnknownDb;
-  // A full backlog keeps dropping its oldest bytes, so stay this far from its start.
-  constexpr std::uint64_t kMargin = 256 * kKiB;
-  const Info info = Redis(server).info();
-  const bool full =
-      info.number("repl_backlog_histlen") + kMargin >= info.number("repl_backlog_size");
-  const std::uint64_t oldest =
-      info.number("repl_backlog_first_byte_offset") - 1 + (full ? kMargin : 0);
-  if (oldest >= offset) return std::nullopt;
-  const std::uint64_t count = std::min<std::uint64_t>(offset - oldest, 16 * kMiB);
-  return last_selected(Feed(server, info.text("master_replid"), offset - count).read_bytes(count));
+  return last_selected(backlog_before(server, Redis(server).info(), offset, 16 * kMiB));
 }
 
 std::optional<int> Survey::guess_database(const Server& server) const {

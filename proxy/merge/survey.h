@@ -13,6 +13,11 @@
 
 namespace azimuth::merge {
 
+// Returns up to `count` bytes of the backlog of `server` that end at `offset`. `info` is that
+// server's latest INFO. Throws Failure if the server refuses.
+std::string backlog_before(const Server& server, const Info& info, std::uint64_t offset,
+                           std::uint64_t count);
+
 class Survey {
  public:
   // Takes the next command of the stream.
@@ -23,7 +28,8 @@ class Survey {
   // backlog of `server`. Azimuth writes its timestamps (clock records, see timeline.h) in database
   // 0, so a clock record before the first SELECT gives the answer. Otherwise the backlog is
   // searched for an earlier SELECT. Returns kUnknownDb if the answer does not matter, because no
-  // write precedes the first SELECT. Returns nothing if the search fails.
+  // write precedes the first SELECT. Returns nothing if the search fails. `offset` is 0 for a
+  // stream that is not in the backlog.
   std::optional<int> find_database(const Server& server, std::uint64_t offset) const;
   // A fallback for find_database(). Returns the only database that holds any of the stream's first
   // keys, or nothing if there is not exactly one.

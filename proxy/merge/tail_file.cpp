@@ -66,6 +66,7 @@ TailWriter::TailWriter(const std::filesystem::path& data_dir, const TailHeader& 
   RecordWriter writer;
   writer(format_of(kRecordVersion));
   header_fields(writer, header);
+  writer(header.has_deletions);
   compress(encode(writer.record), ZSTD_e_continue);
 }
 
@@ -104,6 +105,7 @@ TailReader::TailReader(const std::filesystem::path& path)
   std::string format;
   reader(format);
   header_fields(reader, header_);
+  if (!reader.at_end()) reader(header_.has_deletions);  // release 0.5.0 lacks this field
   while (version_ >= kOldestVersion && format != format_of(version_)) --version_;
   if (!reader.ok() || version_ < kOldestVersion) fail();
 }

@@ -31,6 +31,9 @@ struct TailHeader {
   // True if the writes have timestamps, because several sides of a network split were writable at
   // once.
   bool timed = false;
+  // True if the file has a change for every key that the former primary deleted. A mere list of its
+  // data has none.
+  bool has_deletions = false;
 };
 
 struct DamagedFile : LastingFailure {

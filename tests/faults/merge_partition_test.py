@@ -132,7 +132,7 @@ def a_tail_is_merged_from_an_append_only_file(stage):
         primary.redis.restart()
         cluster.plug_in(primary.start())
         assert ask(wait_settled(cluster), "MGET own new") == [[b"mine", b"later"]]
-        assert {line["value"] for line in losers_of(primary)} == {b"shared"}
+        assert not losers_of(primary)
 
 
 def writes_behind_fence(node, *commands):

@@ -11,7 +11,7 @@ import pathlib
 import signal
 import subprocess
 
-from disks import save
+from disks import save, wait_appending
 from splits import Split, ask, filed, wait_settled
 
 import harness
@@ -67,10 +67,12 @@ def an_older_snapshot_undoes_nothing_and_a_damaged_one_is_left_alone(stage):
 
 @only_azimuth
 def an_append_only_file_that_may_be_older_is_only_filed(stage):
+    """A rewrite has replaced the file's commands, so nothing shows whether the file reaches the fork."""
     with Cluster(stage, redis=("--appendonly", "yes")) as cluster:
         ask(cluster.wait_whole(), "MSET k shared same 1")
-        split = restarted(Split(cluster).write(loser=["SET k loser"]), signal.SIGTERM)
-        split.heal()
+        split = Split(cluster).write(loser=["SET k loser", "BGREWRITEAOF"])
+        wait_appending([split.loser])
+        restarted(split, signal.SIGTERM).heal()
         assert ask(split.loser, "GET k") == [b"shared"] and filed(split.loser) == {("k", b"loser", "unverified")}
 
 

@@ -8,7 +8,7 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
-#include "health/merge/aof_end.h"
+#include "health/merge/aof_tail.h"
 #include "health/merge/job_queues.h"
 #include "health/merge/news.h"
 #include "health/merge/rules.h"
@@ -225,20 +225,25 @@ TEST_CASE("merge: a snapshot that is ahead by only a checkpoint has no tail") {
   }
 }
 
+bool has_no_tail(const AofEnd& file, std::uint64_t fork) {
+  const std::optional<AofTail> tail = find_aof_tail(file, fork, std::nullopt);
+  return tail && tail->commands.empty();
+}
+
 TEST_CASE("merge: checkpoints show where the writes of a former primary's AOF end") {
   const std::string id(40, 'f'), write = encode({"INCR", "n"});
   const std::string first = as_library(id, 1000);
   const std::uint64_t idle = 1000 + first.size(), written = idle + write.size();
   const auto ends = [&](const std::string& bytes, std::uint64_t checkpoint, std::uint64_t fork) {
-    return ends_by({checkpoint_at(id, checkpoint), bytes}, fork);
+    return has_no_tail({checkpoint_at(id, checkpoint), bytes}, fork);
   };
   CHECK(ends("t of a value\r\n" + first, 1000, idle));
   CHECK(ends(as_key(id, 1000), 1000, 9000));
   CHECK(ends(as_library(id, 500).substr(9) + first, 1000, idle));
-  CHECK(ends(first + write, 1000, written));
   CHECK_FALSE(ends(first + write, 1000, idle));
   // Pub/sub messages advance the replication offset but are not in the AOF. So the write's real
   // offset may be higher than the file suggests, and may lie beyond the fork.
+  CHECK_FALSE(ends(first + write, 1000, written));
   CHECK_FALSE(ends(first + write, 1000, written + 50));
   CHECK(ends(first + write + as_library(id, written), written, written));
   // The second write ran after azimuth had read the offset for the checkpoint, but before the
@@ -248,17 +253,20 @@ TEST_CASE("merge: checkpoints show where the writes of a former primary's AOF en
   CHECK_FALSE(ends(first, 2000, 9000));
   // Timestamps are only in the file. They neither hide a write, nor count towards the offset.
   CHECK_FALSE(ends(first + "#TS:1\r\n" + write, 1000, idle));
-  CHECK(ends(first + "#TS:1\r\n" + write, 1000, written));
+  CHECK(ends(first + "#TS:1\r\n" + write + as_library(id, written), written, written));
   CHECK_FALSE(ends("", 1000, idle));
 
   AofEnd seen{.checkpoint = checkpoint_at(id, 1000), .last_seen = idle};
-  CHECK(ends_by(seen, idle));
-  CHECK_FALSE(ends_by(seen, idle - 1));
+  CHECK(has_no_tail(seen, idle));
+  CHECK_FALSE(has_no_tail(seen, idle - 1));
   const std::string unsent = first + write;
   seen.bytes = unsent;
-  CHECK_FALSE(ends_by(seen, idle));
-  seen.has_expired = true;
-  CHECK(ends_by(seen, idle));
+  CHECK_FALSE(has_no_tail(seen, idle));
+  seen.expiries = 1;
+  CHECK_FALSE(has_no_tail(seen, idle));
+  const std::string expired = first + encode({"SELECT", "0"}) + encode({"DEL", "brief"});
+  seen.bytes = expired;
+  CHECK(has_no_tail(seen, idle));
 }
 
 TEST_CASE("merge: merge.past has the fields of release 0.4.0") {

@@ -13,7 +13,6 @@
 #include "conf/split_epoch.h"
 #include "health/leadership/group_state.h"
 #include "proxy/base/log.h"
-#include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/tail_file.h"
 #include "proxy/net/socket.h"
 
@@ -31,6 +30,9 @@ constexpr Duration kMergeWithinIfNeeded = seconds(1);
 // began that history.
 constexpr Duration kOriginWithin = seconds(3);
 constexpr Duration kSnapshotRetryMax = seconds(60);
+// Only the primary's backlog shows exactly where a tail begins in an AOF. If the primary cannot be
+// reached for this long, the tail is saved without its help.
+constexpr Duration kPrimaryReachedWithin = seconds(3);
 
 // Redis's replication backlog is enlarged only after a suspected network split has lasted this
 // long. Members also disagree briefly about the primary at each start and switchover, which needs
@@ -121,6 +123,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       saved->forks.back().epoch == saved->accepted) {
     custody_.on_lead(saved->forks);
   }
+  if (pending_) reign_.tails_at_start = merge::pending_tails(data_dir_);
   if (saved) notes_.text = directory_.read(saved::kPast);
   past_ = merge::past_from(notes_.text).value_or(past_);
   // `past_.ended` is the offset at which this node's writes as a primary ended, as saved at the
@@ -335,8 +338,11 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   if (!split || is_discarded(*split)) return true;
   if (redis.loading || !redis.fenced) return false;
   rejoin_.found = earlier_of(rejoin_.found, sight.now);
+  const bool reads_aof = redis.forgets_offset && split->may_be_in_aof();
+  if (reads_aof && sight.now - rejoin_.found < kPrimaryReachedWithin && !opener_of_primary(sight))
+    return false;
   const bool will_merge =
-      !failures_.any() && !quorum_only_ && split->evidence != merge::Evidence::kNone;
+      !failures_.any() && !quorum_only_ && (reads_aof || split->evidence != merge::Evidence::kNone);
   const merge::SaveEffort effort{sight.now - rejoin_.found, thread_.valid(), is_needed(sight),
                                  will_merge};
   if (redis.master && split->evidence == merge::Evidence::kUnplaced) {
@@ -372,13 +378,29 @@ bool Merges::has_waited_for_merge(const Sight& sight) const {
 
 // --- jobs on the background thread ---------------------------------------------------------------
 
+bool Merges::has_saved(const merge::Split& split) const {
+  const auto is_its_file = [&](const auto& file) { return file.stem() == "merge-" + split.id(); };
+  return custody_.reign().saved > custody_.reign().saved_before ||
+         std::ranges::any_of(reign_.tails_at_start, is_its_file);
+}
+
+// Returns nothing while this node has no way to the primary of the latest epoch.
+std::optional<Opener> Merges::opener_of_primary(const Sight& sight) {
+  const std::uint64_t epoch = sight.forks.back().epoch;
+  if (sight.topology.vacant() || sight.topology.epoch != epoch) return std::nullopt;
+  const Member& leader = sight.topology.members[static_cast<std::size_t>(sight.topology.primary)];
+  const SocketAddress to = peer_address(leader.peer);
+  if (to.size == 0 || sight.view.removed) return std::nullopt;
+  return pipe_opener([this, to, node = leader.id, epoch](int fd) { pipe_(fd, to, node, epoch); });
+}
+
 // Starts the next job that saves the local Redis's unreplicated writes. A disconnected replica
 // serves neither its backlog nor a snapshot, so it is promoted first. Redis refuses writes
 // meanwhile, so the promotion changes neither Redis's data nor its position.
 void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   stop_ = {};
   job_end_ = split.end;
-  const merge::FormerPrimary loser{
+  merge::FormerPrimary loser{
       server_at("the local Redis", sight.redis.settings(), stop_.get_token(), sight.redis.opener()),
       sight.redis.pilot().facts().run_id,
       split,
@@ -386,7 +408,14 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       last_epochs(split, custody_.reign()),
       {sight.forks.back().epoch, sight.forks.back().begin},
       merge::checkpoint_in(custody_.reign().forks, sight.redis.pilot().facts()),
-      notes_.seen.replid == split.replid ? notes_.seen.offset : 0};
+      notes_.seen.replid == split.replid ? notes_.seen.offset : 0,
+      has_saved(split)};
+  if (past_.origin.follows(custody_.reign().forks)) loser.origin = past_.origin;
+  const std::optional<Opener> open = opener_of_primary(sight);
+  if (open && (!failures_.any() || sight.now - rejoin_.found < kPrimaryReachedWithin)) {
+    loser.primary = server_at("the primary", sight.redis.settings(), stop_.get_token(), *open);
+    loser.primary_replid = sight.forks.back().replid;
+  }
   if (!sight.redis.pilot().facts().master) {
     // Leave time for the promotion to show in Redis's reported state.
     retry_at_ = sight.now + kPromotionShowsAfter;
@@ -408,18 +437,13 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
 }
 
 void Merges::start_applying(const Sight& sight) {
-  const std::uint64_t epoch = sight.forks.back().epoch;
-  if (sight.topology.vacant() || sight.topology.epoch != epoch) return;
   // Do not merge into the primary of a network split's minority side, because that primary's own
   // data may be replaced later.
-  if (is_split_epoch(epoch)) return;
-  const Member& leader = sight.topology.members[static_cast<std::size_t>(sight.topology.primary)];
-  const SocketAddress to = peer_address(leader.peer);
-  if (to.size == 0 || sight.view.removed) return;
-  const Opener open =
-      pipe_opener([this, to, node = leader.id, epoch](int fd) { pipe_(fd, to, node, epoch); });
+  if (is_split_epoch(sight.forks.back().epoch)) return;
+  const std::optional<Opener> open = opener_of_primary(sight);
+  if (!open) return;
   stop_ = {};
-  merge::Primary primary{server_at("the primary", sight.redis.settings(), stop_.get_token(), open),
+  merge::Primary primary{server_at("the primary", sight.redis.settings(), stop_.get_token(), *open),
                          sight.forks, std::max<std::size_t>(sight.view.quorum_copies, 1) - 1,
                          keys_};
   start(Job::kApply, sight, [this, primary = std::move(primary), last = failures_.exhausted()] {

@@ -22,6 +22,7 @@
 #include <filesystem>
 #include <functional>
 #include <future>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <utility>
@@ -38,6 +39,7 @@
 #include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/merge/clock_record_feed.h"
+#include "proxy/group/redis/blocking_socket.h"
 #include "proxy/group/redis/redis_control.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/progress.h"
@@ -133,6 +135,8 @@ class Merges {
   void give_up_saving(Instant now, const std::string& why);
   bool is_discarded(const merge::Split& split);
   bool has_waited_for_merge(const Sight& sight) const;
+  bool has_saved(const merge::Split& split) const;
+  std::optional<Opener> opener_of_primary(const Sight& sight);
   void start_saving(const merge::Split& split, const Sight& sight);
   void start_applying(const Sight& sight);
   void start(Job job, const Sight& sight, std::function<void()> work);
@@ -158,6 +162,8 @@ class Merges {
     BackgroundFile file;
     merge::Reign stored;      // the value last passed to `file`
     RedisOrder ordered = {};  // the last result of on_round(), which `file` describes
+    // The tail files at this node's start. A crash may have kept `file` from recording the last.
+    std::vector<std::filesystem::path> tails_at_start = {};
   } reign_;
   merge::Custody custody_;
   merge::Past past_;

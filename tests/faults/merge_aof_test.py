@@ -1,0 +1,118 @@
+"""Tests that a crashed primary's unreplicated writes come from its append-only file (AOF): each exactly once, and with
+its transaction (I6 and I10 in session/invariants.md)."""
+# load: 20 s, 25 % of a core
+# checks: release
+# full: release --server redis-8.8
+# full: release --server valkey-9
+import pathlib
+import signal
+
+from disks import UNBUFFERED_AOF, boot, copy_of, cut_power, force, put_back, wait_appending, wait_checkpointed
+from splits import Bookkeeper, Split, ask, at_redis, filed, losers_of, read_books, wait_merge, wait_settled
+
+import harness
+from cluster import Cluster, ClusterNode
+from harness import Stage, held, needs, only_azimuth, wait_until
+from load import Loops, Repeater
+from resp import Client
+
+
+def settled_primary(cluster: Cluster, *commands: str) -> ClusterNode:
+    primary: ClusterNode = cluster.wait_whole()
+    wait_appending(cluster.nodes)
+    ask(primary, *commands)
+    wait_checkpointed(cluster.nodes, primary)
+    return primary
+
+
+def count_and_publish(client: Client) -> bool:
+    """The increments all look alike, and the commands between them reach only the replication stream."""
+    replies = client.pipeline(["SELECT", 3], ["INCR", "n"], ["PUBLISH", "news", "x" * 99], ["INCR", "n"])
+    return isinstance(replies[-1], int)
+
+
+@only_azimuth
+@needs((7, 0))
+def i6_a_crash_under_increments_and_transactions_applies_each_once(stage: Stage) -> None:
+    with Cluster(stage, redis=(*UNBUFFERED_AOF, "--aof-timestamp-enabled", "yes")) as cluster:
+        primary = settled_primary(cluster, "SET deleted 1")
+        books = Bookkeeper(primary)
+        with Loops([books, Repeater("n", primary.client, count_and_publish, 0.002, reconnects=True)]) as load:
+            load.progress(stage.random.randint(40, 80))
+            split = Split(cluster, primary)
+            load.stop()
+        split.write(loser=["MULTI", "SET token:last 1", "HSET hash token:last 1", "RPUSH list token:last",
+                           "INCR count", "EXEC", "MSET shared loser beside loser", "SET own 1", "DEL deleted",
+                           "SET brief 1 PX 1", "SELECT 3", "INCR n", "INCR n"],
+                    winner=["SET shared winner", "INCRBY count 1000", "SELECT 3", "INCRBY n 1000"])
+        tokens, _, n = at_redis(primary, "LRANGE list 0 -1", "SELECT 3", "GET n")
+        primary.redis.kill()
+        primary.redis.restart()
+        split.heal()
+        keys, fields, elements, count, _, merged_n = ask(primary, *read_books(), "SELECT 3", "GET n")
+        held(int(merged_n) == int(n) + 1000, f"{n} increments and 1000 more have become {merged_n}")
+        held(elements == tokens and int(count) == len(tokens) + 1000, f"{len(tokens)} transactions: {count}")
+        assert set(keys) == set(fields) == set(tokens) >= set(books.acknowledged)
+        assert ask(primary, "MGET shared beside own deleted") == [[b"winner", None, b"1", None]]
+        assert filed(primary) == {("shared", b"loser", "conflict"), ("beside", b"loser", "conflict")}
+
+
+@only_azimuth
+@needs((7, 0))
+def i6_a_second_crash_with_a_shorter_file_merges_nothing_again(stage: Stage) -> None:
+    """The first merge reads the backlog. The member then loses power before its full copy has ended."""
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+        split = Split(cluster, settled_primary(cluster, "SET n 0"))
+        loser = split.write(loser=["MULTI", "INCR n", "SET a 1", "EXEC"]).loser
+        shorter = copy_of(loser.redis.dir)
+        split.write(loser=["MULTI", "INCR n", "SET a 2", "EXEC"])
+        sources = [node for node in cluster.nodes if node is not loser]
+        for node in sources:
+            at_redis(node, "CONFIG SET rdb-key-save-delay 1000000")
+        wait_merge(loser.start(), "done")
+        cut_power([loser])
+        for node in sources:
+            at_redis(node, "CONFIG SET rdb-key-save-delay 0")
+        put_back(shorter, loser.redis.dir)
+        boot([loser])
+        held(ask(wait_settled(cluster), "MGET n a") == [[b"2", b"2"]], "a write was merged again")
+        assert not losers_of(loser)
+
+
+@only_azimuth
+@needs((7, 0))
+def i10_without_the_primarys_backlog_only_the_last_keys_are_filed_as_values(stage: Stage) -> None:
+    with Cluster(stage, redis=(*UNBUFFERED_AOF, "--repl-backlog-size", "1mb"),
+                 text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576\n") as cluster:
+        settled_primary(cluster, "SET old 1")
+        split = Split(cluster, settled_primary(cluster, "INCR n"))
+        split.write(loser=["INCR n"], winner=["SET old 2", *[["SET", "ballast", bytes(100_000)]] * 30])
+        wait_until(lambda: int(split.winner.redis_info("repl_backlog_histlen")) < 2_000_000, 60, "an overflow")
+        split.loser.redis.kill()
+        split.loser.redis.restart()
+        split.heal("failed")
+        assert ask(split.loser, "GET n") == [b"1"] and filed(split.loser) == {("n", b"2", "unverified")}
+        assert not losers_of(split.loser)[0].get("increment")
+
+
+@only_azimuth
+@needs((7, 0))
+def i10_after_an_election_from_files_the_last_keys_are_filed_and_no_snapshot(stage: Stage) -> None:
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+        primary = settled_primary(cluster, "SET old 1", "INCR n")
+        others = [node for node in cluster.nodes if node is not primary]
+        primary.process.send_signal(signal.SIGSTOP)
+        cut_power(others)
+        at_redis(primary, "CONFIG SET min-replicas-to-write 0", "INCR n")
+        cut_power([primary])
+        boot(others)
+        force(others[0], others[0])
+        cluster.wait_primary(among=others)
+        boot([primary])
+        wait_merge(primary, "failed")
+        assert ask(wait_settled(cluster), "GET n") == [b"1"] and filed(primary) == {("n", b"2", "unverified")}
+        assert not list(pathlib.Path(primary.data_dir).glob("merge-*.rdb"))
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
