@@ -96,15 +96,20 @@ std::optional<SharedEnd> read_shared_end(const FormerPrimary& loser) {
 
 }  // namespace
 
+std::optional<std::string> appended_between(Redis& redis, const Info& before, const Info& now) {
+  const std::uint64_t from = before.number("aof_current_size"), to = now.number("aof_current_size");
+  const bool is_rewritten = now.number("aof_base_size") != before.number("aof_base_size");
+  if (is_rewritten || to < from || now.number("aof_buffer_length") != 0) return std::nullopt;
+  // The file may have grown since `now`.
+  return to == from ? "" : open_appended(redis).last(to - from + kFirstPortionBytes);
+}
+
 std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info) {
   const Split& split = loser.split;
   const std::string& replid = loser.checkpoint.replid;
   if (info.number("aof_enabled") == 0 || replid.empty() || info.text("master_replid") == replid)
     return std::nullopt;
   if (!split.may_be_in_aof() && !loser.shares_origin()) return std::nullopt;
-  // After another crash, the file may give a different tail than was saved. Its transactions would
-  // get other numbers, so the primary's stream would not show which of them are merged.
-  if (loser.has_saved && split.may_be_in_aof()) return AofTail{};
   JoinedFiles files = open_appended(redis);
   const std::optional<SharedEnd> shared = read_shared_end(loser);
   for (auto count = kFirstPortionBytes;; count *= kPortionGrowth) {
@@ -116,6 +121,9 @@ std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, c
                       .expiries = appended_expiries(info),
                       .last_seen = loser.last_seen};
     std::optional<AofTail> tail = find_aof_tail(file, split.fork, shared);
+    // A tail may differ from the one that was saved before another crash or election. Its units
+    // would get other numbers, so the primary's stream would not show which of them are merged.
+    if (tail && loser.has_saved) tail->exact = false;
     if (tail || !file.has_more) return tail;
   }
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 
 #include "health/merge/aof_tail.h"
 #include "proxy/merge/redis.h"
@@ -13,5 +14,9 @@ namespace azimuth::merge {
 // restarted from such a file, or if the file cannot tell. Throws Failure if a Redis does not
 // answer.
 std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info);
+
+// Returns bytes that include all that `redis` has appended between two INFO replies, or nothing if
+// the file lacks some of that.
+std::optional<std::string> appended_between(Redis& redis, const Info& before, const Info& now);
 
 }  // namespace azimuth::merge

@@ -313,13 +313,15 @@ class Saver {
     std::vector<std::string> names;
     for (const Source& source : sources) names.push_back(*source.key);
     const auto found = redis_.look_up(names, {{"SELECT", std::to_string(db)}});
-    const bool knows_expiries = !has_tail_ || note_expiries(touches);
-    const bool may_be_old = !has_tail_ && split_.evidence >= Evidence::kNone;
+    if (has_tail_) note_expiries(touches);
+    if (has_tail_ && aof_) note_late_expiries(sources, found);
+    const bool may_be_old =
+        !has_tail_ && (split_.evidence >= Evidence::kNone || (aof_ && loser_.has_saved));
     std::vector<Change> changes;
     for (std::size_t i = 0; i < found.size(); ++i) {
       const Touch& touch = *sources[i].touch;
       Change change = begin_change(db, names[i], touch, kind_named(found[i].type));
-      const bool has_expired = !knows_expiries || expired_.contains(names[i]);
+      const bool has_expired = expired_.contains(names[i]);
       change.expires_ms = found[i].expires_ms;
       change.maybe_evicted = may_have_evicted();
       change.maybe_expired = aof_ || info_.number("expired_keys") != 0 || has_expired;
@@ -360,24 +362,33 @@ class Saver {
   }
 
   // Records which keys have expired since the last unreplicated write. This class's key lookups can
-  // themselves trigger expiries. Returns false if further keys may have expired.
-  bool note_expiries(const Touches& touches) {
+  // themselves trigger expiries.
+  void note_expiries(const Touches& touches) {
     const auto note = [&](const Words& words, std::uint64_t) {
       if (!equal_ignoring_case(words[0], "del") && !equal_ignoring_case(words[0], "unlink")) return;
       for (const auto& [db, keys] : touches.databases()) {
         if (keys.contains(words.back())) expired_.emplace(words.back());
       }
     };
-    const Info now = loser_.verified_info(redis_);
     if (aof_) {
       replay_aof(std::exchange(aof_->expiries, {}), split_.end, note);
-      return now.number("expired_keys") == info_.number("expired_keys") &&
-             info_.number("aof_buffer_length") == 0;
+      return;
     }
     if (!behind_tail_)
       behind_tail_ = std::make_unique<Feed>(loser_.server, split_.replid, split_.end);
-    behind_tail_->read_commands(now.number("master_repl_offset"), note);
-    return true;
+    behind_tail_->read_commands(loser_.verified_info(redis_).number("master_repl_offset"), note);
+  }
+
+  // A missing collection was either emptied by the tail, or has expired since the AOF was read.
+  void note_late_expiries(Sources sources, const std::vector<Redis::KeyFacts>& found) {
+    const auto appended = appended_between(redis_, info_, loser_.verified_info(redis_));
+    for (std::size_t i = 0; i < sources.size(); ++i) {
+      if (found[i].type != "none" || sources[i].touch->style == Style::kNone) continue;
+      const auto has = [&](const char* name) {
+        return !appended || appended->find(encode({name, *sources[i].key})) != std::string::npos;
+      };
+      if (has("DEL") || has("UNLINK")) expired_.insert(*sources[i].key);
+    }
   }
 
   // Finds the keys that are too large to be read whole, and those that are best read by DUMP.

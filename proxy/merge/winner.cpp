@@ -408,7 +408,8 @@ void Winner::read(Items items, bool also_filed) {
   for (Item& item : items) {
     Change& change = item.change;
     if (item.done || planner_.was_merged(change)) continue;
-    if (!has_tail() && change.withheld.empty()) change.withheld = reason::kUnmerged;
+    if (!has_tail() && change.withheld.empty())
+      change.withheld = change.maybe_same ? reason::kUnverified : reason::kUnmerged;
     const bool has_room =
         items.size() <= kWatchedKeysMax || (needs_watch(change) && ++watched <= kWatchedKeysMax);
     item.present.busy = !has_room || busy_.contains(&touch_of(item));

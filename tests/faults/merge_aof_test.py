@@ -76,7 +76,7 @@ def i6_a_second_crash_with_a_shorter_file_merges_nothing_again(stage: Stage) -> 
         put_back(shorter, loser.redis.dir)
         boot([loser])
         held(ask(wait_settled(cluster), "MGET n a") == [[b"2", b"2"]], "a write was merged again")
-        assert not losers_of(loser)
+        assert filed(loser) <= {("n", b"1", "unverified"), ("a", b"1", "unverified")}
 
 
 @only_azimuth
