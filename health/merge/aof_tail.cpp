@@ -19,7 +19,7 @@ class CommandWalk {
   // Returns false if no whole command follows.
   bool next() {
     std::string_view ahead = rest();
-    while (ahead.starts_with("#TS:")) take_until(ahead, '\n');  // from aof-timestamp-enabled
+    while (ahead.starts_with('#')) take_until(ahead, '\n');  // an annotation, such as a timestamp
     const std::size_t size = parse_command(ahead, words_);
     malformed_ = size == kMalformed;
     if (size == 0 || malformed_) return false;
@@ -242,14 +242,15 @@ std::optional<AofTail> find_aof_tail(const AofEnd& file, std::uint64_t fork,
   return tail;
 }
 
-// Clock records name offsets, so the count catches up at each with the bytes that the file lacks.
+// The count catches up with the bytes that the file lacks at each clock record and checkpoint.
 std::uint64_t replay_aof(std::string_view commands, std::uint64_t begin,
                          const std::function<void(const Words&, std::uint64_t)>& take) {
   std::uint64_t offset = begin;
   Timeline timeline;
   for (CommandWalk walk(commands); walk.next();) {
     timeline.add(walk.words());
-    offset = std::max(offset, timeline.end()) + walk.command().size();
+    const std::uint64_t named = stored_by(walk.words()).value_or(Checkpoint{}).offset;
+    offset = std::max({offset, timeline.end(), named}) + walk.command().size();
     take(walk.words(), offset);
   }
   return offset;

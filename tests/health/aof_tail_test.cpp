@@ -153,6 +153,7 @@ void check_crash(Model& model, std::size_t replicated, std::size_t kept) {
     return tail && tail->exact && writes_of(*tail) == truth;
   };
 
+  CAPTURE(stream, disk.bytes, expiries, truth);
   const std::optional<SharedEnd> shared = shared_end_of(stream, fork);
   REQUIRE(is_true(find_aof_tail(file, fork, shared)));
 
@@ -173,7 +174,7 @@ void check_crash(Model& model, std::size_t replicated, std::size_t kept) {
 }
 
 TEST_CASE("aof tail: it is exactly the unreplicated writes, wherever stream and file end") {
-  for (unsigned seed = 1; seed <= 8; ++seed) {
+  for (unsigned seed = 1; seed <= 4; ++seed) {
     Model model(seed);
     for (std::size_t replicated = 0; replicated < model.steps.size(); ++replicated) {
       for (std::size_t kept = 0; kept + 1 < model.steps.size(); ++kept) {

@@ -32,7 +32,8 @@ constexpr Duration kOriginWithin = seconds(3);
 constexpr Duration kSnapshotRetryMax = seconds(60);
 // Only the primary's backlog shows exactly where a tail begins in an AOF. If the primary cannot be
 // reached for this long, the tail is saved without its help.
-constexpr Duration kPrimaryReachedWithin = seconds(3);
+constexpr Duration kPrimaryReachedWithin = seconds(30);
+constexpr Duration kPrimaryReachedWithinIfNeeded = seconds(3);
 
 // Redis's replication backlog is enlarged only after a suspected network split has lasted this
 // long. Members also disagree briefly about the primary at each start and switchover, which needs
@@ -71,6 +72,12 @@ bool is_needed(const Merges::Sight& sight) {
            member.id != sight.view.leader && sight.view.electorate.has(member.id);
   });
   return std::cmp_less(replicas + 1, sight.view.quorum_copies);
+}
+
+// Whether a member that found its tail at the time `found` still tries to reach the primary.
+bool awaits_primary(const Merges::Sight& sight, Instant found) {
+  const bool hurries = sight.topology.vacant() || is_needed(sight);
+  return sight.now - found < (hurries ? kPrimaryReachedWithinIfNeeded : kPrimaryReachedWithin);
 }
 
 // Whether a voter with a Redis is not following this node's primary, and so may follow another
@@ -339,8 +346,7 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   if (redis.loading || !redis.fenced) return false;
   rejoin_.found = earlier_of(rejoin_.found, sight.now);
   const bool reads_aof = redis.forgets_offset && split->may_be_in_aof();
-  if (reads_aof && sight.now - rejoin_.found < kPrimaryReachedWithin && !opener_of_primary(sight))
-    return false;
+  if (reads_aof && awaits_primary(sight, rejoin_.found) && !opener_of_primary(sight)) return false;
   const bool will_merge =
       !failures_.any() && !quorum_only_ && (reads_aof || split->evidence != merge::Evidence::kNone);
   const merge::SaveEffort effort{sight.now - rejoin_.found, thread_.valid(), is_needed(sight),
@@ -412,7 +418,7 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       has_saved(split)};
   if (past_.origin.follows(custody_.reign().forks)) loser.origin = past_.origin;
   const std::optional<Opener> open = opener_of_primary(sight);
-  if (open && (!failures_.any() || sight.now - rejoin_.found < kPrimaryReachedWithin)) {
+  if (open && (!failures_.any() || awaits_primary(sight, rejoin_.found))) {
     loser.primary = server_at("the primary", sight.redis.settings(), stop_.get_token(), *open);
     loser.primary_replid = sight.forks.back().replid;
   }
