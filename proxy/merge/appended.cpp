@@ -104,6 +104,17 @@ std::optional<std::string> appended_between(Redis& redis, const Info& before, co
   return to == from ? "" : open_appended(redis).last(to - from + kFirstPortionBytes);
 }
 
+bool may_delete(const std::optional<std::string>& appended, const std::string& key) {
+  return !appended || appended->find(encode({"DEL", key})) != std::string::npos ||
+         appended->find(encode({"UNLINK", key})) != std::string::npos;
+}
+
+bool may_have_evicted(const Info& info) {
+  const std::uint64_t limit = info.number("maxmemory");
+  return limit != 0 && info.text("maxmemory_policy") != "noeviction" &&
+         info.number("used_memory") > limit / 2;
+}
+
 std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info) {
   const Split& split = loser.split;
   const std::string& replid = loser.checkpoint.replid;

@@ -18,5 +18,11 @@ std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, c
 // Returns bytes that include all that `redis` has appended between two INFO replies, or nothing if
 // the file lacks some of that.
 std::optional<std::string> appended_between(Redis& redis, const Info& before, const Info& now);
+// Whether a result of appended_between() may hold a deletion of `key`.
+bool may_delete(const std::optional<std::string>& appended, const std::string& key);
+
+// Whether the file's deletions may be evictions. A restart resets Redis's count of those, so only
+// the use of memory in `info` can tell.
+bool may_have_evicted(const Info& info);
 
 }  // namespace azimuth::merge

@@ -314,16 +314,18 @@ class Saver {
     for (const Source& source : sources) names.push_back(*source.key);
     const auto found = redis_.look_up(names, {{"SELECT", std::to_string(db)}});
     if (has_tail_) note_expiries(touches);
-    if (has_tail_ && aof_) note_late_expiries(sources, found);
+    const auto late = aof_ ? appended_between(redis_, info_, loser_.verified_info(redis_)) : "";
     const bool may_be_old =
         !has_tail_ && (split_.evidence >= Evidence::kNone || (aof_ && loser_.has_saved));
     std::vector<Change> changes;
     for (std::size_t i = 0; i < found.size(); ++i) {
       const Touch& touch = *sources[i].touch;
       Change change = begin_change(db, names[i], touch, kind_named(found[i].type));
-      const bool has_expired = expired_.contains(names[i]);
+      const bool seems_emptied = change.type == Kind::kNone && touch.style != Style::kNone;
+      const bool has_expired =
+          expired_.contains(names[i]) || (seems_emptied && may_delete(late, names[i]));
       change.expires_ms = found[i].expires_ms;
-      change.maybe_evicted = may_have_evicted();
+      change.maybe_evicted = info_.number("evicted_keys") != 0 || (aof_ && may_have_evicted(info_));
       change.maybe_expired = aof_ || info_.number("expired_keys") != 0 || has_expired;
       change.fields_expire = fields_expire_;
       if (change.type == Kind::kNone && has_expired) change.did.deleted = change.did.had_ttl = true;
@@ -339,14 +341,6 @@ class Saver {
     }
     weigh(changes, sources);
     return changes;
-  }
-
-  // A restart resets Redis's count of evictions, so then only the use of memory can tell.
-  bool may_have_evicted() const {
-    const std::uint64_t limit = info_.number("maxmemory");
-    const bool evicts = limit != 0 && info_.text("maxmemory_policy") != "noeviction";
-    return info_.number("evicted_keys") != 0 ||
-           (aof_ && evicts && info_.number("used_memory") > limit / 2);
   }
 
   // Skips reading the key's value. The commands that wrote the key go to the conflict log instead.
@@ -377,18 +371,6 @@ class Saver {
     if (!behind_tail_)
       behind_tail_ = std::make_unique<Feed>(loser_.server, split_.replid, split_.end);
     behind_tail_->read_commands(loser_.verified_info(redis_).number("master_repl_offset"), note);
-  }
-
-  // A missing collection was either emptied by the tail, or has expired since the AOF was read.
-  void note_late_expiries(Sources sources, const std::vector<Redis::KeyFacts>& found) {
-    const auto appended = appended_between(redis_, info_, loser_.verified_info(redis_));
-    for (std::size_t i = 0; i < sources.size(); ++i) {
-      if (found[i].type != "none" || sources[i].touch->style == Style::kNone) continue;
-      const auto has = [&](const char* name) {
-        return !appended || appended->find(encode({name, *sources[i].key})) != std::string::npos;
-      };
-      if (has("DEL") || has("UNLINK")) expired_.insert(*sources[i].key);
-    }
   }
 
   // Finds the keys that are too large to be read whole, and those that are best read by DUMP.
