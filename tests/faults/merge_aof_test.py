@@ -1,6 +1,6 @@
 """Tests that a crashed primary's unreplicated writes come from its append-only file (AOF): each exactly once, and with
 its transaction (I6 and I10 in session/invariants.md)."""
-# load: 20 s, 25 % of a core
+# load: 26 s, 30 % of a core
 # checks: release
 # full: release --server redis-8.8
 # full: release --server valkey-9
