@@ -1,14 +1,28 @@
-// Reads the end of the local Redis's append-only file.
+// Reads a former primary's unreplicated writes (its tail) from the end of its append-only file.
 #pragma once
 
+#include <optional>
 #include <string>
 
+#include "health/merge/aof_tail.h"
 #include "proxy/merge/redis.h"
+#include "proxy/merge/save.h"
 
 namespace azimuth::merge {
 
-// The last megabyte of the file that `redis` appends to. Empty if azimuth cannot read it, as when
-// Redis runs as another user or in another container.
-std::string last_appended(Redis& redis);
+// `redis` is connected to the local Redis, and `info` is its INFO. Returns nothing if Redis has not
+// restarted from such a file, or if the file cannot tell. Throws Failure if a Redis does not
+// answer.
+std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info);
+
+// Returns bytes that include all that `redis` has appended between two INFO replies, or nothing if
+// the file lacks some of that.
+std::optional<std::string> appended_between(Redis& redis, const Info& before, const Info& now);
+// Whether a result of appended_between() may hold a deletion of `key`.
+bool may_delete(const std::optional<std::string>& appended, const std::string& key);
+
+// Whether the file's deletions may be evictions. A restart resets Redis's count of those, so only
+// the use of memory in `info` can tell.
+bool may_have_evicted(const Info& info);
 
 }  // namespace azimuth::merge
