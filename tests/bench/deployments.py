@@ -286,6 +286,13 @@ class AzimuthDeployment(Deployment):
                                                              f"command = {json.dumps(self.servers[member].command)}"))
         self.spawn(member, "run", "--config", str(settings))
 
+    def stop(self, *members: int) -> None:
+        super().stop(*members)
+        for server in (self.servers[member] for member in members):
+            if isinstance(server, RedisServer):  # Azimuth does not stop an adopted Redis.
+                server.process.terminate()
+                server.process.wait(self.deadline - time.monotonic())
+
     def crash(self, member: int) -> None:
         process = self.processes.get(member)
         if process is None or process.poll() is not None:

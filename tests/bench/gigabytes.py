@@ -1,7 +1,7 @@
 """Times the life of a cluster with real data, under writes, beside plain Redis with Sentinel: from the adoption of a
 Redis to a restore. Counts false failures, full copies and elections. Not part of CI. README.md gives the method.
 
-    /usr/bin/python3 tests/bench/gigabytes.py --azimuth build/release/azimuth [--gigabytes 0.4 4]
+    /usr/bin/python3 tests/bench/gigabytes.py --azimuth build/release/azimuth [--gigabytes 0.4 4] [--only STEP]
 """
 import argparse
 import contextlib
@@ -171,6 +171,20 @@ STEPS = [
 ]
 
 
+def chosen_steps(words: list[str]) -> list[Step]:
+    """Returns the steps whose names contain one of `words`, and those that they need. Exits if a word fits no step."""
+    for word in words:
+        if not any(word in step.name for step in STEPS):
+            sys.exit(f"--only {word}: the steps are " + ", ".join(step.name for step in STEPS))
+    chosen = {step for step in STEPS
+              if step.act in (Operator.adopt, Operator.join_two) or any(word in step.name for word in words)}
+    for before, step in itertools.pairwise(STEPS):
+        # A step that leaves members down goes with the next one, which starts them.
+        if (before.down and chosen & {before, step}) or (step.act is Operator.restore and step in chosen):
+            chosen |= {before, step}
+    return [step for step in STEPS if step in chosen]
+
+
 class Figures(NamedTuple):
     seconds: float
     pause_s: float
@@ -245,7 +259,7 @@ def measure(name: str, system: Deployment, steps: list[Step], documents: list[by
     return run
 
 
-def report(gigabytes: float, ours: Run, control: Run, first: Run) -> bool:
+def report(gigabytes: float, steps: list[Step], ours: Run, control: Run, first: Run) -> bool:
     """Prints one size's table, and returns whether azimuth has met every aim. `first` is its run at the first size."""
     def marked(value: float, most: float, form: str = "") -> str:
         return f"**{value:{form}}**" if value > most else f"{value:{form}}"
@@ -253,7 +267,7 @@ def report(gigabytes: float, ours: Run, control: Run, first: Run) -> bool:
     headings = [f"{gigabytes:g} GB a member: azimuth / Sentinel", "seconds", "ratio", "azimuth's growth",
                 "longest pause of writes, s", "full copies", "elections", "false failures"]
     rows = [headings, ["---"] * len(headings)]
-    for step in STEPS:
+    for step in steps:
         if step not in ours:
             rows.append([step.name, "**not completed**", *["-"] * (len(headings) - 2)])
             continue
@@ -293,23 +307,24 @@ def main() -> None:
     options = harness.parse_options(__doc__, add)
     if min(options.rate, *options.gigabytes) <= 0:
         sys.exit("--gigabytes and --rate must be above 0")
-    if options.tls or any(options.only):
-        sys.exit("this benchmark supports neither --tls nor --only")
+    if options.tls:
+        sys.exit("this benchmark does not support --tls")
+    steps = chosen_steps(options.only)
     check_room(max(options.gigabytes))
     if options.logs:
         options.logs.mkdir(parents=True, exist_ok=True)
     values, redis_options = Values(), ["--rdbcompression", options.rdbcompression]
     documents = [values.document()[2].encode() for _ in range(DOCUMENTS)]
-    control_steps = [step for step in STEPS if step.act is not Operator.restore]
+    control_steps = [step for step in steps if step.act is not Operator.restore]
     kind, version = harness.server_version()
     print(f"{kind} {'.'.join(map(str, version))}, `rdbcompression {options.rdbcompression}`, {options.rate:g} MB/s of "
           f"writes, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f} at the start\n", flush=True)
     first: Run = {}
     met = True
     for size in options.gigabytes:
-        ours = measure("azimuth", AzimuthDeployment(redis_options, options.azimuth), STEPS, documents, size, options)
+        ours = measure("azimuth", AzimuthDeployment(redis_options, options.azimuth), steps, documents, size, options)
         control = measure("Sentinel", SentinelDeployment(redis_options), control_steps, documents, size, options)
-        met &= report(size, ours, control, first)
+        met &= report(size, steps, ours, control, first)
         first = first or ours
     sys.exit(0 if met else 1)
 
