@@ -91,7 +91,8 @@ class BackupOutput {
     if (stream_ && stream_->fd < 0) merge::cannot("write", name_);
   }
 
-  bool is_file() const { return draft_.has_value(); }
+  // Returns the stream for progress and the summary. A pipe or device may be standard output.
+  std::FILE* messages() const { return draft_ ? stdout : stderr; }
   void append(std::string_view bytes) {
     if (draft_) draft_->append(bytes);
     if (stream_ && !write_all(stream_->fd, bytes)) merge::cannot("write", name_);
@@ -108,7 +109,7 @@ class BackupOutput {
 
 // Receives the RDB file, verifies it and writes it to `output`. Returns the node's final summary.
 std::string receive_backup(NodeJob& node, BackupOutput& output) {
-  ProgressBar bar;
+  ProgressBar bar(output.messages());
   backup::RdbCheck check;
   for (Command progress(3);; bar.show(progress[1], leading_number(progress[2]), check.size())) {
     Command message = node.hear();
@@ -192,7 +193,7 @@ int run_backup(const std::string& address, const BackupOptions& options) {
                  "the connection to the node ended before the backup was whole");
     const std::string done = receive_backup(node, output);
     output.finish();
-    std::fprintf(output.is_file() ? stdout : stderr, "%s: %s, checked\n",
+    std::fprintf(output.messages(), "%s: %s, checked\n",
                  options.file == "-" ? "backup" : printable(options.file).c_str(),
                  printable(done).c_str());
     try {

@@ -20,7 +20,9 @@ constexpr std::size_t kProgressBarColumns = 20;
 }  // namespace
 
 ProgressBar::ProgressBar(std::FILE* out)
-    : out_(out), on_terminal_(::isatty(::fileno(out)) == 1), shown_(clock_now()) {}
+    : out_(::isatty(STDERR_FILENO) == 1 ? stderr : out),
+      on_terminal_(::isatty(::fileno(out_)) == 1),
+      shown_(clock_now()) {}
 
 void ProgressBar::show(std::string_view step, std::uint64_t percent, std::uint64_t bytes) {
   const Instant now = clock_now();

@@ -14,7 +14,9 @@ namespace azimuth {
 
 class ProgressBar {
  public:
-  explicit ProgressBar(std::FILE* out = stderr);
+  // Uses standard error if that is a terminal, and otherwise `out`. Scripts may take any text on
+  // standard error for a failure, so pass stderr only if standard output carries data.
+  explicit ProgressBar(std::FILE* out = stdout);
   ~ProgressBar() { erase(); }
   ProgressBar(const ProgressBar&) = delete;
   ProgressBar& operator=(const ProgressBar&) = delete;

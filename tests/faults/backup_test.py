@@ -88,7 +88,7 @@ def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServ
                                       stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                                       env={**os.environ, "REDISCLI_AUTH": "pw"})
             wait_until(lambda: b"Waiting for end of BGSAVE" in source.log()[seen:], what="the backup has joined it")
-            wait_progress(backup, "is (saving|waiting for) a snapshot")
+            wait_progress(backup.stderr, "is (saving|waiting for) a snapshot")
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(child, signal.SIGCONT)

@@ -5,7 +5,7 @@ import re
 import select
 import subprocess
 import tempfile
-from typing import Any
+from typing import IO, Any
 
 from splits import run_all
 
@@ -43,10 +43,10 @@ def fails(done: subprocess.CompletedProcess[bytes], *said: str) -> None:
     assert done.returncode == 1 and all(each.encode() in done.stderr for each in said), done
 
 
-def wait_progress(command: subprocess.Popen[bytes], pattern: str) -> None:
-    """Waits until the running command prints a line that matches `pattern` to its piped standard error."""
-    assert command.stderr
-    fd = command.stderr.fileno()
+def wait_progress(pipe: IO[bytes] | None, pattern: str) -> None:
+    """Waits until a running command prints a line that matches `pattern` to `pipe`."""
+    assert pipe
+    fd = pipe.fileno()
     wait_until(lambda: select.select([fd], [], [], 0)[0] and re.search(pattern.encode(), os.read(fd, 65536)), 60,
                f"the command says: {pattern}")
 
