@@ -141,7 +141,7 @@ void StepMeter::on_member(Instant now, const CatchUp& sync, RedisStatus status,
 LongStep StepMeter::step(Instant now) const {
   if (last_.stage == StepStage::kNone || now - began_ < kStepIsLongAfter) return {};
   const auto percent = static_cast<std::uint64_t>(std::clamp(last_.share * 100, 0.0, 99.0));
-  const Duration still = now - moved_;
+  const Duration still = still_for(now);
   if (!last_.can_stall || still < stall_limit_of(last_.stage))
     return {last_.stage, percent, left_.in_seconds()};
   return {last_.stage, percent, 0, static_cast<std::uint64_t>(still.ms / 1000)};

@@ -80,6 +80,8 @@ class StepMeter {
                  bool has_ended);
   // The stage is kNone during a step's first two seconds, so that small data shows no steps.
   LongStep step(Instant now) const;
+  // Returns the time since the last sample that showed progress.
+  Duration still_for(Instant now) const { return now - moved_; }
 
  private:
   StepSample last_;

@@ -150,18 +150,15 @@ std::filesystem::path unfinished_snapshot(const RedisConf& conf, int pid) {
   return data_directory(conf) / ("temp-" + std::to_string(pid) + ".rdb");
 }
 
-SaveWatch::SaveWatch(const RedisConf& conf, Instant now)
-    : directory_(data_directory(conf)), changed_at_(now) {}
-
-Duration SaveWatch::still_for(Instant now) {
+std::uint64_t unfinished_bytes(const RedisConf& conf) {
+  const fs::path directory = data_directory(conf);
   std::uint64_t total = 0;
   std::error_code error, gone;
-  for (fs::directory_iterator file(directory_, error), end; file != end; file.increment(error)) {
+  for (fs::directory_iterator file(directory, error), end; file != end; file.increment(error)) {
     if (!file->path().filename().string().starts_with("temp-")) continue;
     if (const std::uintmax_t size = file->file_size(gone); !gone) total += size;
   }
-  if (std::exchange(bytes_, total) != total) changed_at_ = now;
-  return now - changed_at_;
+  return total;
 }
 
 std::filesystem::path data_directory(const RedisConf& conf) {

@@ -9,7 +9,6 @@
 #include <string_view>
 #include <vector>
 
-#include "conf/instant.h"
 #include "conf/result.h"
 #include "health/config/redis_conf.h"
 
@@ -63,20 +62,9 @@ DataSignatures data_signatures(const RedisConf& conf);
 // The file into which the Redis process `pid` writes a snapshot, until that is complete.
 std::filesystem::path unfinished_snapshot(const RedisConf& conf, int pid);
 
-// Tells a long save from one that stands still. Redis answers nothing while it saves at its exit,
-// so only the growth of its temporary files shows progress.
-class SaveWatch {
- public:
-  SaveWatch(const RedisConf& conf, Instant now);
-  // Looks at the files. Returns how long ago their size last changed, or the watch began.
-  Duration still_for(Instant now);
-  std::uint64_t bytes() const { return bytes_; }  // as of the last still_for()
-
- private:
-  std::filesystem::path directory_;
-  std::uint64_t bytes_ = 0;
-  Instant changed_at_;
-};
+// Returns the size of Redis's temporary files. Redis answers nothing while it saves at its exit, so
+// only their growth shows progress.
+std::uint64_t unfinished_bytes(const RedisConf& conf);
 
 std::filesystem::path data_directory(const RedisConf& conf);
 

@@ -14,6 +14,7 @@
 #include "conf/text.h"
 #include "health/config/store.h"
 #include "health/redis/parked.h"
+#include "health/replication/long_step.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/base/random.h"
@@ -341,16 +342,18 @@ Outcome SupervisedRedis::spawn() {
 // Waits until no earlier Redis holds the files. If the previous azimuth was killed, its Redis may
 // still be saving. Returns false if SIGTERM or SIGINT arrives first.
 Result<bool> SupervisedRedis::await_former(const HeldSignals& signals) {
-  SaveWatch save(planned_conf(command_.conf, plan_), clock_now());
+  StepMeter save;
   for (Instant ask_at = clock_now(); files_in_use();) {
     if (clock_now() >= ask_at) {
+      const std::uint64_t bytes = unfinished_bytes(planned_conf(command_.conf, plan_));
+      save.on_sample(clock_now(), {StepStage::kSave, bytes});
       if (save.still_for(clock_now()) > kFormerRedisStillMax) {
         return system_fault("the redis-server of an earlier azimuth still uses " +
                             printable(plan_.directory) + ", where redis.pid names it. It may be " +
                             "unable to save. Start azimuth again when it has ended");
       }
       log_warning("redis_still_running", {{"dir", plan_.directory},
-                                          {"saved_bytes", save.bytes()},
+                                          {"saved_bytes", bytes},
                                           {"advice", "it is given time to save and end"}});
       ask_to_end();
       ask_at = clock_now() + kAskToEndEvery;
@@ -524,15 +527,17 @@ bool SupervisedRedis::stop() {
   const Instant since = clock_now();
   const std::string snapshot_before = data_signatures(conf_).snapshot;
   bool killed = false, ended_well = false;
-  SaveWatch save(conf_, since);
+  StepMeter save;
   Instant requested_at = kNever;
   for (Instant ask_at = since; child_.running() || (!killed && files_in_use());) {
     if (const Instant now = clock_now(); now >= ask_at) {
+      const std::uint64_t bytes = unfinished_bytes(conf_);
+      save.on_sample(now, {StepStage::kSave, bytes});
       const Duration still = save.still_for(now);
       log_event(still < kAskToEndEvery ? LogLevel::kInfo : LogLevel::kWarn, "redis_stopping",
                 {{"pid", child_.pid()},
                  {"waited_ms", (now - since).ms},
-                 {"saved_bytes", save.bytes()},
+                 {"saved_bytes", bytes},
                  {"advice", "it saves its data; a further signal kills it"}});
       requested_at = takes_save_request() ? earlier_of(requested_at, now) : kNever;
       if (requested_at != kNever && std::min(still, now - requested_at) >= kRequestedSaveStillMax) {
