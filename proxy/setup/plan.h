@@ -31,6 +31,7 @@ struct RedisChoice {
   Login login;
   bool closed = false;                  // true if this Redis requires a login
   std::vector<std::string> lines = {};  // extra redis.conf lines to pass to `program`
+  std::vector<std::string> lazy_free_off = {};  // those of kLazyFreeSettings that are `no`
 };
 
 // Describes the Redis from which the new member will replicate. The new member's own Redis must

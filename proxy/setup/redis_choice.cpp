@@ -10,6 +10,7 @@
 #include "conf/outside_values.h"
 #include "conf/quoted.h"
 #include "conf/url.h"
+#include "health/redis/lazy_free.h"
 #include "health/redis/server_release.h"
 #include "proxy/base/base64.h"
 #include "proxy/base/random.h"
@@ -34,6 +35,7 @@ struct Found {
   Login login;
   merge::Info info;
   Findings rights;
+  std::vector<std::string> lazy_free_off;
 
   std::string name() const { return "the Redis at " + to_string(address); }
   bool is_replica() const { return info.text("role") != "master"; }
@@ -128,6 +130,11 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
     if (!why.empty()) throw merge::Failure("it refuses INFO: " + why);
     found.info = redis.info();
     found.rights = rights_at(redis, to_string(found.address), found.login.username);
+    for (const std::string_view name : kLazyFreeSettings) {
+      const merge::Reply reply = redis.reply_to({"CONFIG", "GET", std::string(name)});
+      if (reply.elements.size() == 2 && reply.elements[1].text == "no")
+        found.lazy_free_off.emplace_back(name);
+    }
     return found;
   } catch (const ConnectionFailure& failure) {
     why = failure.what();
@@ -204,7 +211,7 @@ RedisChoice choose_first_redis(const RedisOptions& options) {
     throw Refusal(found->name() + " is a replica of " + printable(found->info.text("master_host")) +
                   ": run `azimuth init` beside its primary, and then `azimuth join` here");
   }
-  return {found->address, {}, found->login, found->closed};
+  return {found->address, {}, found->login, found->closed, {}, found->lazy_free_off};
 }
 
 Url source_named(const std::string& from, const RedisOptions& options) {
@@ -244,7 +251,7 @@ RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
     throw Refusal(found->name() + " has no password, and the cluster has one: set the same " +
                   "requirepass there" + std::string(kOrOwn));
   }
-  return {found->address, {}, found->login, found->closed};
+  return {found->address, {}, found->login, found->closed, {}, found->lazy_free_off};
 }
 
 }  // namespace azimuth::setup

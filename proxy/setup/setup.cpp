@@ -240,7 +240,7 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
   std::string why = "it does not answer at " + to_string(plan.admin);
   if (node.is_service()) why += "; `journalctl -u azimuth` says why";
   Instant deadline = clock_now() + kPatience;
-  ProgressBar bar(stdout);
+  ProgressBar bar;
   Instant gives_up = kNever;  // an earlier deadline, set while a known problem persists
   while (clock_now() < earlier_of(deadline, gives_up)) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
@@ -352,6 +352,12 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   if (status.ok()) {
     done(*status);
     say(how_to_connect(plan, home) + "\n");
+    // Azimuth only advises, since a `no` may come from Redis's arguments, which nobody can read.
+    if (!plan.redis.lazy_free_off.empty()) {
+      say("Freeing a huge key would stall this Redis, and can cause failovers. To avoid that, "
+          "send to any node:\n\n    CONFIG SET " +
+          joined(plan.redis.lazy_free_off, " yes\n    CONFIG SET ") + " yes\n");
+    }
   } else {
     std::fprintf(
         stderr,
