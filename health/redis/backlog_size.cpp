@@ -62,10 +62,13 @@ void BacklogSizer::forget() {
 void BacklogSizer::on_size(std::uint64_t bytes, bool resizable) {
   const bool first = wanted_ == 0;
   const std::uint64_t most = rules_.most != 0 ? rules_.most : kUsualBacklogBytesMax;
+  // Builds before the release of 0.6.0 marked their sizes as 2^n - 1.
+  const bool is_round = std::has_single_bit(bytes) || std::has_single_bit(bytes + 1);
+  const bool was_written = bytes == found_ && bytes > rules_.least;
   const bool may_be_ours =
-      bytes == rules_.least || bytes == most || (std::has_single_bit(bytes) && bytes < most);
+      !was_written && (bytes == rules_.least || bytes == most || (is_round && bytes < most));
   const bool ours = first ? inherited_ && may_be_ours : bytes == size_ || bytes == wanted_;
-  if (!ours && !std::has_single_bit(bytes + 1)) floor_ = bytes;
+  if (!ours && !std::has_single_bit(bytes + kBacklogMarkBytes)) floor_ = bytes;
   size_ = bytes;
   resizable_ = resizable;
   if (first) wanted_ = std::max(size_, rules_.least);
@@ -102,7 +105,7 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
   const BacklogRules rules = present_rules();
   const std::uint64_t needed = std::max(backlog_bytes_for(rules, bytes_per_s, maxmemory), floor_);
   const std::uint64_t most = std::max(std::min(part, affordable_bytes()), floor_);
-  const bool plenty = size_ <= most && needed <= (size_ + 1) / kPlentyTimes;
+  const bool plenty = size_ <= most && needed <= (size_ + kBacklogMarkBytes) / kPlentyTimes;
   plenty_since_ = plenty ? earlier_of(plenty_since_, now) : kNever;
   wanted_ = size_ > most ? most : std::max(needed, size_);
   if (plenty && now - plenty_since_ >= kPlentyFor) wanted_ = std::min(2 * needed, most);
@@ -113,8 +116,8 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
   }
   const std::uint64_t usual =
       std::min(kUsualBacklogBytesMax, awaits_member_ ? size_before_wait_ : UINT64_MAX);
-  const bool is_unusual = wanted_ > std::max({floor_, rules_.least, usual});
-  if (rules_.most == 0 && is_unusual && std::has_single_bit(wanted_)) --wanted_;
+  const bool is_unusual = wanted_ > std::max({floor_, rules_.least, usual}) + kBacklogMarkBytes;
+  if (rules_.most == 0 && is_unusual && std::has_single_bit(wanted_)) wanted_ -= kBacklogMarkBytes;
 }
 
 }  // namespace azimuth

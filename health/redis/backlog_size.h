@@ -3,8 +3,8 @@
 //
 // Invariants:
 //   - The size is a power of two between `least` and `most`, so it seldom changes. Without a
-//     `most`, a size above 256 MiB or for a restarting member is one byte less. That tells it from
-//     an operator's size after a restart or CONFIG REWRITE.
+//     `most`, a size above 256 MiB or for a restarting member is kBacklogMarkBytes less. That
+//     tells it from an operator's size after a restart or CONFIG REWRITE.
 //   - If Redis has a maxmemory, the size is at most a tenth of it, since the backlog counts against
 //     maxmemory. This limit overrides `least`, and a backlog that exceeds it shrinks at once.
 //   - The backlog grows as soon as the measured write rate requires it. It shrinks only after it
@@ -25,6 +25,9 @@
 #include "health/redis/memory_room.h"
 
 namespace azimuth {
+
+// Operators write sizes such as 2^n and 2^n - 1, but none that is this far below a power of two.
+inline constexpr std::uint64_t kBacklogMarkBytes = 7380;
 
 struct BacklogRules {
   Duration outage = seconds(60);
@@ -68,12 +71,14 @@ class BacklogSizer {
   void on_memory(const MemoryRoom& room) { room_ = room; }
   // Call when Redis has restarted, since the new process has the size from its configuration.
   void forget();
+  // Sets the size that Redis had before any azimuth changed it, which is thus the operator's.
+  void set_found(std::uint64_t bytes) { found_ = bytes; }
   // Reports the current repl-backlog-size. `resizable` is true if this Redis keeps the backlog's
   // contents on a resize.
   //
   // If the operator has set the size, the backlog never shrinks below it. The first size reported
   // may come from an earlier azimuth process instead. That size counts as the operator's only if
-  // azimuth could not have chosen it.
+  // azimuth could not have chosen it, or if it was found and exceeds `least`.
   void on_size(std::uint64_t bytes, bool resizable);
   void on_rate(Instant now, double bytes_per_s, std::uint64_t maxmemory);
 
@@ -90,6 +95,7 @@ class BacklogSizer {
   MemoryRoom room_;
   std::uint64_t size_ = 0;   // the current size in bytes
   std::uint64_t floor_ = 0;  // a size that somebody else has set, used as the minimum
+  std::uint64_t found_ = 0;
   std::uint64_t wanted_ = 0;
   std::uint64_t size_before_wait_ = 0;  // the size to return to after await_member(); else 0
   bool resizable_ = false;

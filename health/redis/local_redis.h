@@ -106,6 +106,9 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   // `copying` is true only while Redis is actually loading data or receiving a full copy, whereas
   // `loading` stays true after an interrupted copy. `copies_broken` counts the interrupted copies.
   bool copying = false;
+  // Redis counts as `loading` only because it is parked and its AOF is not ready (parked.h). Its
+  // data, position and checkpoints are complete.
+  bool only_prepares_aof = false;
   std::uint64_t copies_broken = 0;
   // Redis is waiting its turn for a full copy from the node that it replicates from (catch_up.h).
   // The pilot does not set this field.

@@ -14,8 +14,8 @@ struct MemoryRoom {
   // Half of the memory that the data leaves free; 0 if unknown. The other half is for the pages
   // that are copied while Redis has a forked child.
   std::uint64_t spare_bytes = 0;
-  // The part of `spare_bytes` that the backlog can take without making Redis refuse writes. Unlike
-  // a replica's buffer, the backlog counts against maxmemory.
+  // The part of `spare_bytes` that the backlog can take without making Redis evict keys or refuse
+  // writes. Unlike a replica's buffer, the backlog counts against maxmemory.
   std::uint64_t spare_backlog_bytes = 0;
 };
 
@@ -37,7 +37,7 @@ inline MemoryRoom memory_room(const InfoFields& info, std::uint64_t usable_bytes
     room.spare_bytes = std::min(room.spare_bytes, std::max(kStockBufferBytes, room.data_bytes / 4));
     room.spare_backlog_bytes = std::min(room.spare_bytes, room.data_bytes / 10);
   }
-  if (maxmemory != 0 && info.text("maxmemory_policy") == "noeviction")
+  if (maxmemory != 0)
     room.spare_backlog_bytes = std::min(room.spare_bytes, less(maxmemory, room.data_bytes) / 2);
   return room;
 }

@@ -64,7 +64,7 @@ RedisPilot::RedisPilot(std::string announce_host, std::uint16_t announce_port, I
   settings_.need(kBacklogName, std::to_string(backlog_.rules().least),
                  PilotSettings::Rule::kAtLeast);
   settings_.need("repl-diskless-sync", "yes");
-  settings_.need("repl-diskless-sync-delay", "0");
+  delay_fork(false);
   // Redis 8 and Valkey 8 can send a full copy over a second connection. Turn that off, because such
   // a copy would bypass azimuth's code that checks, counts and queues copies.
   settings_.need("repl-rdb-channel", "no");
@@ -199,12 +199,11 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
     connection_.checkpoints.retry_if_denied();
     for (const std::string& name : settings_.names()) ask(name);
     for (const char* const name : {kSaveName, kStopName, kDatabasesName}) ask(name);
+    if (knows_memory()) ask(kBufferLimitName);
   }
   // An election relies on `appendfsync always`, so its end must be noticed at once.
   if (with_settings || facts_.aof_pending || fsyncs_always_)
     for (const char* const name : {kFsyncName, kFsyncPauseName}) ask(name);
-  // The operator may set this limit too, so a change must never rest on an old reading.
-  if (known_.info.has("total_system_memory")) ask(kBufferLimitName);
   for (const char* const name : {kPriorityName, kLagName, kFenceName}) ask(name);
 }
 
@@ -285,7 +284,11 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
       return set_fact(facts_.checkpoints_read_at, facts_.offset);
     case Question::kFormat:
       return format_.on_reply(reply);
+    case Question::kLimit:
+      read_replica_limit(reply);
+      return change_replica_limit(now);
     case Question::kRewrite:
+      if (question.name == kBufferLimitName) return send_rewrite(now, reply);
       out_.rewritten = error ? reply.text : std::string();
       return;
     case Question::kChange:
@@ -339,7 +342,7 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
   if (reply.kind != RedisReply::Kind::kList) return;
   std::optional<std::string_view> value;
   if (reply.elements.size() == 2) value = reply.elements[1];
-  if (name == kBufferLimitName) return size_replica_buffer(value.value_or(""));
+  if (name == kBufferLimitName) return read_replica_limit(reply);
   settings_.on_value(name, value);
   const bool only_read = name == kSaveName || name == kStopName || name == kDatabasesName ||
                          name == kPriorityName || name == kFsyncName || name == kFsyncPauseName;
@@ -422,6 +425,7 @@ void RedisPilot::update_facts(Instant now) {
   next.counts_reads = known_.memory_max != 0 && known_.evicts_unused;
   next.copying = loading || syncing || prepares_aof();
   next.loading = next.copying || copy.has_value();
+  next.only_prepares_aof = prepares_aof() && !loading && !syncing && !copy;
   const bool was_copying = facts_.copying && !facts_.master && facts_.run_id == known_.run_id &&
                            facts_.primary != kParkedPrimary;
   // Count the full copies that broke off. A process's first load (`served` is false) reads its own

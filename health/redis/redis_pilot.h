@@ -29,6 +29,7 @@
 #include "health/redis/local_redis.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "health/redis/redis_state.h"
+#include "health/redis/replica_buffer.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
@@ -96,6 +97,13 @@ class RedisPilot {
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
   // See BacklogSizer::await_member().
   void await_member(bool awaited) { backlog_.await_member(awaited); }
+  // Pass true to make Redis wait about a second before it forks for a full copy, so that replicas
+  // can share the fork. That takes effect at the next poll, as delays_fork() then shows.
+  void delay_fork(bool wanted) {
+    wants_fork_delay_ = wanted;
+    settings_.need(kForkDelayName, wanted ? "1" : "0");
+  }
+  bool delays_fork() const { return wants_fork_delay_ && settings_.holds(kForkDelayName); }
   // Call if it is known how much memory Redis may use (memory_room.h).
   void set_usable_memory(std::uint64_t bytes) { usable_bytes_ = bytes; }
   // Call if Redis was started with its AOF off (parked.h), and the AOF will be switched on after
@@ -136,7 +144,7 @@ class RedisPilot {
   void on_tick(Instant now, std::uint64_t random);
   // Runs CONFIG REWRITE. The file always gets the min-replicas-to-write that blocks writes (the
   // fence), even if Redis is taking writes now. A Redis that restarts from that file thus starts
-  // fenced.
+  // fenced. The file never gets azimuth's own limit for replicas (replica_buffer.h).
   void rewrite_config(Instant now);
   // Sends the final commands, which restore the changed settings where that is safe. Keep calling
   // on_reply() until left().
@@ -172,6 +180,7 @@ class RedisPilot {
   static constexpr const char* kFenceName = "min-replicas-to-write";
   static constexpr const char* kLagName = "min-replicas-max-lag";
   static constexpr const char* kBacklogName = "repl-backlog-size";
+  static constexpr const char* kForkDelayName = "repl-diskless-sync-delay";
   static constexpr Duration kCopyPauseMax = seconds(900);
   static constexpr const char* kTapName = "PSYNC";  // the tap's key in `refusals_`
   static constexpr const char* kReleaseName = "its version";
@@ -184,7 +193,8 @@ class RedisPilot {
     kChange,   // CONFIG SET `name`, for the fence or a change from `settings_`
     kCommand,  // REPLICAOF, or restoring a setting; `name` appears in messages
     kTry,      // a command whose failure is ignored
-    kRewrite,  // CONFIG REWRITE
+    kRewrite,  // CONFIG REWRITE, or the CONFIG GET `name` before it
+    kLimit,    // CONFIG GET of the limit for replicas, before a change
     kCheckpoint,
     kLastCheckpoint,
     kFormat,
@@ -233,6 +243,8 @@ class RedisPilot {
   struct Known : RedisState {
     InfoFields info;  // the last INFO, for what RedisState does not hold
     std::optional<std::int64_t> min_replicas, max_lag;
+    // Redis's default is assumed until the first reading.
+    std::optional<ReplicaLimit> replica_limit = ReplicaLimit{};
   };
   // The state of one Redis process. It is replaced when INFO shows another run id.
   struct Process {
@@ -270,7 +282,11 @@ class RedisPilot {
   void notice_foreign_replicaof();
   void notice_dropped_tap();
   void size_backlog(Instant now);
-  void size_replica_buffer(std::string_view setting);
+  bool knows_memory() const { return known_.info.has("total_system_memory"); }
+  void ask_replica_limit(Instant now, Question question);
+  void read_replica_limit(const RedisReply& reply);
+  std::optional<ReplicaLimit> due_replica_limit() const;
+  void change_replica_limit(Instant now);
   void watch_copies(Instant now);
   bool excuses_silence(Instant now);
   bool follows_steadily(Instant now) const;
@@ -312,6 +328,7 @@ class RedisPilot {
   void decide(Instant now);
   bool hold_fence(Instant now);
   bool hold_settings(Instant now);
+  void send_rewrite(Instant now, const RedisReply& limit_reply);
   bool follow(Instant now);
   bool copy_anew(Instant now);
   bool promote(Instant now);
@@ -335,6 +352,7 @@ class RedisPilot {
   std::int64_t last_round_offset_ = -1;
   FormatReader format_;
   bool expects_aof_ = false;
+  bool wants_fork_delay_ = false;
   // This field and the next two hold the arguments of the last on_primary().
   std::string primary_replid_;
   std::uint64_t primary_offset_ = 0;

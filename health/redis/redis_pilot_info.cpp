@@ -160,20 +160,39 @@ bool RedisPilot::excuses_silence(Instant now) {
   return true;
 }
 
-// `setting` is the present client-output-buffer-limit. A replica needs the limit too, since it may
-// send copies.
-void RedisPilot::size_replica_buffer(std::string_view setting) {
-  settings_.drop(kBufferLimitName);
-  const std::optional<ReplicaLimit> present = ReplicaLimit::in(setting);
-  if (!present || present->is_by_operator() || !connection_.info_read) return;
+// --- the limit of a replica's output buffer
+
+// The operator may set this limit too, so every change begins with a new reading.
+void RedisPilot::ask_replica_limit(Instant now, Question question) {
+  send(now, {"CONFIG", "GET", kBufferLimitName}, {question, kBufferLimitName});
+}
+
+void RedisPilot::read_replica_limit(const RedisReply& reply) {
+  known_.replica_limit.reset();
+  if (reply.elements.size() == 2) known_.replica_limit = ReplicaLimit::in(reply.elements[1]);
+}
+
+// Returns the limit that should replace the last one read, if any. A replica needs the limit too,
+// since it may send copies.
+std::optional<ReplicaLimit> RedisPilot::due_replica_limit() const {
+  const std::optional<ReplicaLimit>& present = known_.replica_limit;
+  if (!present || present->is_by_operator() || !knows_memory() || released_) return std::nullopt;
   // Since Redis 7.0, all replicas share one buffer. Before, each has its own. The tap's stays
   // small.
   const std::uint64_t buffers =
       leading_number(known_.version) >= 7 ? 1 : std::max(known_.connected_replicas, 2U) - 1;
   const MemoryRoom room = memory_room(known_.info, usable_bytes_);
-  settings_.need(kBufferLimitName, replica_limit_for(*present, room, buffers).text());
-  settings_.on_value(kBufferLimitName, present->text());
-  if (present->is_by_azimuth()) settings_.recall({{kBufferLimitName, ReplicaLimit{}.text()}});
+  const ReplicaLimit due = leaving_ ? ReplicaLimit{} : replica_limit_for(*present, room, buffers);
+  return due != *present ? std::optional(due) : std::nullopt;
+}
+
+void RedisPilot::change_replica_limit(Instant now) {
+  const std::optional<ReplicaLimit> due = due_replica_limit();
+  if (!due) return;
+  const ReplicaLimit former = std::exchange(known_.replica_limit, due).value_or(ReplicaLimit{});
+  send_setting(now, Question::kChange, kBufferLimitName, due->text(),
+               std::string(kBufferLimitName) + " " + former.text() + " " + due->text());
+  if (!leaving_) ask_round(now, false);
 }
 
 // --- the backlog: its measurements and its wanted size
@@ -199,6 +218,8 @@ void RedisPilot::size_backlog(Instant now) {
   } else {
     writes_.on_gap();
   }
+  if (const auto first = first_values_.find(kBacklogName); first != first_values_.end())
+    backlog_.set_found(leading_number(first->second));
   backlog_.on_size(size, leading_number(known_.version) >= 7);
   backlog_.on_memory(memory_room(known_.info, usable_bytes_));
   backlog_.on_rate(now, writes_.bytes_per_s(), known_.memory_max);

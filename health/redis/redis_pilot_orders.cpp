@@ -211,7 +211,9 @@ bool RedisPilot::hold_settings(Instant now) {
                  std::move(change.text));
     acted = true;
   }
-  return acted;
+  if (!due_replica_limit() || pending_refusal(now, kBufferLimitName)) return acted;
+  ask_replica_limit(now, Question::kLimit);
+  return true;
 }
 
 // Points Redis at the replication tunnel, and returns true if it has sent REPLICAOF. decide() sends
@@ -270,10 +272,29 @@ void RedisPilot::rewrite_config(Instant now) {
     out_.rewritten = "LOADING Redis is starting";
     return;
   }
+  knows_memory() ? ask_replica_limit(now, Question::kRewrite) : send_rewrite(now, {});
+}
+
+// Redis runs these commands as one batch, so no client or replica meets the values for the file.
+void RedisPilot::send_rewrite(Instant now, const RedisReply& limit_reply) {
+  if (leaving_) {
+    out_.rewritten = "ERR azimuth is stopping";
+    return;
+  }
+  // If the pilot has sent a new limit meanwhile, the reply is outdated.
+  const bool is_outdated = std::ranges::any_of(connection_.asked, [](const Asked& each) {
+    return each.question == Question::kChange && each.name == kBufferLimitName;
+  });
+  if (is_outdated) return ask_replica_limit(now, Question::kRewrite);
+  read_replica_limit(limit_reply);
+  const ReplicaLimit limit = known_.replica_limit.value_or(ReplicaLimit{});
+  const bool is_own = limit.is_by_azimuth();
+  if (is_own) send_setting(now, Question::kChange, kBufferLimitName, ReplicaLimit{}.text());
   const bool is_lifted = connection_.fence_sent == kLeadingCount;
   if (is_lifted) send_setting(now, Question::kChange, kFenceName, std::to_string(kFencedCount));
   send(now, {"CONFIG", "REWRITE"}, {Question::kRewrite});
   if (is_lifted) send_setting(now, Question::kChange, kFenceName, std::to_string(kLeadingCount));
+  if (is_own) send_setting(now, Question::kChange, kBufferLimitName, limit.text());
 }
 
 // Recovers the operator's settings from `first_values_` if a killed azimuth has left its own values
@@ -321,6 +342,7 @@ void RedisPilot::leave(Instant now) {
     if (!spared && change.name == kLagName && change.value == "0") continue;
     send_setting(now, Question::kCommand, change.name, std::move(change.value));
   }
+  if (knows_memory() && is_supported()) ask_replica_limit(now, Question::kLimit);
   // The last checkpoint will show whether this replica's AOF has all that it has acknowledged.
   if (!facts_.master && facts_.forgets_offset && !connection_.checkpoints.waits()) {
     for (auto& words : connection_.checkpoints.ask(known_.info, 1))

@@ -64,10 +64,6 @@ void PilotSettings::need(std::string name, std::string value, Rule rule, bool se
   setting->secret = secret;
 }
 
-void PilotSettings::drop(std::string_view name) {
-  std::erase_if(settings_, [&](const Setting& each) { return each.name == name; });
-}
-
 std::vector<std::string> PilotSettings::names() const {
   std::vector<std::string> names;
   for (const Setting& setting : settings_) names.push_back(setting.name);
@@ -111,7 +107,8 @@ bool PilotSettings::holds(std::string_view name) const {
 void PilotSettings::recall(const std::map<std::string, std::string>& found) {
   for (Setting& setting : settings_) {
     const auto was = found.find(setting.name);
-    if (was != found.end() && was->second != setting.needed) setting.former = was->second;
+    if (was == found.end()) continue;
+    if (was->second != setting.needed || was->second != setting.value) setting.former = was->second;
   }
 }
 

@@ -35,8 +35,6 @@ class PilotSettings {
   };
 
   void need(std::string name, std::string value, Rule rule = Rule::kEqual, bool secret = false);
-  // Leaves the setting to the operator: it is neither changed nor restored any more.
-  void drop(std::string_view name);
 
   std::vector<std::string> names() const;
   // Records CONFIG GET's reply. `value` is nullopt if this Redis has no such setting.

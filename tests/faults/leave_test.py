@@ -75,6 +75,7 @@ def assert_plain(cluster: Cluster, primary: Any, host: str) -> None:
     assert ask(primary.redis, "SET", "mark", mark) == "OK"
     for node in cluster.members():
         assert setting(node, FENCE) == "0"
+        assert " 268435456 67108864 60 " in setting(node, "client-output-buffer-limit")
         wait_until(lambda: ask(node.redis, "GET", "mark") == mark, 30, f"{node.id} replicates")
         if node is not primary:
             assert ask(node.redis, "ROLE")[:3] == [b"slave", host.encode(), primary.redis.port]

@@ -194,6 +194,22 @@ TEST_CASE("what an azimuth before this one has set is no floor, of the same proc
   CHECK(own.size == 100 * kMiB);
 }
 
+TEST_CASE("a written size stays, even if it is a power of two or one byte less") {
+  const auto size_after = [](std::uint64_t present, std::uint64_t found) {
+    Story story;
+    story.size = present;
+    story.sizer.set_rules({});
+    story.sizer.set_found(found);
+    story.pass(700, 0);
+    return story.size;
+  };
+  CHECK(size_after(2048 * kMiB - 1, kMiB) == 2048 * kMiB - 1);
+  for (const std::uint64_t size : {128 * kMiB, 128 * kMiB - 1}) {
+    CHECK(size_after(size, size) == size);
+    CHECK(size_after(size, kMiB) == 32 * kMiB);  // an earlier azimuth has left this size
+  }
+}
+
 TEST_CASE("a Redis that empties its backlog when it is resized is left alone") {
   Story story;
   story.resizable = false;
@@ -217,20 +233,20 @@ TEST_CASE("the backlog of large data grows further, and most while a member rest
   story.sizer.set_rules({});
   story.sizer.on_memory({25'000 * kMiB, 10'000 * kMiB, 10'000 * kMiB});
   story.pass(10, 50 * kMegabyte);
-  CHECK(story.size == 2048 * kMiB - 1);
+  CHECK(story.size == 2048 * kMiB - kBacklogMarkBytes);
   story.sizer.await_member(true);
   story.pass(1800, 0);
-  CHECK(story.size == 8192 * kMiB - 1);
+  CHECK(story.size == 8192 * kMiB - kBacklogMarkBytes);
   CHECK(story.changes == 2);
   SECTION("it gives way to the data") {
     story.sizer.on_memory({43'000 * kMiB, 1000 * kMiB, 1000 * kMiB});
     story.pass(10, 0);
-    CHECK(story.size == 1024 * kMiB - 1);
+    CHECK(story.size == 1024 * kMiB - kBacklogMarkBytes);
   }
   SECTION("it has its former size as soon as the member is back") {
     story.sizer.await_member(false);
     story.pass(3, 0);
-    CHECK(story.size == 2048 * kMiB - 1);
+    CHECK(story.size == 2048 * kMiB - kBacklogMarkBytes);
   }
   SECTION("it shrinks again, even if Redis has restarted with that size in its file") {
     story.sizer.forget();
@@ -251,7 +267,7 @@ TEST_CASE("a member's restart respects the operator's sizes and a small machine"
     return story.size;
   };
   CHECK(size_with(256 * kMiB, 10'000 * kMiB, kMiB) == 256 * kMiB);
-  CHECK(size_with(0, 40 * kMiB, kMiB) == 32 * kMiB - 1);
+  CHECK(size_with(0, 40 * kMiB, kMiB) == 32 * kMiB - kBacklogMarkBytes);
   CHECK(size_with(0, 40 * kMiB, 1024 * kMiB) == 1024 * kMiB);
 }
 

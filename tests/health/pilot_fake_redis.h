@@ -30,6 +30,7 @@ struct FakeRedis {
       {"min-replicas-to-write", "0"}, {"min-replicas-max-lag", "10"},
       {"repl-backlog-ttl", "3600"},   {"repl-backlog-size", "1048576"},
       {"replica-announce-ip", ""},    {"replica-announce-port", "0"}};
+  std::map<std::string, std::string> file;    // `config` at the last CONFIG REWRITE
   std::map<std::string, std::string> errors;  // by the beginning of a command
 
   bool writable() const {
@@ -82,6 +83,8 @@ struct FakeRedis {
     } else if (words[0] == "CONFIG" && words[1] == "GET") {
       reply.kind = RedisReply::Kind::kList;
       if (config.contains(words[2])) reply.elements = {words[2], config[words[2]]};
+    } else if (words[0] == "CONFIG" && words[1] == "REWRITE") {
+      file = config;
     } else if (words[0] == "CONFIG") {
       config[words[2]] = words[3];
     } else if (words[0] == "REPLICAOF") {

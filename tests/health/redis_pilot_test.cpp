@@ -1068,6 +1068,7 @@ TEST_CASE("what a replica is behind by is no measure of what is written") {
 TEST_CASE("what an azimuth that was here before has made of the backlog shrinks again") {
   Story s;
   s.redis.config["repl-backlog-size"] = "268435456";
+  s.pilot.set_found({{"repl-backlog-size", "1048576"}});
   s.lead(3);
   for (int i = 0; i < 700; ++i) {
     s.redis.extra_info = "repl_backlog_size:" + s.redis.config["repl-backlog-size"] + "\r\n";
@@ -1084,7 +1085,19 @@ TEST_CASE("Redis's default limit for replicas is raised and put back, and an ope
   s.lead(3);
   CHECK(limit.starts_with("replica 268435456 0 "));
   if (GENERATE(false, true)) left = limit = "replica 1000 0 0";
-  s.pass(20'000);
+  SECTION("azimuth stops at once") {}
+  SECTION("the data grows") {
+    s.redis.extra_info += "used_memory:4000000000\r\n";
+    s.pass(20'000);
+    CHECK(limit.starts_with("replica 1000"));
+  }
+  SECTION("CONFIG REWRITE saves no limit of azimuth's") {
+    const std::string before = limit;
+    s.pilot.rewrite_config(s.now);
+    s.settle();
+    CHECK(s.redis.file["client-output-buffer-limit"] == left);
+    CHECK(limit == before);
+  }
   s.pilot.leave(s.now);
   s.settle();
   CHECK(limit == left);

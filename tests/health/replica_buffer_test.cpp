@@ -50,6 +50,13 @@ TEST_CASE("half of the free memory can be spared, however full the buffers are")
   CHECK(room(3000, 8000).spare_backlog_bytes == 500);
 }
 
+TEST_CASE("a full cache has no memory to spare for its backlog") {
+  const InfoFields info(
+      "total_system_memory:10000\r\nused_memory:3000\r\nmaxmemory:3000\r\n"
+      "maxmemory_policy:allkeys-lru\r\n");
+  CHECK(memory_room(info, 8000).spare_backlog_bytes == 0);
+}
+
 TEST_CASE("I14: a Redis whose memory limit is unknown does not count on the machine's memory") {
   const MemoryRoom room =
       memory_room(InfoFields("total_system_memory:64000000000\r\nused_memory:1200000000\r\n"), 0);

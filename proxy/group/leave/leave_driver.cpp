@@ -11,6 +11,7 @@
 #include "health/base/numbers.h"
 #include "health/base/wire.h"
 #include "health/config/redis_conf.h"
+#include "health/redis/replica_buffer.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/redis/blocking_socket.h"
@@ -180,6 +181,8 @@ class LeaveJob {
   }
 
   void hand_back(const std::string& role) {
+    const std::optional<ReplicaLimit> limit = ReplicaLimit::in(setting(kBufferLimitName));
+    if (limit && limit->is_by_azimuth()) with_.found[kBufferLimitName] = ReplicaLimit{}.text();
     restore(true);
     redis_.ask({"CONFIG", "SET", kFenceDirective, with_.found[kFenceDirective]});
     rewrite();
@@ -252,11 +255,13 @@ class LeaveJob {
     return reply.error ? std::optional(reply.text.value_or("")) : std::nullopt;
   }
 
-  // Restores the repl-backlog-* settings if `backlog` is set, and otherwise the other settings. The
-  // backlog is restored last, since partial resyncs need it and Redis 6 empties it on a resize.
-  void restore(bool backlog) {
+  // Restores the sizes of the replication buffers if `buffers` is set, and otherwise the other
+  // settings. The buffers come last, since partial resyncs need them, and Redis 6 empties the
+  // backlog on a resize.
+  void restore(bool buffers) {
     for (const auto& [name, value] : with_.found) {
-      if (name == kFenceDirective || name.starts_with("repl-backlog-") != backlog) continue;
+      const bool is_buffer = name.starts_with("repl-backlog-") || name == kBufferLimitName;
+      if (name == kFenceDirective || is_buffer != buffers) continue;
       if (const auto error = error_of({"CONFIG", "SET", name, value}))
         tell(name + " could not be restored: " + *error);
     }
