@@ -104,6 +104,7 @@ std::string CatchUp::why_waits(const SyncNote& note) const {
   if (note.too_old)
     return "this node's Redis is too old to load a copy of that of " + source_ + ": upgrade it";
   if (note.put_off) return std::string(kCopyPutOff);
+  if (note.gathers) return std::string(kCopyGathers);
   if (note.busy.empty()) return "a nearer source is looked for";
   return source_ + " copies to " + note.busy + " first (" + std::to_string(note.ahead) + " ahead)";
 }

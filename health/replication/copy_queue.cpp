@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "conf/limits.h"
 #include "conf/names.h"
 
 namespace azimuth {
@@ -26,6 +27,15 @@ constexpr Duration kVoterWaits = seconds(3);
 // costs Redis a fork. The first two copies have no pause. After that, the pause doubles each time.
 constexpr Duration kFallPauseLeast = seconds(30), kFallPauseMost = seconds(480);
 constexpr Duration kFallsForgotten = seconds(900);
+// A voter waits for a partner for a small part of the time that a second copy would take.
+constexpr std::uint64_t kPartnerWaitBytesPerMs = 400'000;
+constexpr Duration kPartnerWaitLeast = seconds(2), kPartnerWaitMost = seconds(10);
+// If Redis does not delay its fork after this time, the copies run in turn.
+constexpr Duration kForkDelayWithin = seconds(2);
+// A replica loses a shared copy if it keeps that below kSharedBytesPerMs for kSharedPaceOver.
+// An impaired replica loses it at any speed.
+constexpr Duration kSharedPaceOver = seconds(5);
+constexpr std::uint64_t kSharedBytesPerMs = 25'000;
 // Estimated progress stops at 99 %, because only the last byte shows that a copy is complete.
 constexpr double kShareMost = 0.99;
 
@@ -40,7 +50,23 @@ CopyQueue::Copy& CopyQueue::add(Instant now, CopyId id, const std::string& node,
                                 const SyncChoice& choice) {
   Copy& copy = copies_.emplace_back(Copy{id, node, choice});
   copy.progress.begin(now);
+  asked_.insert(node);
   return copy;
+}
+
+void CopyQueue::set_partners(CopyPartners partners) {
+  partners_ = std::move(partners);
+  std::erase_if(asked_, [&](const std::string& node) { return !partners_.behind.contains(node); });
+}
+
+bool CopyQueue::wants_fork_delay() const {
+  return delay_wanted_since_ != kNever || std::ranges::any_of(copies_, [](const Copy& each) {
+           return each.shares_fork && each.state == CopyState::kPrepared;
+         });
+}
+
+void CopyQueue::on_fork_delay(Instant now, bool delays) {
+  if (std::exchange(delays_fork_, delays) != delays) serve(now);
 }
 
 void CopyQueue::on_want(Instant now, CopyId id, const std::string& node, const SyncChoice& choice) {
@@ -56,9 +82,10 @@ void CopyQueue::on_want(Instant now, CopyId id, const std::string& node, const S
 void CopyQueue::on_partial(Instant now, CopyId id, const std::string& node,
                            const SyncChoice& choice) {
   ++counts_.partial;
-  // The replica may have been admitted for a full copy that it did not need. In that case, admit
-  // the next waiting replica.
-  if (std::erase_if(copies_, [&](const Copy& each) { return each.id == id; }) != 0) serve(now);
+  // The replica may have been admitted, or expected, for a full copy that it did not need.
+  std::erase_if(copies_, [&](const Copy& each) { return each.id == id; });
+  asked_.insert(node);
+  serve(now);
   CopyProgress progress;
   progress.begin(now, choice.missing_bytes);
   out_.events.push_back(
@@ -73,10 +100,15 @@ void CopyQueue::on_full(Instant now, CopyId id, const std::string& node, const S
   copy->progress.begin(now);
   copy->told = copy->looked = now;
   copy->looked_bytes = 0;
+  paced_ = now;
 }
 
-void CopyQueue::on_bytes(Instant now, CopyId id, std::uint64_t bytes, std::uint64_t total_bytes) {
-  if (Copy* const copy = find(id)) copy->progress.on_bytes(now, bytes, total_bytes);
+void CopyQueue::on_bytes(Instant now, CopyId id, std::uint64_t bytes, std::uint64_t total_bytes,
+                         Duration blocked) {
+  Copy* const copy = find(id);
+  if (copy == nullptr) return;
+  copy->progress.on_bytes(now, bytes, total_bytes);
+  copy->blocked = blocked;
 }
 
 bool CopyQueue::copying() const {
@@ -104,7 +136,7 @@ void CopyQueue::on_share(double share, std::uint64_t dataset_bytes) {
     SyncNote note{.kind = SyncNote::Kind::kShare, .choice = copy.choice, .about = about};
     note.permille = static_cast<std::uint32_t>(std::lround(done * 1000));
     out_.sends.push_back({copy.id, note, false});
-    return;
+    if (!copy.shares_fork) return;
   }
 }
 
@@ -157,7 +189,8 @@ std::string CopyQueue::why_waits(Instant now, const Copy& copy) const {
   if (too_old_.contains(copy.node))
     return "its Redis is too old to load a copy of this one: upgrade it";
   const Copy* busy = awaited();
-  return busy != nullptr ? busy->node + " is copied first" : "a nearer source is looked for";
+  if (busy != nullptr) return busy->node + " is copied first";
+  return std::string(may_share(copy.node) ? kCopyGathers : "a nearer source is looked for");
 }
 
 void CopyQueue::on_elsewhere(Instant now, std::set<std::string> nodes) {
@@ -170,11 +203,15 @@ void CopyQueue::on_too_old(Instant now, std::set<std::string> nodes) {
   serve(now);
 }
 
+bool CopyQueue::is_due(Instant now, const Copy& copy) const {
+  return copy.state == CopyState::kWaits && !is_put_off(now, copy) &&
+         !elsewhere_.contains(copy.node) && !too_old_.contains(copy.node);
+}
+
 CopyQueue::Copy* CopyQueue::next_in_turn(Instant now) {
   Copy* reader = nullptr;
   for (Copy& each : copies_) {
-    if (each.state != CopyState::kWaits || is_put_off(now, each)) continue;
-    if (elsewhere_.contains(each.node) || too_old_.contains(each.node)) continue;
+    if (!is_due(now, each)) continue;
     if (!readers_.contains(each.node)) return &each;
     if (reader == nullptr) reader = &each;
   }
@@ -197,8 +234,26 @@ void CopyQueue::make_way(Instant now, const Copy& next) {
   }
 }
 
-// Admits the next waiting replica, unless a running copy blocks the queue.
+// A small copy is not shared, because it ends sooner than the delay of the fork would.
+bool CopyQueue::may_share(const std::string& node) const {
+  const auto failed = failures_.find(node);
+  return partners_.dataset_bytes >= kSparingCopyBytesMin && partners_.voters.contains(node) &&
+         !elsewhere_.contains(node) && !too_old_.contains(node) &&
+         (failed == failures_.end() || failed->second == 0);
+}
+
+bool CopyQueue::expects_partner(Instant now, const Copy& next) const {
+  const Duration worth{static_cast<std::int64_t>(partners_.dataset_bytes / kPartnerWaitBytesPerMs)};
+  return next.progress.since(now) < std::clamp(worth, kPartnerWaitLeast, kPartnerWaitMost) &&
+         std::ranges::any_of(partners_.behind, [&](const std::string& node) {
+           return may_share(node) && !asked_.contains(node) &&
+                  find_by(copies_, &Copy::node, node) == nullptr;
+         });
+}
+
+// Admits the next waiting replica and its partners, unless a running copy blocks the queue.
 void CopyQueue::serve(Instant now) {
+  const Instant wanted_since = earlier_of(now, std::exchange(delay_wanted_since_, kNever));
   Copy* const next = next_in_turn(now);
   if (next == nullptr) return;
   make_way(now, *next);
@@ -208,9 +263,52 @@ void CopyQueue::serve(Instant now) {
            (!each.slow || (votes && readers_.contains(each.node)));
   };
   if (std::ranges::any_of(copies_, holds_up)) return;
-  next->state = CopyState::kPrepared;
-  next->told = next->looked = now;
-  out_.sends.push_back({next->id, SyncNote{.choice = next->choice}, true});
+  if (!may_share(next->node)) return admit(now, *next, false);
+  if (expects_partner(now, *next)) return;
+  const auto joins = [&](const Copy& each) { return is_due(now, each) && may_share(each.node); };
+  if (std::ranges::count_if(copies_, joins) == 1) return admit(now, *next, false);
+  if (delays_fork_) {
+    for (Copy& each : copies_) {
+      if (joins(each)) admit(now, each, true);
+    }
+  } else if (now < wanted_since + kForkDelayWithin) {
+    delay_wanted_since_ = wanted_since;
+  } else {
+    admit(now, *next, false);
+  }
+}
+
+void CopyQueue::admit(Instant now, Copy& copy, bool shares_fork) {
+  copy.state = CopyState::kPrepared;
+  copy.shares_fork = shares_fork;
+  copy.told = copy.looked = now;
+  out_.sends.push_back({copy.id, SyncNote{.choice = copy.choice}, true});
+}
+
+// Aborts the copy of a replica that holds up its partners. Its next copy is not shared.
+// REDIS: a fork sends at the pace of its slowest replica (rdbPipeReadHandler), so all have the same
+// bytes. Only the time for which each was blocked tells them apart.
+void CopyQueue::drop_laggard(Instant now) {
+  const Duration passed = now - paced_;
+  if (passed < kSharedPaceOver) return;
+  paced_ = now;
+  Copy* laggard = nullptr;
+  bool is_any_held_up = false;
+  for (Copy& each : copies_) {
+    if (!each.shares_fork || each.state != CopyState::kCopies || each.ended) continue;
+    const std::uint64_t bytes = each.progress.bytes();
+    const std::uint64_t moved = bytes - std::exchange(each.paced_bytes, bytes);
+    const Duration before = std::exchange(each.paced_blocked, each.blocked);
+    const std::int64_t blocked_ms = each.blocked.ms - before.ms;
+    const bool is_tolerable = partners_.voters.contains(each.node) &&
+                              moved / static_cast<std::uint64_t>(passed.ms) >= kSharedBytesPerMs;
+    if (!is_tolerable && blocked_ms > passed.ms * 2 / 3) laggard = &each;
+    is_any_held_up |= blocked_ms < passed.ms / 3;
+  }
+  if (laggard == nullptr || !is_any_held_up) return;
+  laggard->ended = true;
+  ++failures_[laggard->node];
+  out_.sends.push_back({laggard->id, {}, false, true});
 }
 
 void CopyQueue::tell_waiting(Instant now, Copy& copy) {
@@ -222,6 +320,7 @@ void CopyQueue::tell_waiting(Instant now, Copy& copy) {
   if (const Copy* busy = awaited()) note.busy = busy->node;
   note.too_old = too_old_.contains(copy.node);
   note.put_off = is_put_off(now, copy);
+  note.gathers = note.busy.empty() && may_share(copy.node);
   copy.told = now;
   out_.sends.push_back({copy.id, std::move(note), false});
 }
@@ -239,6 +338,7 @@ void CopyQueue::on_tick(Instant now) {
     copy.told = now;
     emit(now, SyncEvent::Kind::kMoves, copy, explain(copy.choice));
   }
+  drop_laggard(now);
   serve(now);
 }
 

@@ -1,5 +1,5 @@
-// Queues the replicas that need a full copy of this node's Redis. One copy runs at a time, so that
-// copies share neither a fork nor the bandwidth. Partial syncs never wait. A *reader* is a member
+// Queues the replicas that need a full copy of this node's Redis. One copy runs at a time, but near
+// voters may share a large one (README.md). Partial syncs never wait. A *reader* is a member
 // without a vote.
 //
 // Invariants: a copy is admitted only while no other runs, including a copy that Redis began
@@ -45,6 +45,13 @@ struct CopyReport {
   double seconds = 0;  // how long the copy has run, or has waited if it has not begun
 };
 
+// The members that may share one fork of this node's Redis.
+struct CopyPartners {
+  std::set<std::string> voters;     // the healthy voters in this node's region
+  std::set<std::string> behind;     // those of `voters` that may soon ask this node for a copy
+  std::uint64_t dataset_bytes = 0;  // the data's size in memory
+};
+
 class CopyQueue {
  public:
   struct Outbox {
@@ -66,13 +73,20 @@ class CopyQueue {
   // Sets whether too few replicas are in sync for a `quorum` write. While that is so, even a
   // replica that keeps falling out of the backlog gets its copy without the usual pause.
   void set_short_of_replicas(bool is_short) { short_of_replicas_ = is_short; }
+  void set_partners(CopyPartners partners);
+  // Whether Redis should delay its fork, so that several PSYNCs arrive before it.
+  bool wants_fork_delay() const;
+  // Reports whether Redis does delay its fork.
+  void on_fork_delay(Instant now, bool delays);
   // Call when the replica `node` needs a full copy. The replica is admitted or queued.
   void on_want(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   // Call when a partial sync to the replica `node` has begun.
   void on_partial(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   // Call when this node's Redis has answered the replica `node` with +FULLRESYNC.
   void on_full(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
-  void on_bytes(Instant now, CopyId id, std::uint64_t bytes, std::uint64_t total_bytes);
+  // `blocked` is how long the replica or its line has taken no bytes, summed over the copy.
+  void on_bytes(Instant now, CopyId id, std::uint64_t bytes, std::uint64_t total_bytes,
+                Duration blocked = {});
   // `share` is the fraction (0 to 1) of the running copy that Redis has written. If Redis reports
   // none, pass 0. Progress is then estimated from `dataset_bytes`, the data's size in memory.
   void on_share(double share, std::uint64_t dataset_bytes = 0);
@@ -105,6 +119,11 @@ class CopyQueue {
     bool slow = false;       // the copy is so slow that others do not wait for it
     double share = 0;        // the completed fraction that Redis last reported
     double whole_bytes = 0;  // the total size, extrapolated when `share` last rose; 0 before that
+    bool shares_fork = false;
+    Duration blocked{};
+    // The copy's figures at the last drop_laggard().
+    Duration paced_blocked{};
+    std::uint64_t paced_bytes = 0;
   };
   Copy* find(CopyId id) { return find_by(copies_, &Copy::id, id); }
   Copy& add(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
@@ -112,7 +131,12 @@ class CopyQueue {
   void note_fall(Instant now, const Copy& copy);
   bool is_put_off(Instant now, const Copy& copy) const;
   std::string why_waits(Instant now, const Copy& copy) const;
+  bool is_due(Instant now, const Copy& copy) const;
   Copy* next_in_turn(Instant now);
+  bool may_share(const std::string& node) const;
+  bool expects_partner(Instant now, const Copy& next) const;
+  void admit(Instant now, Copy& copy, bool shares_fork);
+  void drop_laggard(Instant now);
   void serve(Instant now);
   void make_way(Instant now, const Copy& next);
   void look_at(Instant now, Copy& copy);
@@ -121,7 +145,12 @@ class CopyQueue {
 
   std::vector<Copy> copies_;  // the waiting and running copies, in order of arrival
   std::set<std::string> elsewhere_, too_old_, readers_;
-  // Counts each node's failed copies in a row, except those that the queue has aborted.
+  CopyPartners partners_;
+  std::set<std::string> asked_;  // those of `partners_.behind` that have sent their PSYNC
+  Instant delay_wanted_since_ = kNever;
+  bool delays_fork_ = false;
+  Instant paced_{};  // the start of the time that drop_laggard() judges next
+  // Counts each node's failed copies in a row, except the readers' that made way for a voter.
   std::map<std::string, unsigned> failures_;
   struct Fall {
     Instant copied;

@@ -87,6 +87,7 @@ void fields(auto& codec, MaybeConst<SyncNote> auto& m) {
   if (codec.more()) codec(m.about);
   if (codec.more()) codec(m.too_old);
   if (codec.more()) codec(m.put_off);
+  if (codec.more()) codec(m.gathers);
 }
 
 std::string encode(const SyncNote& note) { return to_wire(note); }

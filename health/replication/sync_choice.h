@@ -81,11 +81,13 @@ struct SyncNote {
   bool about = false;    // `permille` is an estimate
   bool too_old = false;  // with kWaits: the replica's Redis is too old to load the copy
   bool put_off = false;  // with kWaits: the copy is postponed, as kCopyPutOff explains
+  bool gathers = false;  // with kWaits: an empty `busy` means kCopyGathers instead
 
   friend bool operator==(const SyncNote&, const SyncNote&) = default;
 };
 inline constexpr std::string_view kCopyPutOff =
     "the replica has fallen behind again after its last copies, so the next one is put off";
+inline constexpr std::string_view kCopyGathers = "another voter may share the copy";
 std::string encode(const SyncNote& note);
 std::optional<SyncNote> decode_sync_note(std::string_view payload);
 

@@ -48,7 +48,9 @@ GroupWiring::GroupWiring(uv_loop_t* loop, Process& process, const Settings& sett
 
 void GroupWiring::on_tick() {
   syncs_.set_short_of_replicas(group_.is_short_of_replicas());
+  syncs_.set_partners(group_.copy_partners());
   syncs_.on_tick(clock_now(), group_.pilot());
+  group_.delay_fork(syncs_.wants_fork_delay());
   group_.set_waits(syncs_.waits(clock_now()));
   if (const RedisPilot* const pilot = group_.pilot(); pilot != nullptr && pilot->facts().alive)
     group_.own_transfers().on_info(clock_now(), pilot->last_info());
@@ -213,7 +215,9 @@ void GroupWiring::serve_workers() {
   process_.on_copy = process_.posted([this](unsigned worker, const CopyNews& news) {
     if (news.kind == CopyNews::Kind::kWant) group_.on_copy_wanted(news.node);
     syncs_.set_readers(group_.readers());
+    syncs_.set_partners(group_.copy_partners());
     syncs_.on_copy(clock_now(), worker, news);
+    group_.delay_fork(syncs_.wants_fork_delay());
     hooks_.on_news();
   });
   process_.shared_config.ask =

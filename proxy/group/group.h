@@ -124,6 +124,9 @@ class Group {
   impairment::OwnTransfers& own_transfers() { return probes_.transfers(); }
   // The other members that have no vote and want none.
   std::set<std::string> readers() const;
+  CopyPartners copy_partners() const;
+  // See RedisPilot::delay_fork().
+  void delay_fork(bool wanted);
   // Whether this node leads, and too few voters are in sync for a `quorum` write.
   bool is_short_of_replicas() const;
   // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.

@@ -148,6 +148,29 @@ std::set<std::string> Group::readers() const {
   return nodes;
 }
 
+CopyPartners Group::copy_partners() const {
+  CopyPartners partners;
+  if (pilot() == nullptr) return partners;
+  partners.dataset_bytes = pilot()->numbers().dataset_bytes;
+  // A member that has no vote yet must not slow a copy for which `quorum` writes wait (I14).
+  const bool is_urgent = is_short_of_replicas();
+  for (const NodeRecord* each : gossip_.nodes()) {
+    const bool votes = published_.electorate.has(each->id) || (each->wants_vote && !is_urgent);
+    const bool is_healthy = each->status == NodeStatus::kAlive && !each->impairment;
+    if (!each->member || !votes || !is_healthy || each->region != gossip_.self().region) continue;
+    if (published_.electorate.removes(each->id)) continue;
+    partners.voters.insert(each->id);
+    // Every replica asks the primary first.
+    const bool may_ask = !each->readable && (each->redis_ready || each->redis_loading);
+    if (published_.leading && may_ask) partners.behind.insert(each->id);
+  }
+  return partners;
+}
+
+void Group::delay_fork(bool wanted) {
+  if (redis_.started()) redis_.control().pilot().delay_fork(wanted);
+}
+
 // GroupView::counted leaves out the voters that are silent or out of sync, but not the witnesses.
 bool Group::is_short_of_replicas() const {
   const auto others = std::ranges::count_if(published_.counted, [&](const std::string& node) {

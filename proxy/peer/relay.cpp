@@ -182,8 +182,10 @@ class Relays::Relay final : public Pipe, private StampListener {
     ask(RelaySync::kQuestion);
   }
   bool is(std::uint64_t relay) const { return sync_ && sync_->id() == relay; }
-  void ask_again() {
-    if (!sync_ || !sync_->is_behind()) return;
+  void on_tick() {
+    if (!sync_) return;
+    sync_->on_tick(uv_now(owner_.loop_), stream_full());
+    if (!sync_->is_behind()) return;
     if (!sync_->ask_again()) return finish(StreamEnd::kRefused);
     if (stream() != nullptr) ask(RelaySync::kQuestion);
   }
@@ -435,7 +437,7 @@ void Relays::raise_floor(Position floor, std::uint64_t applied) {
 }
 
 void Relays::on_tick() {
-  for (Relay* relay : relays_.snapshot()) relay->ask_again();
+  for (Relay* relay : relays_.snapshot()) relay->on_tick();
 }
 
 void Relays::on_stream_offered(Stream& stream) {

@@ -79,6 +79,7 @@ void RelaySync::on_primary(std::uint64_t now_ms, std::string_view bytes) {
   }
   if (answered) {
     queued_ = true;
+    sampled_ms_ = now_ms;
     tell(CopyNews::Kind::kFull);
   }
   if (now == SyncMeter::Phase::kCopied) {
@@ -87,7 +88,18 @@ void RelaySync::on_primary(std::uint64_t now_ms, std::string_view bytes) {
     watched_ = true;
     return tell(CopyNews::Kind::kOver, true);
   }
-  if (now != SyncMeter::Phase::kCopying || now_ms - told_ms_ < kSyncNewsEveryMs) return;
+  if (now == SyncMeter::Phase::kCopying) tell_bytes(now_ms);
+}
+
+void RelaySync::on_tick(std::uint64_t now_ms, bool is_full) {
+  const std::uint64_t passed_ms = now_ms - std::exchange(sampled_ms_, now_ms);
+  if (!is_full || meter_.phase() != SyncMeter::Phase::kCopying) return;
+  blocked_.ms += static_cast<std::int64_t>(passed_ms);
+  tell_bytes(now_ms);
+}
+
+void RelaySync::tell_bytes(std::uint64_t now_ms) {
+  if (now_ms - told_ms_ < kSyncNewsEveryMs) return;
   told_ms_ = now_ms;
   tell(CopyNews::Kind::kBytes);
 }
@@ -97,7 +109,8 @@ void RelaySync::on_end() {
 }
 
 void RelaySync::tell(CopyNews::Kind kind, bool whole) {
-  if (on_copy_) on_copy_({kind, id_, node_, choice_, meter_.bytes(), meter_.total(), whole});
+  if (!on_copy_) return;
+  on_copy_({kind, id_, node_, choice_, meter_.bytes(), meter_.total(), whole, blocked_});
 }
 
 }  // namespace azimuth

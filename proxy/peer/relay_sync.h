@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 
+#include "conf/instant.h"
 #include "health/replication/sync_choice.h"
 #include "health/replication/sync_meter.h"
 #include "session/reply_framer.h"
@@ -43,6 +44,7 @@ struct CopyNews {
   SyncChoice choice;
   std::uint64_t bytes = 0, total_bytes = 0;
   bool whole = false;
+  Duration blocked{};  // how long the tunnel has been full, summed over the copy
 };
 
 // ... and at the replica's.
@@ -106,11 +108,14 @@ class RelaySync {
 
   // What Redis sends.
   void on_primary(std::uint64_t now_ms, std::string_view bytes);
+  // Samples whether the tunnel is full. Call several times a second.
+  void on_tick(std::uint64_t now_ms, bool is_full);
   void on_end();
 
  private:
   enum class Step : std::uint8_t { kReads, kAsks, kBehind, kWaits, kThrough };
   void tell(CopyNews::Kind kind, bool whole = false);
+  void tell_bytes(std::uint64_t now_ms);
 
   const std::uint64_t id_;
   const std::string node_;
@@ -127,6 +132,8 @@ class RelaySync {
   bool queued_ = false;   // it is known there
   bool watched_ = false;  // to its end
   std::uint64_t told_ms_ = 0;
+  std::uint64_t sampled_ms_ = 0;
+  Duration blocked_{};
 };
 
 }  // namespace azimuth

@@ -1,6 +1,6 @@
 """Replicas that were away catch up: by what the backlog still has, or by a full copy, one at a time; and they say which, and
 why. The backlog has grown with the rate of writes by then."""
-# load: 45 s, 25 % of a core
+# load: 60 s, 25 % of a core
 import contextlib
 import re
 import time
@@ -201,6 +201,52 @@ def of_two_that_need_a_full_copy_one_waits_and_a_partial_sync_does_not(stage):
         assert [each["how"] for each in waits] == ["full"], waits
         assert primary.status()["cluster"]["syncs"]["given"]["waited"] >= 1
         cluster.wait_same_data()
+
+
+@only_azimuth
+def two_voters_share_a_large_copy_until_one_holds_it_up(stage):
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        replicas = quick, slow = [node for node in cluster.nodes if node is not primary]
+        for node in replicas:
+            node.redis.kill()
+        with primary.redis.connect(timeout=30) as client:
+            # The zeros make the data large, and cost little to send.
+            for index in range(140):
+                assert client.cmd("SETRANGE", f"large{index}", 1_000_000, "x") == 1_000_001
+            assert client.cmd("CONFIG", "SET", "rdbcompression", "no") == "OK"
+            assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", 20_000) == "OK"
+        wait_until(lambda: sum(each["ready"] for each in primary.status()["members"]) == 1, what="both are missed")
+        logged, ended = len(primary.redis.log()), len(primary.events("feed_done"))
+        with primary.redis.connect() as client:
+            # The primary turns both replicas away for a few attempts, so that neither has a head start.
+            most = client.cmd("CONFIG", "GET", "maxclients")[1]
+            assert client.cmd("CONFIG", "SET", "maxclients", 1) == "OK"
+            for node in replicas:
+                node.redis.restart()
+            before = {node: node.redis.log().count(b"sync started") for node in replicas}
+            wait_until(lambda: all(node.redis.log().count(b"sync started") > before[node] + 2 for node in replicas))
+            assert client.cmd("CONFIG", "SET", "maxclients", most) == "OK"
+
+        def copying():
+            return [each for each in primary.status()["cluster"]["copies"] if each["bytes"]]
+        wait_until(copying, what="a copy begins")
+        slow.redis.freeze()
+        try:
+            staged(not primary.events("feed_done")[ended:], "the copy has ended too soon")
+            staged([each["state"] for each in primary.status()["cluster"]["copies"]] == ["copying"] * 2,
+                   "the voters have not asked at about the same time")
+            assert primary.redis.log()[logged:].count(b"Starting BGSAVE for SYNC") == 1
+            done = wait_until(lambda: events_since(primary, "feed_done", ended), 40, "the other's copy ends")
+            assert done[0]["to"] == quick.id, done
+            assert "a voter is copied first" in primary.events("feed_broken")[-1]
+            with primary.client(timeout=30) as client:  # This makes the second copy cheap.
+                assert client.cmd("DEL", *(f"large{index}" for index in range(1, 140))) == 139
+        finally:
+            slow.redis.thaw()
+        assert cluster.wait_whole() is primary
+        for node in replicas:
+            wait_until(lambda: node.redis_info("db0") == primary.redis_info("db0"), what=f"{node.id} has the keys")
 
 
 if __name__ == "__main__":

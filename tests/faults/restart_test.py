@@ -184,6 +184,21 @@ def a_second_stop_waits_for_the_aof_and_a_damaged_snapshot_yields_to_it(stage: S
 
 
 @only_azimuth
+def after_a_stop_of_all_a_copy_does_not_wait_for_the_rewrite_of_the_old_data(stage: Stage) -> None:
+    with owning_cluster(stage, 1) as cluster:
+        pair = Pair(cluster)
+        pair.node.end()
+        pair.primary.end()
+        pair.primary.seeds = []
+        pair.primary.start()
+        pair.node.redis.command += ["--rdb-key-save-delay", FOR_EVER_US]
+        pair.node.start()
+        wait_info(pair.node, master_link_status="up", aof_rewrite_in_progress="1")
+        pair.write()
+        assert ask(pair.node, "CONFIG", "SET", "rdb-key-save-delay", 0) == "OK"
+
+
+@only_azimuth
 def a_save_that_only_azimuth_wants_does_not_hold_up_the_stop(stage: Stage) -> None:
     with owning_cluster(stage, 1) as cluster:
         pair = Pair(cluster, "--save", "", "--appendonly", "yes")

@@ -70,12 +70,13 @@ TEST_CASE("a note comes back as it was, and nonsense is none") {
   CHECK(decode_sync_note(bytes) == note);
   CHECK(decode_sync_note(bytes + "more of a newer release") == note);
   // Older ones do not say why the copy waits, nor whether the share is an estimate.
-  const std::size_t former = bytes.size() - 3;
+  const std::size_t former = bytes.size() - 4;
+  CHECK(decode_sync_note(bytes.substr(0, former + 3)) == note);
   CHECK(decode_sync_note(bytes.substr(0, former + 2)) == note);
   CHECK(decode_sync_note(bytes.substr(0, former + 1)) == note);
   CHECK(decode_sync_note(bytes.substr(0, former)) == note);
   for (std::size_t n = 0; n < former; ++n) CHECK_FALSE(decode_sync_note(bytes.substr(0, n)));
-  note.about = true;
+  note.about = note.gathers = true;
   CHECK(decode_sync_note(encode(note)) == note);
   std::string odd = bytes;
   odd[0] = 9;

@@ -320,7 +320,8 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   const bool fenced = redis.done == OrderKind::kFence && redis.done_epoch == rejoin_.epoch;
   if (redis.master && !fenced) return false;
   const bool is_placed = epoch_of(sight.forks, redis.replid) != 0;
-  if (!is_placed && (redis.loading || (!redis.empty && awaits_origin(sight)))) return false;
+  const bool loads = redis.loading && !redis.only_prepares_aof;
+  if (!is_placed && (loads || (!redis.empty && awaits_origin(sight)))) return false;
   const merge::Reign& reign = custody_.reign();
   // `split` says where the unreplicated writes lie in the replication stream. Do not recompute it
   // once this node has fallen back to saving a snapshot, because requesting a snapshot may make

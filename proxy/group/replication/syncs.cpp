@@ -74,7 +74,7 @@ void Syncs::on_copy(Instant now, unsigned worker, const CopyNews& news) {
       copies_.on_full(now, id, news.node, news.choice);
       break;
     case CopyNews::Kind::kBytes:
-      copies_.on_bytes(now, id, news.bytes, news.total_bytes);
+      copies_.on_bytes(now, id, news.bytes, news.total_bytes, news.blocked);
       break;
     case CopyNews::Kind::kOver:
       copies_.on_over(now, id, news.whole);
@@ -136,6 +136,7 @@ void Syncs::on_sync(Instant now, const SyncNews& news) {
 
 void Syncs::on_redis(Instant now, const RedisPilot* pilot) {
   if (pilot == nullptr) return;
+  copies_.on_fork_delay(now, pilot->delays_fork());
   catch_up_.on_redis(now, pilot->facts(), pilot->abreast(now));
   carry_out();
 }

@@ -30,6 +30,8 @@ class Syncs {
 
   void set_short_of_replicas(bool is_short) { copies_.set_short_of_replicas(is_short); }
   void set_readers(std::set<std::string> nodes) { copies_.set_readers(std::move(nodes)); }
+  void set_partners(CopyPartners partners) { copies_.set_partners(std::move(partners)); }
+  bool wants_fork_delay() const { return copies_.wants_fork_delay(); }
   void on_copy(Instant now, unsigned worker, const CopyNews& news);
   // Sets the nodes that get their full resync from a nearer member, and not from this node.
   void on_elsewhere(Instant now, std::set<std::string> nodes);
