@@ -31,7 +31,8 @@ struct RedisChoice {
   Login login;
   bool closed = false;                  // true if this Redis requires a login
   std::vector<std::string> lines = {};  // extra redis.conf lines to pass to `program`
-  std::vector<std::string> lazy_free_off = {};  // those of kLazyFreeSettings that are `no`
+  // Those of kLazyFreeSettings that are `no` at an existing Redis.
+  std::vector<std::string> lazy_free_off = {};
 };
 
 // Describes the Redis from which the new member will replicate. The new member's own Redis must
