@@ -155,6 +155,7 @@ std::string proof_of(const Succession& change, const std::vector<Succession>& al
     return won ? "a majority then elected " + to + " with all its data" : "";
   }
   if (!change.holds) return {};
+  if (change.handed_over && from == to) return to + " kept every write, and nobody else took over";
   if (change.handed_over) return to + " had every write of " + from + " before it took over";
   if (!change.is_direct()) return {};
   if (change.same_process()) return "the Redis of " + to + " kept running with all its data";

@@ -217,8 +217,8 @@ Rows node_rows(const Json& status) {
   const Json &counters = member(status, "counters"), &shards = member(status, "shards");
   const Json &clients = member(counters, "clients"), &latency = member(counters, "latency_us");
   const std::string io = status.contains("io") ? ", " + text_of(status, "io") : "";
-  const std::string role = shards.is_object() ? "proxy of a Redis Cluster"
-                                              : live::role_in_plain_words(text_of(status, "role"));
+  const std::string role =
+      shards.is_object() ? "proxy of a Redis Cluster" : text_of(status, "role");
   Rows rows = {{"node", text_of(status, "node") + " (azimuth " + text_of(status, "version") +
                             ", up " + text_of(status, "uptime_s") + " s" + io + ")"},
                {"ready", is_true(status, "ready") ? "yes" : "no"},
