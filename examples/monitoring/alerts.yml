@@ -146,7 +146,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.member }} of {{ $labels.job }} holds acknowledged writes that are not in the data"
+          summary: "{{ $labels.member }} of {{ $labels.job }} holds acknowledged writes that the data may lack"
           description: "Run azimuth conflicts --open there, then apply or dismiss them. See incident.md in the manual."
 
       - alert: AzimuthShardDown

@@ -88,7 +88,8 @@ std::vector<Succession> successions_in(const FactSet& facts) {
     correct_predecessor(change, changes);
     change.resigned = fact_at<Resigned>(facts, change.before.key()).value_or(Resigned{});
     // A primary that was cut off may be stopped long after it has been replaced.
-    if (change.resigned.stops && change.resigned.unix_ms > change.unix_ms) change.resigned = {};
+    const Resigned& told = change.resigned;
+    if (told.stops && !told.hands_over && told.unix_ms > change.unix_ms) change.resigned = {};
     changes.push_back(std::move(change));
   }
   for (const Tail& tail : facts_of<Tail>(facts)) attach(tail, changes);
@@ -208,6 +209,10 @@ std::pair<Fate, std::string> doubt_about(const Succession& change, const FactSet
     return {Fate::kPending, "unknown until " + former + " returns: its last writes may be lost"};
   if (settled && settled->removed)
     return {Fate::kUnknown, former + " was removed, and its last writes may be lost"};
+  if (!change.tails.empty()) {
+    return {Fate::kUnknown, "the last writes of " + former + " may be lost; " +
+                                change.tails.front().member + " has kept those that it had"};
+  }
   if (change.resigned.stops && leads_again) {
     return {Fate::kUnknown,
             former + " stopped in order, so only writes that its files lacked can be lost"};

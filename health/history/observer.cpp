@@ -81,18 +81,18 @@ void Observer::on_round(const Sight& sight) {
   if (const FactSet& facts = exchange_.facts(); digest_ != facts.digest()) {
     digest_ = facts.digest();
     unsettled_ = unsettled_in(facts);
-    own_merging_ = facts_of<Tail>(facts);
-    std::erase_if(own_merging_, [&](const Tail& each) {
-      return !sight.core.is_self(each.member) || each.state != Tail::State::kMerging;
-    });
+    merging_ = facts_of<Tail>(facts);
+    std::erase_if(merging_, [](const Tail& each) { return each.state != Tail::State::kMerging; });
   }
   if (sight.core.leads_undisturbed(sight.now)) {
     settle_former_primaries(sight);
     clear_removed_members(sight);
   }
   // A fenced Redis may still hold a tail whose save has failed.
-  if (sight.merging || sight.redis.done == OrderKind::kFence) return;
-  for (Tail& each : own_merging_) {
+  const bool may_merge = sight.merging || sight.redis.done == OrderKind::kFence;
+  for (Tail& each : merging_) {
+    const bool is_own = sight.core.is_self(each.member);
+    if (is_own ? may_merge : !sight.view.electorate.removes(each.member)) continue;
     each.state = Tail::State::kUncounted;
     exchange_.presume(each);
   }
@@ -163,6 +163,8 @@ void Observer::watch_tail(const Sight& sight) {
   Tail tail = tail_ = sight.tail;
   tail.member = sight.core.settings.node;
   const std::optional<Tail> known = fact_at<Tail>(exchange_.facts(), tail.key());
+  // After a second crash, the member compares the same writes again, and merges none.
+  if (known && known->state == Tail::State::kDone && known->merged != 0) return;
   tail.found_in = known ? known->found_in : sight.view.epoch;
   tail.whole = known
                    ? known->whole

@@ -68,7 +68,7 @@ class Observer {
   // What is still open in the facts with this digest.
   std::uint64_t digest_ = 0;
   std::vector<Term> unsettled_;
-  std::vector<Tail> own_merging_;
+  std::vector<Tail> merging_;
 };
 
 }  // namespace azimuth::history

@@ -11,8 +11,8 @@ namespace azimuth {
 Finding writes_set_aside(const std::string& member, const SetAside& held) {
   std::vector<std::string> what;
   if (held.writes != 0) {
-    what.push_back(fmt::format("{} acknowledged {} not in the data", held.writes,
-                               held.writes == 1 ? "write that is" : "writes that are"));
+    what.push_back(fmt::format("{} acknowledged {} that the data may lack", held.writes,
+                               held.writes == 1 ? "write" : "writes"));
   }
   if (held.files != 0) {
     what.push_back(fmt::format("{} {} with writes that the data may lack", held.files,

@@ -42,7 +42,7 @@ std::string settle_conflicts(const Job& job) {
   for (; !lock.try_lock(); job.pause()) job.client.report("waiting for another run", 0);
   // A running merge may have logged only a part of a transaction so far.
   if (around.is_merging || !merge::pending_tails(around.data_dir).empty())
-    throw Failure(around.node + " is still merging; try again when it has finished");
+    throw Failure(around.node + " has a merge to finish first; `azimuth status` shows it");
   const auto report = [&](std::uint64_t percent) { job.client.report("working", percent); };
   const merge::SettledWrites settled = wanted->apply ? apply_at_primary(job, *wanted, report)
                                                      : merge::dismiss_losers(*wanted, report);

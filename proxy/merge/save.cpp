@@ -38,8 +38,7 @@ constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
 
 std::string how_to_restore(const std::string& options) {
-  return "`azimuth conflicts --merge " + options +
-         " --restore | redis-cli --pipe` writes them back";
+  return "`azimuth conflicts --merge " + options + " --apply` writes them back";
 }
 
 // One key of the tail.

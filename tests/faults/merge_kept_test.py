@@ -138,7 +138,7 @@ def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
         status = wait_merge(reader.start(), "done")
         wait_until(lambda: reader.redis_info("master_link_status") == "up", 60, "it has rejoined")
         assert at_redis(reader, "GET n") == [b"1"] and not snapshots(reader)
-        restore(reader, *re.findall(r"azimuth conflicts (.*) --restore", status["reason"])[0].split())
+        restore(reader, *re.findall(r"azimuth conflicts (.*) --apply", status["reason"])[0].split())
         assert at_redis(behind, "GET n") == [b"11"]
 
 

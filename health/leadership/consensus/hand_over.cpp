@@ -119,7 +119,7 @@ void Consensus::hand_over_progress(Instant now) {
       asked.handed_over = {lead->epoch, plan.target};
       asked.lossless_from = lead->lossless_from != 0 ? lead->lossless_from : lead->epoch;
     }
-    resignation = {.epoch = lead->epoch, .cause = plan.cause, .hands_over = true};
+    resignation = {.epoch = lead->epoch, .cause = plan.cause, .hands_over = true, .stops = leaving};
     start_ballot(now, asked);
   }
 }

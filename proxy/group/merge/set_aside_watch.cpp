@@ -73,14 +73,19 @@ void SetAsideWatch::advance(Instant now) {
     if (thread_.wait_for(std::chrono::seconds(0)) == std::future_status::timeout) return;
     const Seen before = std::exchange(seen_, thread_.get());
     tells_ |= seen_.inheritance.merged != before.inheritance.merged;
+    // News stays until it is on disk, since a full disk may have refused it.
+    const merge::Inheritance& kept = seen_.inheritance;
+    std::erase_if(news_.inherited,
+                  [&](auto& each) { return std::ranges::count(kept.inherited, each) != 0; });
+    std::erase_if(news_.merged,
+                  [&](auto& each) { return std::ranges::count(kept.merged, each) != 0; });
     // A large log that keeps changing is read for at most half of the time.
     look_at_ = now + std::max(kRecountPause, now - began_);
   }
   if (now < look_at_ || !(due_ || open().value_or(SetAside{}).any())) return;
   due_ = false;
   began_ = now;
-  thread_ = std::async(std::launch::async, look, data_dir_, seen_, std::exchange(news_, {}),
-                       stop_.get_token());
+  thread_ = std::async(std::launch::async, look, data_dir_, seen_, news_, stop_.get_token());
 }
 
 SetAsideWatch::Seen SetAsideWatch::look(const std::filesystem::path& data_dir, const Seen& seen,
