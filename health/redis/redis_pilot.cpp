@@ -99,7 +99,7 @@ void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint
   out_.connect = false;  // pending requests in the outbox are obsolete
   out_.commands.clear();
   if (std::ranges::count(connection_.asked, Question::kRewrite, &Asked::question) != 0) {
-    out_.rewritten = "ERR the connection was lost";
+    out_.rewritten = "LOADING the connection was lost";
   }
   connection_ = {};
   if (leaving_) left_ = true;

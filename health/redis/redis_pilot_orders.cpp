@@ -262,8 +262,9 @@ bool RedisPilot::promote(Instant now) {
 // taking writes, set the fence, run CONFIG REWRITE, and lift the fence. The three commands are sent
 // in one write, so no client's command runs in between and is refused.
 void RedisPilot::rewrite_config(Instant now) {
+  // The caller tries again after LOADING, and takes any other error for Redis's refusal.
   if (phase_ != Phase::kOpen || leaving_) {
-    out_.rewritten = "ERR azimuth is not connected";
+    out_.rewritten = "LOADING azimuth is not connected";
     return;
   }
   // Redis may have been started with its AOF temporarily off (parked.h). A rewrite now could make
@@ -278,7 +279,7 @@ void RedisPilot::rewrite_config(Instant now) {
 // Redis runs these commands as one batch, so no client or replica meets the values for the file.
 void RedisPilot::send_rewrite(Instant now, const RedisReply& limit_reply) {
   if (leaving_) {
-    out_.rewritten = "ERR azimuth is stopping";
+    out_.rewritten = "LOADING azimuth is stopping";
     return;
   }
   // If the pilot has sent a new limit meanwhile, the reply is outdated.

@@ -948,6 +948,12 @@ TEST_CASE(
   }
 }
 
+TEST_CASE("a rewrite before the pilot has connected fails only for the moment") {
+  Story s;
+  s.pilot.rewrite_config(s.now);
+  CHECK(s.pilot.take_outbox().rewritten.value_or("").starts_with("LOADING"));
+}
+
 TEST_CASE("a parked Redis is loading until it has an AOF or follows") {
   Story s;
   s.pilot.expect_aof();
