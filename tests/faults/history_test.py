@@ -51,15 +51,15 @@ def left_behind(cluster, redis_restarts):
     return primary, successor
 
 
-def check_replica(cluster, old, successor, merged=True):
+def check_replica(cluster, old, successor):
     assert wait_settled(cluster) is successor
     cluster.wait_same_data()
     assert old.redis_role() == "slave"
     for node in cluster.members():
         with node.redis.connect() as client:
             assert client.cmd("MGET", "shared", "new") == [b"2", b"1"], node.name
-            assert client.cmd("EXISTS", "old0") == merged, node.name
-    assert len(losers_of(old, "--key", "old*")) == (0 if merged else 3000)
+            assert client.cmd("EXISTS", "old0") == 1, node.name
+    assert not losers_of(old, "--key", "old*")
 
 
 @only_azimuth
@@ -75,7 +75,7 @@ def a_longer_older_history_from_disk_becomes_a_replica(stage):
     with Cluster(stage, redis=AOF) as cluster:
         old, successor = left_behind(cluster, redis_restarts=True)
         old.start()
-        check_replica(cluster, old, successor, merged=False)  # an append-only file does not say how far it reaches
+        check_replica(cluster, old, successor)
 
 
 @only_azimuth
