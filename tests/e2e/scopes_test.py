@@ -132,9 +132,8 @@ def i4_a_pool_s_reads_never_go_back(stage):
         def look(clients, rounds):
             last = went_back = 0
             for i in range(rounds):
-                if i % 20 == 0:  # after this, that connection's own next read is at the primary
-                    clients[i % len(clients)].cmd("SET", "other", "x")
-                value = int(clients[(i * 5 + i // 7) % len(clients)].cmd("GET", "n") or 0)
+                ahead = [["SET", "other", "x"]] if i % 20 == 0 else []  # a read behind a write goes to the primary
+                value = int(clients[(i * 5 + i // 7) % len(clients)].pipeline(*ahead, ["GET", "n"])[-1] or 0)
                 went_back += value < last
                 last = max(last, value)
             return went_back
