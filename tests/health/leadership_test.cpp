@@ -431,6 +431,28 @@ TEST_CASE("an operator's word goes on even where most voters have lost their dis
   REQUIRE(world.run_until([&] { return !world.leader().empty(); }));
 }
 
+TEST_CASE("an election counts as forced if its voters got their vote back from a failed one") {
+  World world;
+  three(world);
+  for (const char* id : {"a1", "b2"}) {
+    world.kill(id);
+    world.node(id).disk.reset();
+  }
+  world.run(1000);
+  for (const char* id : {"a1", "b2"}) world.start(id);
+  world.run(5000);
+  bool by_force = false;
+  std::optional<Elected> result;
+  world.filter = [&](const std::string&, const std::string&, const GroupMessage& message) {
+    if (const auto* prepare = std::get_if<Prepare>(&message)) by_force = prepare->forced;
+    if (const auto* elected = std::get_if<Elected>(&message); elected && !result) result = *elected;
+    return !by_force || !std::holds_alternative<Promise>(message);
+  };
+  REQUIRE(world.force("c3", "c3").ok());
+  REQUIRE(world.run_until([&] { return result.has_value(); }));
+  CHECK(result->forced);
+}
+
 TEST_CASE("one member alone is its own group, through restarts") {
   World world;
   world.add("a1", true, 1);

@@ -409,16 +409,24 @@ void Consensus::on_reject(Instant now, std::string_view from, const Reject& reje
 // The message that announces the winner. Resending it is safe: an epoch's winner never changes.
 Elected Consensus::result_of_ballot() const {
   std::uint64_t accepted = 0;
-  for (const auto& [voter, its] : ballot_->promises) accepted = std::max(accepted, its.accepted);
+  std::size_t remembering = 0;
+  for (const auto& [voter, its] : ballot_->promises) {
+    accepted = std::max(accepted, its.accepted);
+    if (its.accepted != 0 && ballot_->electorate.has(voter)) ++remembering;
+  }
+  // Even a forced ballot that fails gives the vote back to nodes that have lost their state. They
+  // may have followed any earlier epoch, and a majority that needs them is a result of that force.
+  const bool after_force = accepted != 0 && ballot_->epoch >= accepted + kForcedStep;
+  const bool needs_blank = remembering < ballot_->electorate.majority();
   return {.epoch = ballot_->epoch,
           .winner = ballot_->winner,
-          .forced = !ballot_->forced.empty(),
+          .forced = !ballot_->forced.empty() || (after_force && needs_blank),
           .electorate = ballot_->electorate,
           .founding = state.founding,
           .by_hand = ballot_->by_hand && ballot_->winner == ballot_->preferred,
           .boot = ballot_->promises.at(ballot_->winner).boot,
           .lossless_from = winner_lacks_nothing() ? ballot_->lossless_from : 0,
-          .last_accepted = accepted};
+          .last_accepted = after_force ? ballot_->epoch - 1 : accepted};
 }
 
 void Consensus::announce(Instant now, const std::string& winner) {
