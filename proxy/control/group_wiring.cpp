@@ -70,7 +70,11 @@ bool GroupWiring::mail_first(std::function<void(Worker&)> task) const {
 Group::Hooks GroupWiring::group_hooks() {
   Group::Hooks hooks;
   hooks.config = config_hooks();
-  hooks.on_topology = hooks_.on_topology;
+  hooks.on_topology = [this](const std::shared_ptr<const Topology>& topology) {
+    // A replica can get in sync and restart between two ticks. It is then expected to ask again.
+    syncs_.set_partners(group_.copy_partners());
+    hooks_.on_topology(topology);
+  };
   hooks.on_news = [this] {
     syncs_.on_redis(clock_now(), group_.pilot());
     hooks_.on_news();
