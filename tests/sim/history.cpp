@@ -94,8 +94,8 @@ void History::on_acked_at(std::size_t machine, WriteId id) {
   version(id).acked_at = world_.scheduler.now();
 }
 
-bool History::of_other_side(std::size_t machine, WriteId id) {
-  return world_.has_sides() && version(id).epoch != world_.epoch_at(machine);
+bool History::of_other_side(std::uint64_t epoch, WriteId id) {
+  return world_.has_sides() && version(id).epoch != epoch;
 }
 
 void History::check_node_reads(std::size_t machine, std::size_t key, WriteId value, Time invoked) {
@@ -103,8 +103,8 @@ void History::check_node_reads(std::size_t machine, std::size_t key, WriteId val
     const WriteId id = each->second;
     if (id == value) return;
     const Version& made = version(id);
-    if (made.acked_by != machine || made.acked_at >= invoked || of_other_side(machine, id))
-      continue;
+    if (made.acked_by != machine || made.acked_at >= invoked) continue;
+    if (of_other_side(world_.epoch_at(machine), id)) continue;
     if (at_least(value, id)) return;
     return world_.fail(machine, "I4",
                        "a read shows " + std::to_string(value) + " at key " + std::to_string(key) +
@@ -142,15 +142,19 @@ WriteId History::missing(std::size_t machine, WriteId value, Known& known, std::
 }
 
 void History::on_bounded_read(std::size_t machine, std::size_t key, WriteId value, Time invoked,
-                              Time bound) {
+                              std::uint64_t epoch, Time bound) {
   ++checked_;
   if (given_up_) return;
   const auto& versions = truth_[key];
-  auto due = versions.rbegin();
-  while (due != versions.rend() &&
-         (due->first > invoked - bound || of_other_side(machine, due->second)))
-    ++due;
-  if (due == versions.rend() || at_least(value, due->second)) return;
+  const auto missed_in = [&](std::uint64_t side) {
+    const auto newest = std::find_if(versions.rbegin(), versions.rend(), [&](const auto& each) {
+      return each.first <= invoked - bound && !of_other_side(side, each.second);
+    });
+    return newest == versions.rend() || at_least(value, newest->second) ? nullptr : &*newest;
+  };
+  // If the node has changed sides since the request, either side may have answered it.
+  const auto* const due = missed_in(world_.epoch_at(machine));
+  if (due == nullptr || missed_in(epoch) == nullptr) return;
   world_.fail(machine, "I4",
               "a read with a bound of " + std::to_string(bound / 1000) + " ms shows " +
                   std::to_string(value) + " at key " + std::to_string(key) + ", which was " +

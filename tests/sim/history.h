@@ -60,9 +60,9 @@ class History {
   // `invoked`: when it was asked.
   void on_read(std::size_t machine, std::size_t session, std::size_t key, WriteId value,
                Time invoked);
-  // The same with a bound.
+  // The same with a bound. `epoch` is that of `machine` at `invoked`.
   void on_bounded_read(std::size_t machine, std::size_t key, WriteId value, Time invoked,
-                       Time bound);
+                       std::uint64_t epoch, Time bound);
   // It was told, at a node that is in `epoch`, that something is lost.
   void on_told(std::size_t session, std::uint64_t epoch);
   // It has a token that stands for all that it has seen so far; it begins anew with the last one.
@@ -109,7 +109,7 @@ class History {
   // The version that `value` is not at least as new as; 0: none.
   WriteId missing(std::size_t machine, WriteId value, Known& known, std::size_t key);
   void check_node_reads(std::size_t machine, std::size_t key, WriteId value, Time invoked);
-  bool of_other_side(std::size_t machine, WriteId id);
+  bool of_other_side(std::uint64_t epoch, WriteId id);
   void settle(Session& session);
 
   Simulation& world_;

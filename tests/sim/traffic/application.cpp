@@ -81,6 +81,7 @@ void Application::send(std::vector<Request> batch) {
   Random& random = simulation_.random;
   for (Request& request : batch) {
     request.asked = simulation_.scheduler.now();
+    request.epoch = simulation_.epoch_at(machine_);
     on_request(request, connection.unanswered.empty());
     const std::string bytes = request.bytes();
     connection.output += bytes;

@@ -119,18 +119,20 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
   // The value must be intact, and must not come from a write that this client pipelined after the
   // read.
   if (!value || std::ranges::count(unanswered_, *value) != 0) return false;
+  const auto check_bound = [&](Time bound) {
+    simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked, request.epoch,
+                                        bound);
+  };
   const std::uint32_t bound_ms = promises_.bound_ms;
   if (bound_ms == 0) {
     simulation_.history.on_read(machine_, promises_.session, step.key, *value, request.asked);
     if (const std::optional<Time> within = simulation_.follows_within(machine_, request.asked))
-      simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked, *within);
+      check_bound(*within);
   } else {
-    simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked,
-                                        ms(bound_ms) + slack_of(bound_ms));
+    check_bound(ms(bound_ms) + slack_of(bound_ms));
   }
   if (promises_.strong) {
-    if (!simulation_.has_sides())
-      simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked, 0);
+    if (!simulation_.has_sides()) check_bound(0);
     if (*value != 0) simulation_.on_shown(machine_, *value);
   }
   return true;

@@ -36,7 +36,8 @@ struct Request {
   std::vector<Step> steps;
   std::vector<std::string> words;  // empty if the command is built from `steps`
   Time asked = 0;
-  std::uint64_t end = 0;  // the byte offset at which this request ends on its connection
+  std::uint64_t epoch = 0;  // the epoch of the client's node at `asked`
+  std::uint64_t end = 0;    // the byte offset at which this request ends on its connection
 
   std::string bytes() const;
   // Returns a readable form for logs and failure messages.
