@@ -22,15 +22,16 @@ Upstream& urgent_connection(Worker& worker, const Client& client) {
   return pool.shared(pool.identity_like(now, now.protocol, 0), Role::kReads);
 }
 
-// Returns how many requests of one client may be in flight on `upstream`. A bulk connection carries
-// heavy traffic to a distant primary. It has a separate limit, because with a long round trip the
-// limit caps the throughput.
-uint32_t inflight_max(const Upstream& upstream) {
-  return upstream.bulk ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
+// Returns how many requests of one client may be in flight on `upstream`. A distant primary has a
+// separate limit, because with a long round trip the limit caps the throughput.
+uint32_t inflight_max(const Backend& backend, const Upstream& upstream) {
+  const bool far = backend.distant() && upstream.traits().shares_primary();
+  return far ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
 }
 
-bool admitted_or_wait(Client& client, Upstream& upstream) {
-  if (client.owed.count() >= inflight_max(upstream) && !drained_or_wait(client)) return false;
+bool admitted_or_wait(const Backend& backend, Client& client, Upstream& upstream) {
+  if (client.owed.any() && client.owed.count() >= inflight_max(backend, upstream))
+    return drained_or_wait(client);
   return room_or_wait(client, upstream);
 }
 
@@ -114,9 +115,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   }
   if (row != nullptr && row->handling == Handling::kUrgent) [[unlikely]]
     return &urgent_connection(worker, client);
-  // Keep large or unread replies off shared connections, where they would delay other clients.
-  if (client.large_credit != 0 && (reads || client.unread > kClientOutputHighBytes)) {
-    --client.large_credit;
+  if (Load::needs_own_connection(client.unread)) {
     Upstream& own = backend.pool().lend(client);
     return mixes ? follow(own) : &own;
   }
@@ -148,26 +147,14 @@ bool may_mix(Worker& worker, Client& client, const Request& request) {
   return false;
 }
 
-// Returns the connection to use when the primary is distant. That is normally `picked`. A client
-// with much traffic in flight gets the separate connection for bulk traffic instead. Returns null
-// if the client must wait.
-Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& request) {
-  const auto total = [&](Total which) { return client.totals[static_cast<size_t>(which)]; };
-  const size_t arrived = request.bytes.size() + request.behind.size();
-  const Load::Now now{
-      total(Total::kCommands),
-      total(Total::kBytesIn) - static_cast<uint32_t>(arrived) + total(Total::kBytesOut),
-      client.last_command, arrived};
-  if (!picked.traits().shares_primary()) {
-    client.load.end(now);
-  } else if (!client.owed.any()) {
-    if (client.load.begins_bulk(now)) return &pool.bulk(picked);
-  } else if (client.load.outgrows(now, client.owed.count()) && !picked.bulk) {
-    client.load.move_with(now.command);
-    park(client, Wait::kDrain);
-    return nullptr;
-  }
-  return &picked;
+// Returns `picked`, or a bulk connection in its place if a heavy client would share the primary.
+// Returns null if the client must wait.
+Upstream* by_load(Backend& backend, Client& client, Upstream* picked, const CommandRow* row) {
+  if (!client.load.heavy()) [[likely]]
+    return picked;
+  const bool urgent = row != nullptr && row->handling == Handling::kUrgent;
+  if (picked == nullptr || urgent || !picked->traits().shares_primary()) return picked;
+  return backend.pool().bulk_or_wait(client, *picked);
 }
 
 // Handles a session whose writes were lost in a failover and later restored. Keys that had a newer
@@ -266,13 +253,12 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
     // The client no longer needs its dedicated connection.
     if (upstream != nullptr) worker.backend().pool().take_back(client);
     const bool more = client.mixed_credit != 0 && may_mix(worker, client, request);
+    weigh_request(client, request, row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0);
     upstream = pick(worker, client, row, request.bytes.size(), more);
-    if (upstream != nullptr && worker.backend().distant()) {
-      upstream = by_load(worker.backend().pool(), client, *upstream, request);
-    }
+    upstream = by_load(worker.backend(), client, upstream, row);
     if (upstream == nullptr) return Step::kWait;
   }
-  if (!admitted_or_wait(client, *upstream)) return Step::kWait;
+  if (!admitted_or_wait(worker.backend(), client, *upstream)) return Step::kWait;
   if (client.transaction.open()) client.transaction.on_queued();
   worker.record_command(row, upstream->traits().route);
   upstream->forward(client, entry_for(client, row, kind, topic), request.block, request.bytes);
@@ -281,14 +267,15 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
 
 Upstream* primary_or_wait(Worker& worker, Client& client, const Request& request, Role role) {
   Backend& backend = worker.backend();
+  weigh_request(client, request, role != Role::kReads);
   if (backend.wants_quorum(client)) role = role_with_quorum(backend, client, role);
   Upstream* upstream = client.owed.upstream();
   if (upstream == nullptr || !may_follow(*upstream, role)) {
     if (!drained_or_wait(client)) return nullptr;
     upstream = &backend.pool().shared(*client.identity, role);
   }
-  if (backend.distant()) upstream = by_load(backend.pool(), client, *upstream, request);
-  return upstream != nullptr && admitted_or_wait(client, *upstream) ? upstream : nullptr;
+  upstream = by_load(backend, client, upstream, nullptr);
+  return upstream != nullptr && admitted_or_wait(backend, client, *upstream) ? upstream : nullptr;
 }
 
 void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_view bytes,
@@ -405,7 +392,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   entry.start_us = worker.now_us();
   entry.pinned = client.pinned();
   ProtocolError error;
-  const uint32_t most = inflight_max(upstream);
+  const uint32_t most = inflight_max(backend, upstream);
   while (p != end && client.owed.count() + requests < most) {
     const FrameStatus status = frame_request(p, end, kAuthenticatedLimits, frame, error);
     if (status != FrameStatus::kComplete || frame.rewritten) break;

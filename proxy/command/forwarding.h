@@ -61,6 +61,14 @@ bool is_slowed(const CommandRow* row);
 bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes);
 
 // --- forwarding
+// Updates Client::load. Call before a connection is chosen for `request`.
+inline void weigh_request(Client& client, const Request& request, bool writes) {
+  const auto total = [&](Total which) { return client.totals[static_cast<size_t>(which)]; };
+  const size_t arrived = request.bytes.size() + request.behind.size();
+  const uint32_t bytes =
+      total(Total::kBytesIn) - static_cast<uint32_t>(arrived) + total(Total::kBytesOut);
+  client.load.on_request({total(Total::kCommands), bytes, arrived, client.owed.count(), writes});
+}
 Entry entry_for(Client& client, const CommandRow* row, EntryKind kind = EntryKind::kReply,
                 Topic topic = Topic::kNone);
 // Returns the queue entry for a request that azimuth sends on the client's behalf, and that writes

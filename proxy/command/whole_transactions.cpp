@@ -87,11 +87,7 @@ std::optional<Step> share_transaction(Worker& worker, Client& client, const Requ
                                       const CommandRow& row) {
   Backend& backend = worker.backend();
   if (!may_share_transactions(backend, client)) return std::nullopt;
-  if (client.large_credit != 0) {  // large replies would delay other clients
-    if (!drained_or_wait(client)) return Step::kWait;
-    --client.large_credit;
-    return std::nullopt;
-  }
+  if (Load::needs_own_connection(client.unread)) return std::nullopt;
   const std::optional<TransactionBody> body = find_plain_body(
       worker, multi.behind.substr(0, kRetainedRequestBytesMax - multi.bytes.size()));
   if (!body || begins_with_wait(multi.behind.substr(body->size))) return std::nullopt;

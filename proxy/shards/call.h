@@ -37,6 +37,7 @@ struct Server;
 // an array of shared connections.
 enum class Via : uint8_t {
   kShared,
+  kBulk,  // Carries the kShared calls of heavy clients (data/connections/load.h).
   // A RESP3 connection that reports changes of the keys that were read on it (waiter.h).
   kNotifying,
   kQuestions,  // For azimuth's own queries, which must not wait behind a paused write (copies.h).

@@ -30,6 +30,7 @@ bool is_needless(ShardConnection& connection, size_t idle_max, uint64_t now_ms) 
       idle_ms > (via == Via::kReplica ? kSparingIdleMsMax : kSurplusIdleMsMax)) {
     return true;
   }
+  if (via == Via::kBulk && idle_ms > kDedicatedIdleMsMax) return true;
   if (via == Via::kOwn) {
     if (connection.is_old() || connection.server().full) return true;
     const bool surplus = connection.account().at(connection.server()).idle.size() > idle_max;
@@ -65,6 +66,16 @@ ShardConnection* ConnectionPool::make(Account& account, Server& server, Via via)
   ShardConnection* const connection = &open_.add(std::move(fresh));
   if (via == Via::kNotifying) shards_.key_notifier().attach(*connection);
   return connection;
+}
+
+ShardConnection* ConnectionPool::bulk(Account& account, Server& server, uint64_t since_ms) {
+  if (ShardConnection* const known = account.shared(server, Via::kBulk))
+    return known->ready() && known->ready_ms() < since_ms ? known : nullptr;
+  const uint64_t now_ms = shards_.worker().now_ms();
+  if (account.identity->lone || now_ms < account.at(server).bulk_due_ms) return nullptr;
+  account.at(server).bulk_due_ms = now_ms + kSurplusIdleMsMax;
+  if (ShardConnection* const fresh = shared(account, server, Via::kBulk)) mark_dirty(*fresh);
+  return nullptr;
 }
 
 ShardConnection* ConnectionPool::lend(Account& account, Server& server,
@@ -135,9 +146,10 @@ void ConnectionPool::on_tick(uint64_t now_ms) {
   const size_t idle_max =
       shards_.worker().settings().redis->tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax;
   for (ShardConnection* each : open_.snapshot()) {
-    // Only kShared and kPublish connections are replaced when they get old. The other shared kinds
+    // Only the connections that carry writes are replaced when they get old. The other shared kinds
     // carry only calls that can be resent if the connection ends.
-    const bool writes = each->via() == Via::kShared || each->via() == Via::kPublish;
+    const bool writes =
+        each->via() == Via::kShared || each->via() == Via::kBulk || each->via() == Via::kPublish;
     if ((writes && each->is_old()) || each->is_at_former_address()) stop_sharing(*each);
     if (!each->closed())
       is_needless(*each, idle_max, now_ms) ? each->close() : each->on_tick(now_ms);
@@ -180,6 +192,10 @@ void ClientConnections::follow_login() {
 ShardConnection* ClientConnections::for_call(const Call& call) {
   const bool alone = alone_ || resends_alone_;
   if (call.via == Via::kOwn || (alone && call.via == Via::kShared)) return own(*call.server);
+  if (heavy_since_ms_ != 0 && call.via == Via::kShared) [[unlikely]] {
+    if (auto* const bulk = shards_.connections().bulk(*account_, *call.server, heavy_since_ms_))
+      return bulk;
+  }
   Account& account = call.via == Via::kQuestions ? Account::own(shards_.worker()) : *account_;
   return shards_.connections().shared(account, *call.server, call.via);
 }
@@ -200,8 +216,10 @@ void ClientConnections::on_drained() {
 // connection, ahead of this worker's next writes.
 void ClientConnections::unblock() {
   for (const ShardConnection* each : own_) {
-    ShardConnection* const shared = account_->shared(each->server(), Via::kShared);
-    if (each->ready() && shared != nullptr) shared->say(each->unblock_request());
+    for (const Via via : {Via::kShared, Via::kBulk}) {
+      ShardConnection* const shared = account_->shared(each->server(), via);
+      if (each->ready() && shared != nullptr) shared->say(each->unblock_request());
+    }
   }
 }
 

@@ -36,8 +36,9 @@ struct Account : std::enable_shared_from_this<Account> {
     std::array<ShardConnection*, static_cast<size_t>(Via::kOwn)> shared{};  // indexed by Via
     std::vector<ShardConnection*> idle;            // Dedicated connections that no client is using.
     std::unique_ptr<ShardReplicaProgress> copies;  // For a primary, the progress of its replicas.
-    uint64_t lost_ns = 0;    // when the primary was last found gone or replaced
-    uint64_t failed_ms = 0;  // when the replica was last lost or silent
+    uint64_t lost_ns = 0;      // when the primary was last found gone or replaced
+    uint64_t failed_ms = 0;    // when the replica was last lost or silent
+    uint64_t bulk_due_ms = 0;  // no bulk connection is dialed before this
     // Applies if the listener's settings supply the login. This is the login state of the last
     // connection that had to wait for a usable password.
     LoginState login;
@@ -81,6 +82,9 @@ class ConnectionPool {
     if (connection == nullptr) connection = make(account, server, via);
     return connection;
   }
+  // Returns the bulk connection if it was ready before `since_ms` of the worker's clock, and else
+  // null. Dials one for later calls if there is none.
+  ShardConnection* bulk(Account& account, Server& server, uint64_t since_ms);
   ShardConnection* lend(Account& account, Server& server, ClientConnections& borrower);
   ShardConnection* open_feed(Account& account, Server& server, ConnectionListener& listener);
   // Returns a connection from lend() to the pool. The connection must have no state left in Redis.
@@ -134,6 +138,9 @@ class ClientConnections {
   Account& account() const { return *account_; }
   // Switches to the account of the client's current login. No call may be outstanding.
   void follow_login();
+  // Call while no call is outstanding, with the worker's time if the client is heavy, and else 0.
+  // The next calls use only bulk connections that were ready by then, so none overtakes another.
+  void begin_burst(uint64_t heavy_since_ms) { heavy_since_ms_ = heavy_since_ms; }
   bool shares() const { return !alone_ && tracker_ == nullptr; }
   // Returns the connection for the call, or null if its server is unreachable.
   ShardConnection* for_call(const Call& call);
@@ -189,6 +196,7 @@ class ClientConnections {
   Tracker* tracker_ = nullptr;
   Fieldsets fieldsets_;
   size_t fieldset_bytes_ = 0;
+  uint64_t heavy_since_ms_ = 0;
   uint32_t lost_ = 0;
   bool keeps_ = false;
   bool alone_ = false;

@@ -92,6 +92,7 @@ bool Pipeline::room_or_wait() {
   if (!drained_or_wait(client_)) return false;
   version_ = shards_.servers().version();
   connections_.follow_login();
+  connections_.begin_burst(client_.load.heavy() ? shards_.worker().now_ms() : 0);
   return true;
 }
 
@@ -341,6 +342,7 @@ void Pipeline::pass_command(Call& last) {
   record_latency(worker, client_, last);
   if (const size_t bytes = std::exchange(passed_bytes_, 0) + reply.size();
       bytes > kStreamThresholdBytes) [[unlikely]] {
+    if (!last.blocks) client_.load.on_reply(bytes, last.writes);
     // The last call of a split command or of a transaction does not name the keys.
     const bool whole = last.join == nullptr && last.queued == 0;
     worker.sampler().on_large_reply(client_.self, last.row,

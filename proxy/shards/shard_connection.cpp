@@ -85,6 +85,7 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
   server_.full = is_full(reply);
   if (greeting == Greeting::kAccepted) {
     connector_.on_ready();
+    ready_ms_ = worker_.now_ms();
     server_.retry_at_ms = 0;
     worker_.metrics().upstream_connects.add();
     mark_dirty();
@@ -98,7 +99,7 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
     connector_.set_refusal(greeting == Greeting::kNeedsLogin ? std::string(kNoAuthReply) : reply);
     refused_ms_ = worker_.now_ms();
     const bool of_login = greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin;
-    if (!of_login || via_ == Via::kReplica) return close();
+    if (!of_login || via_ == Via::kBulk || via_ == Via::kReplica) return close();
     settle_refusal();
   }
 }
@@ -433,7 +434,7 @@ void ShardConnection::return_call(Call& call, bool sent) {
   const uint64_t age_ms = (worker_.now_us() - call.start_us) / 1000;
   call.suspect = sent && via_ != Via::kReplica &&
                  (broken_ || may_have_stalled(age_ms, worker_.now_ms() - heard_ms_));
-  if (sent && broken_ && (via_ == Via::kShared || via_ == Via::kReplica))
+  if (sent && broken_ && (via_ == Via::kShared || via_ == Via::kBulk || via_ == Via::kReplica))
     call.pipeline->connections().set_suspected(true);
   call.pipeline->on_lost(call, sent && !defective(Defect::kSentCallRepeats));
 }

@@ -70,6 +70,8 @@ class ShardConnection final : public ServerConnection {
   size_t outstanding() const { return unsent_.size() + sent_.size(); }
   size_t bytes_held() const { return sizeof *this + out_.bytes_held() + aside_.capacity(); }
   uint64_t made_ms() const { return made_ms_; }
+  // When the handshake ended, by the worker's clock; 0 before that.
+  uint64_t ready_ms() const { return ready_ms_; }
   // When the server last sent something, or the connection was made or left its idle state.
   uint64_t heard_ms() const { return heard_ms_; }
   // Whether the server has changed its address since this connection was made. The peer may then be
@@ -142,7 +144,7 @@ class ShardConnection final : public ServerConnection {
   void give_up(std::string_view why);
   void return_call(Call& call, bool sent);
   FileUse file_use() const override {
-    return via_ == Via::kOwn ? FileUse::kDedicated : FileUse::kShared;
+    return via_ == Via::kOwn || via_ == Via::kBulk ? FileUse::kDedicated : FileUse::kShared;
   }
   void on_no_descriptor(const std::string& reply) override;
 
@@ -151,6 +153,7 @@ class ShardConnection final : public ServerConnection {
   Server& server_;
   const Via via_;
   const uint64_t made_ms_;
+  uint64_t ready_ms_ = 0;
   bool has_written_ = false;  // The connection has carried a write.
   uint64_t paused_ms_ = 0;  // When the connection first stopped reading because a client was slow.
   // When this server refused the login. From then on, the connection waits to learn whether the

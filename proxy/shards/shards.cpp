@@ -111,6 +111,7 @@ std::optional<Step> Shards::take(Client& client, const Request& request, const C
       args = args_;
     }
     find_keys(*row, args, keys_);
+    weigh_request(client, request, (row->flags & (kWrite | kMayReplicate)) != 0);
     step = run_command({context, worker_, request, *row, args, keys_});
   } else if (context.in_multi()) {
     step = context.transaction->reject(row, request);

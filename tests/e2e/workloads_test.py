@@ -5,6 +5,7 @@ The tests count connections and requests at Redis instead of measuring time. tes
 # load: 10 s, 45 % of a core
 import contextlib
 import pathlib
+import re
 from collections.abc import Callable, Iterator, Sequence
 
 import harness
@@ -163,6 +164,69 @@ def a_storm_of_logins_leaves_room(mode: Mode) -> None:
         assert primaries.count("rejected_connections") == 0
 
 
+def carriers(servers: Sequence[RedisServer], client: Client, *commands: list[object]) -> set[bytes]:
+    """Runs a pipeline. Returns the addresses of the connections that took its last command's name to `servers`."""
+    found: set[bytes] = set()
+    with contextlib.ExitStack() as stack:
+        monitors = [stack.enter_context(server.connect()) for server in servers]
+        assert all(monitor.cmd("MONITOR") == "OK" for monitor in monitors)
+        client.pipeline(*commands)
+        for monitor in monitors:
+            monitor.send("PING")
+            while (line := monitor.read_raw()) != b"+PONG\r\n":
+                found.update(re.findall(rf'\[0 (\S+)\] "{commands[-1][0]}"'.encode(), line))
+    return found
+
+
+def check_steps_aside(servers: Sequence[RedisServer], client: Client, small: list[object],
+                      heavy: list[list[object]]) -> None:
+    """One client plays both parts, because a second one might belong to another worker."""
+    def light() -> set[bytes]:
+        for _ in range(17):  # a heavy client is remembered for 16 pipelines
+            client.cmd(*small)
+        return carriers(servers, client, small)
+
+    def steps_aside() -> bool:
+        usual = light()
+        client.pipeline(*heavy)
+        taken = carriers(servers, client, *heavy)
+        return bool(usual and taken) and not usual & taken and light() == usual
+
+    wait_until(steps_aside, 30, "a heavy client leaves the shared connection, and returns")
+
+
+def a_heavy_client_steps_aside(mode: Mode) -> None:
+    key, primaries = "{one}:heavy", with_role(mode, "master")
+    with mode.connect() as client:
+        check_steps_aside(primaries, client, ["SET", key, 1], [["SET", key, "v" * 4000]] * 50)
+        if mode.name != "shards":  # a shard's replica has no bulk connection
+            assert client.cmd("SETRANGE", key, 200_000, "v") == 200_001
+            check_steps_aside(with_role(mode, "slave") or primaries, client, ["STRLEN", key], [["GET", key]])
+
+
+def downloads(clients: list[Client], primaries: Primaries) -> None:
+    assert clients[0].cmd("SETRANGE", "download", 70_000, "v") == 70_001
+    with frozen(primaries.servers):
+        for client in clients:
+            client.send("GET", "download")
+    assert all(len(client.read()) == 70_001 for client in clients)
+
+
+def heavy_clients_share_a_few_connections(mode: Mode) -> None:
+    check_waves(mode, downloads, CLIENTS / 4)
+
+
+def a_heavy_client_needs_no_new_connection(mode: Mode) -> None:
+    with mode.connect() as client, mode.servers[0].connect() as admin:
+        assert admin.cmd("ACL", "SETUSER", "heavy", "on", ">old", "~*", "+@all") == "OK"
+        assert client.cmd("AUTH", "heavy", "old") == "OK"
+        assert client.cmd("SETRANGE", "download", 70_000, "v") == client.cmd("STRLEN", "download")
+        assert admin.cmd("ACL", "SETUSER", "heavy", "<old", ">new") == "OK"
+        for _ in range(3):
+            assert len(client.cmd("GET", "download")) == 70_001
+            assert client.pipeline(*[["SET", "import", "v" * 4000]] * 50) == ["OK"] * 50
+
+
 def add(name: str, check: Callable[[Mode], None], *redis_options: str, last: bool = False) -> None:
     def body(stage: Stage) -> None:
         with in_mode(name, stage, *redis_options, last=last) as mode:
@@ -171,7 +235,10 @@ def add(name: str, check: Callable[[Mode], None], *redis_options: str, last: boo
 
 
 add("single", a_long_login_outlasts_a_busy_redis)
+add("single", heavy_clients_share_a_few_connections)
+add("single", a_heavy_client_needs_no_new_connection)
 for each_mode in MODES:
+    add(each_mode, a_heavy_client_steps_aside)
     add(each_mode, whole_transactions_share_connections)
     add(each_mode, watched_transactions_reuse_connections)
     add(each_mode, pops_reuse_connections)

@@ -210,7 +210,6 @@ struct Client {
   uint16_t last_command = UINT16_MAX;
   uint8_t listener = 0;    // index into Settings::listen
   uint8_t seat = kNoSeat;  // of the replica that it has read at since the primary last answered it
-  uint8_t large_credit = 0;  // reads that are to use its own connection, after a large reply
   uint8_t mixed_credit = 0;  // reads that are to go with the writes, since it pipelines both
 
   // The socket.
@@ -246,7 +245,7 @@ struct Client {
   bool stateless : 1 = false;   // it comes and goes with each request (Floors::begin_request)
 
   Totals totals{};  // the low 32 bits; Clients has the others
-  Load load;        // towards a distant primary
+  Load load;        // whether it needs a bulk connection
   // SubscriptionBoard::latest() when its last input was read.
   uint32_t subscriptions_seen = 0;
 

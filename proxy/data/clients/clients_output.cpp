@@ -296,8 +296,7 @@ bool OutputBufferLimit::admits(Client& client) {
   slow_[client.self.index].sends = true;
   if (!keeps_more(client)) return false;
   resume_reading(client);
-  // Move the client to its own connection, where its replies delay nobody else.
-  client.large_credit = std::max<uint8_t>(client.large_credit, 1);
+  // Once drained, the client gets its own connection (Load::needs_own_connection).
   const bool shares = !client.owed.allows(client.dedicated);
   shares ? void(park(client, Wait::kDrain)) : unpark(client);
   return !shares;

@@ -14,10 +14,6 @@
 namespace azimuth {
 namespace {
 
-// After a reply this large, a client's next reads and transactions go on a connection of its own.
-constexpr size_t kLargeReplyBytes = kStreamThresholdBytes;
-constexpr uint8_t kLargeCredit = 16;
-
 void count_off(Client& client, uint32_t replies) {
   client.owed.on_answered(replies);
   if (!client.unplaced) [[likely]]
@@ -171,8 +167,7 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
     // The error may mean that an earlier transaction is still open there.
     if (error && client->dedicated != nullptr) client->dedicated->taint();
   }
-  const bool may_read = !entry.write || entry.topic == Topic::kTransaction;
-  if (bytes > kLargeReplyBytes && may_read) client->large_credit = kLargeCredit;
+  if (entry.topic != Topic::kBlocking) client->load.on_reply(bytes, entry.write);
   if (entry.topic == Topic::kBlocking) worker.drain().on_wait_answered(*client, error, bytes);
   if (entry.kind == EntryKind::kNotify) change_session(*client, entry);
   if (!client->owed.any()) on_drained(worker, *client);

@@ -136,8 +136,10 @@ void DedicatedUpstream::close() {
 void DedicatedUpstream::unblock() {
   if (connector_.client_id() == 0) return;
   Upstream* const next = identity_->lone ? identity_->any_shared() : identity_->slot(Role::kWrites);
-  for (Upstream* writes : {next, identity_->bulk[static_cast<size_t>(Role::kWrites)]}) {
-    if (writes != nullptr && writes->ready()) writes->send(own_entry(), {}, unblock_request());
+  if (next != nullptr && next->ready()) next->send(own_entry(), {}, unblock_request());
+  for (Upstream* each : identity_->bulk) {
+    if (each->role() == Role::kWrites && each->ready() && !each->retired())
+      each->send(own_entry(), {}, unblock_request());
   }
 }
 

@@ -72,8 +72,8 @@ struct Identity : std::enable_shared_from_this<Identity> {
                        [](const Upstream* each) { return each != nullptr; });
   }
   std::array<Upstream*, static_cast<size_t>(Role::kReplica) + kReplicasReadMax> slots{};
-  // By role: a second shared connection to a distant primary, for clients with much in flight.
-  std::array<Upstream*, kSharedRoles> bulk{};
+  // Further shared connections, of any role and seat, for heavy clients (load.h).
+  std::vector<Upstream*> bulk;
   std::vector<DedicatedUpstream*> idle;          // ready to be lent; the longest unused first
   std::map<std::string, ChangeUpstream*> for_changes;  // by the address of a followed server
   std::shared_ptr<shards::Account> account;      // its connections to the shards of a Redis Cluster

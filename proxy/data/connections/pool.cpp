@@ -26,6 +26,15 @@ constexpr size_t kLoginShareOfFree = 8;
 // How long azimuth sends no TOUCH for a user after Redis has denied that user the command.
 constexpr uint64_t kTouchDeniedMs = 60'000;
 
+// The most bulk connections beside one shared connection. Further heavy clients share them.
+constexpr size_t kBulkConnectionsMax = 4;
+
+// Whether the offsets by which reads are routed hold for the process behind this connection.
+bool is_vouched_for(const Upstream& upstream) {
+  return upstream.role() != Role::kReplica ||
+         static_cast<const ReplicaUpstream&>(upstream).vouched();
+}
+
 // A connection that carries nothing but logins and permission checks. It works without the
 // primary's lease. If there is no primary, the connection leads to this node's own Redis, once that
 // Redis is allowed to check logins (judge.h).
@@ -294,13 +303,39 @@ Upstream& Pool::for_questions(Identity& identity) {
   return only != nullptr && !only->retired() ? *only : shared(identity, Role::kReads);
 }
 
-Upstream& Pool::bulk(const Upstream& shared) {
-  Upstream*& slot = shared.identity()->bulk[static_cast<size_t>(shared.role())];
-  if (slot == nullptr || slot->retired()) {
-    slot = &make<Upstream>(shared.identity(), shared.role());
-    slot->bulk = true;
+// No request is queued on a bulk connection before it is ready. So a heavy client goes on working
+// if Redis refuses new connections, as at `maxclients` or after a change of password.
+Upstream* Pool::bulk_or_wait(Client& client, Upstream& usual) {
+  const bool stays = usual.is_bulk() || usual.identity()->lone || usual.connector().down() ||
+                     !is_vouched_for(usual);
+  Upstream* const bulk = stays ? nullptr : choose_bulk(usual);
+  if (bulk == nullptr) return &usual;
+  if (bulk->ready() && !client.owed.any()) return bulk;
+  client.owed.any() ? void(park(client, Wait::kDrain)) : bulk->wait_for_room(client);
+  return nullptr;
+}
+
+// Returns the least used bulk connection that is ready or opens soon, or null if there is none.
+// Opens another one if all are in use.
+Upstream* Pool::choose_bulk(const Upstream& usual) {
+  Identity& identity = *usual.identity();
+  Upstream* best = nullptr;
+  size_t count = 0;
+  bool may_open = !redis_full() && !backend_.holding() && !worker_.draining();
+  for (Upstream* each : identity.bulk) {
+    if (each->role() != usual.role() || each->seat() != usual.seat() || each->retired()) continue;
+    ++count;
+    if (each->ready() ? !is_vouched_for(*each) : !each->opens_soon()) {
+      may_open = false;
+    } else if (best == nullptr || each->demand() < best->demand()) {
+      best = each;
+    }
   }
-  return *slot;
+  if (!may_open || count >= kBulkConnectionsMax || (best != nullptr && best->demand() == 0))
+    return best;
+  Upstream& fresh = *identity.bulk.emplace_back(&fill(identity, usual.role(), usual.seat()));
+  fresh.open_as_bulk();
+  return fresh.opens_soon() ? &fresh : best;
 }
 
 // Each connection checks one login per round trip. The first free connection is chosen, so that the
@@ -416,7 +451,7 @@ void Pool::bury(Upstream& upstream) {
     std::erase_if(identity->for_changes,
                   [&](const auto& each) { return each.second == &upstream; });
     for (Upstream*& slot : identity->slots) slot = slot == &upstream ? nullptr : slot;
-    for (Upstream*& slot : identity->bulk) slot = slot == &upstream ? nullptr : slot;
+    std::erase(identity->bulk, &upstream);
   }
   closed_.push_back(open_.take(upstream));
 }
@@ -426,7 +461,10 @@ void Pool::bury(Upstream& upstream) {
 void Pool::on_tick(uint64_t now_ms) {
   if (any_of([this](Upstream& each) { return is_turned_away(each); }))
     full_until_ms_ = now_ms + kSurplusIdleMsMax;
-  for_each([now_ms](Upstream& each) { each.on_tick(now_ms); });
+  for_each([now_ms](Upstream& each) {
+    each.on_tick(now_ms);
+    if (each.is_bulk() && !each.closed()) each.tend_bulk();
+  });
   retire_stuck();
   publish_counts();
   many_users_ = has_many_users();

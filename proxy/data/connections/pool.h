@@ -76,8 +76,10 @@ class Pool {
   }
   // Returns a connection to the primary on which azimuth can run its own commands as this user.
   Upstream& for_questions(Identity& identity);
-  // Returns the bulk counterpart of the connection `shared`, for clients with much data in flight.
-  Upstream& bulk(const Upstream& shared);
+  // Returns the connection that a heavy client uses in place of the shared connection `usual`.
+  // That is `usual` itself if no bulk connection can be had. Returns null if the client now waits,
+  // for its outstanding replies or for a bulk connection to open.
+  Upstream* bulk_or_wait(Client& client, Upstream& usual);
   // Returns a connection on which Redis checks a client's AUTH.
   Upstream& login_judge();
   // Whether Redis has recently run out of connections. The pool then keeps no spare ones.
@@ -115,6 +117,7 @@ class Pool {
   bool has_many_users() const;
   void set_lone(Identity& identity) const;
   Upstream& fill(Identity& identity, Role role, uint8_t seat);
+  Upstream* choose_bulk(const Upstream& usual);
   template <class Kind, class... Terms>
   Kind& make(Terms&&... terms);
   size_t idle_max() const;

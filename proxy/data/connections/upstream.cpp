@@ -58,7 +58,7 @@ uint32_t Upstream::front_age_us() {
 
 bool Upstream::is_stuck(uint64_t floor_ms) {
   // Megabytes take their time, and a fresh connection would not be faster.
-  if (bulk && worker_.now_ms() - heard_ms_ <= floor_ms) return false;
+  if (is_bulk() && worker_.now_ms() - heard_ms_ <= floor_ms) return false;
   const uint64_t age_ms = front_age_us() / 1000;
   return age_ms > floor_ms && age_ms > io_.deadline_ms(floor_ms);
 }

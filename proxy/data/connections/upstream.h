@@ -187,7 +187,16 @@ class Upstream : public ServerConnection, protected StreamUser {
   // The request for whose sake a hand-over should rather be given up, if there is one.
   OpenWork open_work();
 
-  bool bulk = false;  // made by Pool::bulk()
+  // --- bulk connections (load.h)
+  // Makes a new shared connection a bulk one, and dials.
+  void open_as_bulk();
+  bool is_bulk() const { return bulk_since_ms_ != 0; }
+  // Whether a bulk connection has only just been dialed, so that heavy clients should wait for it.
+  bool opens_soon() const;
+  // The outstanding requests, plus the clients that wait for room.
+  size_t demand() const { return outstanding() + waiting_.size(); }
+  // Ends the wait for a bulk connection that is late, and closes one that has failed.
+  void tend_bulk();
 
  protected:
   // What the connection's client has begun to send and not finished.
@@ -379,6 +388,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   uint64_t spared_since_ms_ = 0;
   // Since when a request that cannot be moved has been stuck behind a slow reader; 0: none is.
   uint64_t stuck_since_ms_ = 0;
+  uint64_t bulk_since_ms_ = 0;  // when open_as_bulk() was called; 0: never
   bool retired_ = false;
   bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
   bool bulky_ = false;        // a large body has just passed, so the next reply may be large, too

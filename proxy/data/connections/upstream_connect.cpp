@@ -88,6 +88,7 @@ void Upstream::schedule_connect() {
 
 // With a password that has expired only one connection keeps trying, which shows a deleted user.
 bool Upstream::wanted() const {
+  if (is_bulk()) return false;
   return identity_->clients != 0 && (role() == Role::kReads || identity_->lone ||
                                      greeting_of(connector_.refusal()) != Greeting::kWrongPassword);
 }
@@ -108,6 +109,26 @@ void Upstream::on_redis_back() {
   } else if (role_ == Role::kAuth && wanted()) {
     connect();
   }
+}
+
+// --- bulk connections --------------------------------------------------------------------------
+
+void Upstream::open_as_bulk() {
+  bulk_since_ms_ = worker_.now_ms();
+  traits_.essential = false;
+  connect();
+}
+
+bool Upstream::opens_soon() const {
+  const uint64_t patience_ms = traits_.at_replica ? kReplicaSilenceMsMax : kStuckMsMax;
+  return connector_.opening() && worker_.now_ms() - bulk_since_ms_ < patience_ms;
+}
+
+// A failed connection is kept for a while, because the pool dials no other as long as it exists.
+void Upstream::tend_bulk() {
+  if (!queue_.empty() || opens_soon()) return;
+  if (!waiting_.empty()) resume_waiting();
+  if (connector_.idle() && worker_.now_ms() - bulk_since_ms_ > kSurplusIdleMsMax) close();
 }
 
 // --- events of the socket or stream ------------------------------------------------------------
@@ -460,7 +481,7 @@ void Upstream::tend_shared(uint64_t now_ms) {
   // While the user reads at a replica, only this connection shows when the primary deletes it.
   const bool watches_user = (role() == Role::kReads || identity_->lone) && identity_->logged_in &&
                             identity_->reads_at_replica();
-  if ((bulk || !watches_user) && long_unused()) return close();
+  if ((is_bulk() || !watches_user) && long_unused()) return close();
   if (stuck_since_ms_ != 0 && paused()) check_front_reads();  // other clients may have made room
   // The clock is not reset: if the next client at the front is slow too, it is cut at once.
   const bool overdue = stuck_since_ms_ != 0 && now_ms - stuck_since_ms_ > kHeldUpMsMax;
@@ -529,7 +550,7 @@ bool Upstream::unused_for(uint64_t ms) const {
 }
 
 bool Upstream::long_unused() const {
-  return (backend_.sparing() || bulk || (traits_.at_replica && identity_->lone)) &&
+  return (backend_.sparing() || is_bulk() || (traits_.at_replica && identity_->lone)) &&
          unused_for(kSparingIdleMsMax);
 }
 
@@ -553,6 +574,7 @@ void Upstream::disconnect() {
   connector_.on_disconnected();
   positions_.end_stamps();
   socket_ = {};
+  if (is_bulk()) resume_waiting();  // these clients can use another connection
 }
 
 void Upstream::close() {

@@ -124,6 +124,11 @@ uint64_t Replica::applied(uint8_t seat) const {
 }
 
 ReplicaUpstream* Replica::connection(const Client& client, uint8_t seat) const {
+  Upstream* const current = client.owed.upstream();
+  if (current != nullptr && current->is_bulk() && current->role() == Role::kReplica &&
+      current->seat() == seat) {
+    return static_cast<ReplicaUpstream*>(current);
+  }
   return static_cast<ReplicaUpstream*>(client.identity->slot(Role::kReplica, seat));
 }
 
@@ -226,6 +231,12 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
     wait(client, view.floor);
     return nullptr;
   }
+  ReplicaUpstream* chosen = connection(client, pick.seat);
+  if (client.load.heavy() && goes_to_replica(pick)) [[unlikely]] {
+    Upstream* const bulk = backend_.pool().bulk_or_wait(client, *chosen);
+    if (bulk == nullptr) return nullptr;
+    if (bulk->can_retain(bytes)) chosen = static_cast<ReplicaUpstream*>(bulk);
+  }
   client.waited = false;
   worker_.metrics().count_read(reason);
   if (!goes_to_replica(pick)) {
@@ -233,9 +244,9 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
       last_detour_ = reason;
     return nullptr;
   }
-  ReplicaUpstream& upstream = *connection(client, pick.seat);
+  ReplicaUpstream& upstream = *chosen;
   if (!client.owed.allows(&upstream)) return nullptr;  // a retired connection still owes it replies
-  require(client, pick, view.floor);
+  require(client, upstream, pick, view.floor);
   return &upstream;
 }
 
@@ -250,7 +261,8 @@ bool Replica::takes_back(Client& client, const CommandRow& row) {
   return goes_to_replica(pick(client, &row, view, shared));
 }
 
-void Replica::require(Client& client, const Pick& pick, const Position& floor) {
+void Replica::require(Client& client, ReplicaUpstream& upstream, const Pick& pick,
+                      const Position& floor) {
   const Consistency level = client.session.consistency;
   // No floor records this read. Mark the floor incomplete, in case the client changes its level.
   if (several() && !minds_floor(level)) client.sightings = 0;
@@ -262,7 +274,7 @@ void Replica::require(Client& client, const Pick& pick, const Position& floor) {
   } else if (!any) {
     offset = std::max(minds_floor(level) ? floor.offset : 0, *pick.seen.current);
   }
-  connection(client, pick.seat)->require(offset, any, backend_.topology().cut_off());
+  upstream.require(offset, any, backend_.topology().cut_off());
 }
 
 // A proof that was asked for after something was shown lies beyond it, as the primary's next
@@ -297,7 +309,7 @@ ReplicaUpstream* Replica::substitute(Client& client, size_t bytes) {
   const SessionView view = backend_.floors().view_of(client, {});
   const Pick pick = this->pick(client, &command_row(CommandId::kGet), view, {}, false, bytes);
   if (!goes_to_replica(pick)) return nullptr;
-  require(client, pick, {});
+  require(client, *connection(client, pick.seat), pick, {});
   return connection(client, pick.seat);
 }
 

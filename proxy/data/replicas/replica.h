@@ -150,7 +150,7 @@ class Replica {
   }
   std::vector<Place> places_of(const Topology& topology) const;
   void move(std::uint8_t seat, Place place);
-  void require(Client& client, const Pick& pick, const Position& floor);
+  void require(Client& client, ReplicaUpstream& upstream, const Pick& pick, const Position& floor);
   bool complete_floor(Client& client);
   bool wait_for_replica(Client& client, const Pick& pick);
   bool has_reached(std::uint8_t seat, const Position& floor) const;
