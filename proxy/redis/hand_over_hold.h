@@ -33,16 +33,17 @@ class HandOverHold {
   // still sending the last request or transaction.
   void find_fence(const QuorumHold& quorum, bool unfinished) {
     if (!lacks_fence()) return;
-    bool question_ahead = quorum.asking();
+    uint32_t questions_ahead = quorum.questions();
     bool needs_question = !quorum.empty();
     const auto clean = queue_.find([&](const Entry& entry, uint64_t place) {
       // A failover by Sentinel or a managed service may lose writes. So the request for the offset
       // of the last writes must still be sent.
       const bool places = entry.topic == Topic::kTag && queue_.followed();
       const bool continues = places || entry.topic == Topic::kQuorum ||
-                             (needs_question && question_ahead) || (entry.bound && !entry.begins());
+                             (needs_question && questions_ahead != 0) ||
+                             (entry.bound && !entry.begins());
       needs_question = needs_question || entry.quorum;
-      question_ahead = question_ahead && entry.topic != Topic::kQuorum;
+      if (entry.topic == Topic::kQuorum) --questions_ahead;
       return place >= queue_.sent() && !continues;
     });
     if (!unfinished || clean.index != queue_.size()) queue_.set_fence(clean.place);

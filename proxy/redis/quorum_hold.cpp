@@ -3,6 +3,7 @@
 #include "proxy/redis/quorum_hold.h"
 
 #include <algorithm>
+#include <iterator>
 #include <string>
 #include <utility>
 
@@ -14,6 +15,9 @@
 namespace azimuth {
 namespace {
 
+// Voters that take longer than this for a batch count as stalled.
+constexpr uint32_t kOverlapUsMax = kQuorumMsLeast * 1000 / 2;
+
 bool unpins(const Entry& entry) {
   return entry.ends_transaction() || entry.topic == Topic::kUnwatch;
 }
@@ -22,7 +26,22 @@ bool unpins(const Entry& entry) {
 
 // --- the question ------------------------------------------------------------------------------
 
+RequestQueue::Spot QuorumHold::last_question() {
+  return queue_.find([left = questions_](const Entry& each, uint64_t) mutable {
+    return each.topic == Topic::kQuorum && --left == 0;
+  });
+}
+
+// WAIT blocks its connection, so no batch follows one.
+bool QuorumHold::may_overlap(uint32_t now_us) {
+  if (!has_backlog() || now_us - overlap_.since_us >= overlap_.for_us) return false;
+  const auto [index, place] = last_question();
+  return index != queue_.size() && asks_offset(queue_[index]) &&
+         place + queue_[index].size <= queue_.sent();
+}
+
 void QuorumHold::ask_offset(Line line, uint32_t now_us) {
+  if (awaited_) stop_awaiting();
   stalled_since_ms_ = 0;
   const std::optional<size_t> index = question_index(line);
   if (!index) return;
@@ -92,17 +111,16 @@ bool QuorumHold::put(size_t index, uint16_t asks, uint32_t since_us, std::string
 void QuorumHold::on_asked(size_t index) {
   uncovered_ = false;
   for (size_t i = index; i < queue_.size(); ++i) on_queued(queue_[i]);
-  asking_ = true;
+  ++questions_;
   count_max_ = 0;
 }
 
 uint64_t QuorumHold::find_limit() {
-  if (!asking_) {
+  if (!asking()) {
     return queue_.find([](const Entry& each, uint64_t) { return each.quorum && !each.answered(); })
         .place;
   }
-  const auto [index, place] =
-      queue_.find([](const Entry& each, uint64_t) { return each.topic == Topic::kQuorum; });
+  const auto [index, place] = last_question();
   return index == queue_.size() ? place : place + queue_[index].size;
 }
 
@@ -130,44 +148,53 @@ void QuorumHold::refuse_uncovered() {
 }
 
 void QuorumHold::forget_question() {
-  uncovered_ = asking_ = false;
-  awaited_.reset();
+  uncovered_ = awaited_ = false;
+  questions_ = 0;
+  overlap_ = {};
+  batches_.clear();
 }
 
 // --- the answer --------------------------------------------------------------------------------
 
-// An entry without bytes keeps the question's place at the queue's front, so that nothing is sent
-// until stop_awaiting().
+// An entry without bytes keeps the last question's place at the queue's front, so that nothing is
+// sent until stop_awaiting().
 void QuorumHold::on_offset(const Entry& question, Position written) {
+  batches_.push_back({written, question.start_us, replies_.size()});
+  if (leaves_to_next_question()) return;
   queue_.insert(0, question, {});
   queue_.front().tags = false;
-  awaited_ = written;
-  asking_ = true;
+  awaited_ = true;
+  questions_ = 1;
 }
 
 void QuorumHold::stop_awaiting() {
   AZIMUTH_CHECK(queue_.front().topic == Topic::kQuorum);
   queue_.pop();
-  awaited_.reset();
-  asking_ = false;
+  awaited_ = false;
+  questions_ = 0;
 }
 
+// Counts off an answered question, unless on_wait() has done so. Returns true if another follows.
+bool QuorumHold::leaves_to_next_question() { return asking() && --questions_ != 0; }
+
 QuorumHold::Verdict QuorumHold::ask_offset_again(const Entry& question) {
-  asking_ = false;
+  overlap_ = {};
+  if (leaves_to_next_question()) return Verdict::kAskedAgain;
   const bool asked = put(0, kAsksOffset, question.start_us, queue_.position_question());
   return asked ? Verdict::kAskedAgain : Verdict::kTooFew;
 }
 
 QuorumHold::Verdict QuorumHold::on_no_offset(const Entry& question,
                                              std::optional<unsigned> replicas) {
-  asking_ = false;
+  overlap_ = {};
+  if (leaves_to_next_question()) return Verdict::kAskedAgain;
   const bool asked = replicas && put_wait(0, *replicas, question.start_us);
   return asked ? Verdict::kAskedAgain : Verdict::kTooFew;
 }
 
 QuorumHold::Verdict QuorumHold::on_wait(const Entry& question, std::string_view answer,
                                         std::optional<unsigned> again) {
-  asking_ = false;
+  questions_ = 0;
   ReplyElement copies;
   if (!answer.starts_with(':') || !ReplyReader(answer).next(copies)) return Verdict::kTooFew;
   if (copies.integer >= std::max<int64_t>(question.command, count_max_)) return Verdict::kEnough;
@@ -175,7 +202,7 @@ QuorumHold::Verdict QuorumHold::on_wait(const Entry& question, std::string_view 
 }
 
 void QuorumHold::on_count(unsigned replicas) {
-  if (asking_) count_max_ = std::max(count_max_, replicas);
+  if (asking()) count_max_ = std::max(count_max_, replicas);
 }
 
 // --- the replies -------------------------------------------------------------------------------
@@ -207,11 +234,36 @@ void QuorumHold::drop(ClientRef client) {
 }
 
 std::vector<Reply> QuorumHold::release(bool enough) {
-  bytes_ = 0;
-  bytes_of_.clear();
-  has_error_ = false;
-  for (Reply& each : replies_) {
+  batches_.clear();
+  return take_replies(replies_.size(), enough);
+}
+
+std::vector<Reply> QuorumHold::release_oldest(bool enough, uint32_t now_us) {
+  const Batch batch = batches_.front();
+  batches_.erase(batches_.begin());
+  for (Batch& later : batches_) later.replies -= batch.replies;
+  if (batches_.empty() && awaited_) stop_awaiting();
+  // On a busy connection, the next confirmation is due within the time that this one took.
+  const uint32_t took_us = now_us - batch.asked_us;
+  const bool busy = uncovered_ || asking();
+  overlap_ = {now_us, enough && busy && took_us <= kOverlapUsMax ? took_us : 0};
+  return take_replies(batch.replies, enough);
+}
+
+std::vector<Reply> QuorumHold::take_replies(size_t count, bool enough) {
+  const auto rest = replies_.begin() + static_cast<std::ptrdiff_t>(count);
+  std::vector<Reply> taken(std::make_move_iterator(replies_.begin()),
+                           std::make_move_iterator(rest));
+  replies_.erase(replies_.begin(), rest);
+  const auto is_error = [](const Reply& each) { return !error_in(each).empty(); };
+  has_error_ = has_error_ && std::ranges::any_of(replies_, is_error);
+  for (Reply& each : taken) {
     Entry& entry = each.entry;
+    bytes_ -= each.text.size();
+    if (const auto held = bytes_of_.find(entry.client); held != bytes_of_.end()) {
+      held->second -= each.text.size();
+      if (held->second == 0) bytes_of_.erase(held);
+    }
     if (enough || entry.answered() || !error_in(each).empty()) continue;
     if (entry.changes_data()) {
       entry.canned = Canned::kNoQuorum;
@@ -219,7 +271,7 @@ std::vector<Reply> QuorumHold::release(bool enough) {
       entry.canned = Canned::kNotShown;
     }
   }
-  return std::exchange(replies_, {});
+  return taken;
 }
 
 }  // namespace azimuth

@@ -6,11 +6,14 @@
 // the voters have reached that offset. Where ROLE cannot be used, the question is WAIT, and Redis
 // counts the copies.
 //
-//   on_queued() -> ask_offset() -> keep()... -> on_offset() -> stop_awaiting() -> release()
-//               -> ask_wait()   -> keep()... -> on_wait()...              -> release()
+//   on_queued() -> ask_offset() -> keep()... -> on_offset()  -> release_oldest()
+//               -> ask_wait()   -> keep()... -> on_wait()... -> release()
 //
-// Invariants: at most one question is open, and it keeps an entry in the queue until it is settled.
-// Requests after that entry are not sent meanwhile, so they can still go to another primary. Pure.
+// Several batches may wait at once (may_overlap()). A question covers all earlier batches too, so
+// only the last one is ever repeated or replaced by WAIT.
+//
+// Invariants: the last question keeps an entry in the queue until it is settled. Requests after
+// that entry are not sent meanwhile, so they can still go to another primary. Pure.
 #pragma once
 
 #include <cstddef>
@@ -34,20 +37,38 @@ class QuorumHold {
     kOwn,        // a client's own connection: transactions, blocking commands, SUBSCRIBE
     kStreaming,  // like kOwn, but the last request is still arriving
   };
+  // A batch whose question is answered, and whose replies wait for the voters.
+  struct Batch {
+    Position written;
+    uint32_t asked_us = 0;
+    size_t replies = 0;  // how many of replies() it covers, including those of earlier batches
+    bool is_reached_by(Position safe) const {
+      return safe.epoch >= written.epoch && safe.offset >= written.offset;
+    }
+  };
 
   explicit QuorumHold(RequestQueue& queue) : queue_(queue) {}
 
   // --- the question
   void on_queued(const Entry& entry) { uncovered_ = uncovered_ || entry.quorum; }
   // Whether a question must be queued: some requests need one, and no question is open.
-  bool due() const { return uncovered_ && !asking_; }
-  bool asking() const { return asking_; }
+  bool due() const { return uncovered_ && !asking(); }
+  bool asking() const { return questions_ != 0; }
+  // How many entries in the queue are questions.
+  uint32_t questions() const { return questions_; }
+  // Returns the queue's end if no question is open.
+  RequestQueue::Spot last_question();
+  // Whether requests wait behind an open question.
+  bool has_backlog() const { return uncovered_ && asking(); }
+  // Whether ask_offset() may be called for that backlog on a shared connection. That is so while
+  // the voters keep confirming batches. Once they stall, further writes would only end uncertain.
+  bool may_overlap(uint32_t now_us);
   // ask_offset() queues ROLE, and ask_wait() queues WAIT. If the queue has no valid position for
   // the command yet, nothing is queued and due() stays true.
   void ask_offset(Line line, uint32_t now_us);
   void ask_wait(Line line, unsigned replicas, uint32_t now_us);
   // Returns the byte offset in the queue up to which requests may be sent.
-  uint64_t send_limit() { return asking_ || stalled() ? find_limit() : RequestQueue::kNoFence; }
+  uint64_t send_limit() { return asking() || stalled() ? find_limit() : RequestQueue::kNoFence; }
 
   // --- a primary that says neither how far its voters are nor how many a quorum takes
   // Call when neither ROLE nor WAIT can be used. Returns how many milliseconds the stall has
@@ -63,12 +84,10 @@ class QuorumHold {
   static bool asks_offset(const Entry& question) { return question.command == kAsksOffset; }
   // Call when ROLE has returned `written`, the position that the voters must reach.
   void on_offset(const Entry& question, Position written);
-  const std::optional<Position>& awaited() const { return awaited_; }
-  bool is_reached_by(Position safe) const {
-    return safe.epoch >= awaited_->epoch && safe.offset >= awaited_->offset;
-  }
-  // Call when the awaited position is reached, or the time is up.
-  void stop_awaiting();
+  // Returns the batch that has waited longest for the voters, or null.
+  const Batch* oldest() const { return batches_.empty() ? nullptr : &batches_.front(); }
+  // Whether Redis has answered every question, so that only the voters are awaited.
+  bool awaited() const { return awaited_; }
   // Queues ROLE again. Call if this answer had no offset but the next one will have one.
   Verdict ask_offset_again(const Entry& question);
   // Call if ROLE was refused. Queues a WAIT for `replicas` replicas instead, or returns kTooFew if
@@ -97,6 +116,8 @@ class QuorumHold {
   // Returns all replies in order. Without `enough` copies, writes and `strong` reads get an error
   // from azimuth. Redis's own errors stay: they say that the command did not run.
   std::vector<Reply> release(bool enough);
+  // The same for oldest(). Call when its position is reached, or its time is up.
+  std::vector<Reply> release_oldest(bool enough, uint32_t now_us);
 
   // Call when the queue has been emptied, or is about to be.
   void forget_question();
@@ -110,14 +131,21 @@ class QuorumHold {
   bool put(size_t index, uint16_t asks, uint32_t since_us, std::string_view bytes);
   void on_asked(size_t index);
   uint64_t find_limit();
+  void stop_awaiting();
+  bool leaves_to_next_question();
+  std::vector<Reply> take_replies(size_t count, bool enough);
 
   RequestQueue& queue_;
   bool uncovered_ = false;  // a `quorum` request has no question behind it
-  bool asking_ = false;
+  bool awaited_ = false;
   bool has_error_ = false;
   unsigned count_max_ = 0;  // the largest on_count() since the question was asked
   uint64_t stalled_since_ms_ = 0;
-  std::optional<Position> awaited_;
+  uint32_t questions_ = 0;
+  struct {
+    uint32_t since_us = 0, for_us = 0;
+  } overlap_;  // the time in which batches may overlap
+  std::vector<Batch> batches_;
   std::vector<Reply> replies_;
   std::map<ClientRef, size_t> bytes_of_;
   size_t bytes_ = 0;

@@ -69,11 +69,11 @@ TEST_CASE_METHOD(Holds, "I3: QuorumHold sends nothing behind a batch until the v
   REQUIRE(QuorumHold::asks_offset(queue.front()));
   quorum.on_offset(pop(), {3, 100});
   CHECK(flush().empty());
-  CHECK_FALSE(quorum.is_reached_by({3, 99}));
-  CHECK_FALSE(quorum.is_reached_by({2, 500}));
-  CHECK_FALSE(quorum.is_reached_by({4, 99}));
-  CHECK(quorum.is_reached_by({3, 100}));
-  quorum.stop_awaiting();
+  CHECK_FALSE(quorum.oldest()->is_reached_by({3, 99}));
+  CHECK_FALSE(quorum.oldest()->is_reached_by({2, 500}));
+  CHECK_FALSE(quorum.oldest()->is_reached_by({4, 99}));
+  CHECK(quorum.oldest()->is_reached_by({3, 100}));
+  quorum.release_oldest(true, 0);
   REQUIRE(quorum.due());
   quorum.ask_offset(Line::kShared, 0);
   CHECK(flush() == "set;" + kRole);
@@ -194,7 +194,99 @@ TEST_CASE_METHOD(Holds, "QuorumHold counts and frees the replies of each client"
   CHECK(quorum.replies().at(3).text == "+OK\r\n");
 }
 
+// A shared connection whose first batch was asked at time 0, and waits for the voters.
+struct Overlaps : Holds {
+  Overlaps() {
+    write_at(0);
+    quorum.on_offset(answer(), {1, 100});
+  }
+  // Queues a write, and returns what is sent.
+  std::string write_at(uint32_t now_us) {
+    client_sends("set;");
+    if (quorum.due() || quorum.may_overlap(now_us)) quorum.ask_offset(Line::kShared, now_us);
+    return flush();
+  }
+  // Answers the writes of the oldest batch, and returns its question.
+  Entry answer(const char* text = "+OK\r\n") {
+    while (!queue.front_is(Topic::kQuorum)) quorum.keep({pop(), text, ""});
+    return pop();
+  }
+  // The first batch is confirmed after 40 us, and a batch of two writes leaves.
+  void become_busy() {
+    REQUIRE(write_at(10).empty());
+    quorum.release_oldest(true, 40);
+    REQUIRE(write_at(40) == "set;set;" + kRole);
+  }
+};
+
+TEST_CASE_METHOD(Overlaps, "I3: QuorumHold releases overlapping batches one by one") {
+  become_busy();
+  CHECK(write_at(50) == "set;" + kRole);
+  quorum.on_offset(answer("-OOM\r\n"), {1, 200});
+  quorum.on_offset(answer(), {1, 300});
+  CHECK(write_at(70) == "set;" + kRole);
+  quorum.on_offset(answer(), {1, 400});
+
+  CHECK(quorum.release_oldest(true, 80).size() == 2);
+  CHECK_FALSE(quorum.has_error());
+  CHECK(quorum.bytes_of(a_write().client) == 10);
+  CHECK_FALSE(quorum.oldest()->is_reached_by({1, 299}));
+  CHECK(quorum.oldest()->asked_us == 50);
+  CHECK(quorum.release_oldest(false, 90).at(0).entry.canned == Canned::kNoQuorum);
+  CHECK(quorum.awaited());
+  CHECK(quorum.release_oldest(true, 100).at(0).entry.canned == Canned::kNone);
+  CHECK(quorum.bytes() == 0);
+  CHECK(queue.empty());
+}
+
+TEST_CASE_METHOD(Overlaps, "QuorumHold keeps writes back once a confirmation is overdue") {
+  become_busy();
+  CHECK(write_at(79) == "set;" + kRole);
+  CHECK(write_at(80).empty());
+}
+
+TEST_CASE("QuorumHold overlaps batches only after a timely confirmation on a busy connection") {
+  const bool enough = GENERATE(false, true);
+  const bool busy = GENERATE(false, true);
+  const uint32_t took_us = GENERATE(40U, 600'000U);
+  Overlaps line;
+  if (busy) line.write_at(10);
+  line.quorum.release_oldest(enough, took_us);
+  line.write_at(took_us);
+  CHECK(line.write_at(took_us + 1).empty() != (enough && busy && took_us == 40));
+}
+
+TEST_CASE_METHOD(Overlaps, "I3: QuorumHold leaves a batch without an offset to the next question") {
+  become_busy();
+  write_at(50);
+  CHECK(quorum.on_no_offset(answer(), 1) == Verdict::kAskedAgain);
+  CHECK(quorum.oldest() == nullptr);
+  CHECK(write_at(60).empty());
+  quorum.on_offset(answer(), {1, 300});
+  CHECK(quorum.release_oldest(true, 90).size() == 3);
+}
+
+TEST_CASE_METHOD(Overlaps, "QuorumHold sends no batch behind WAIT") {
+  become_busy();
+  write_at(50);
+  quorum.on_offset(answer(), {1, 200});
+  quorum.on_no_offset(answer(), 1);
+  CHECK(flush() == wait_for("1"));
+  CHECK(quorum.release_oldest(true, 80).size() == 2);
+  CHECK(write_at(81).empty());
+}
+
 // --- HandOverHold
+
+TEST_CASE_METHOD(Overlaps, "HandOverHold lets the question of each overlapping batch leave") {
+  become_busy();
+  client_sends("set;set;");
+  quorum.ask_offset(Line::kShared, 50);
+  send(queue.sent() + 4);
+  hand_over.hold(1);
+  hand_over.find_fence(quorum, false);
+  CHECK(queue.fence() == queue.end());
+}
 
 TEST_CASE("HandOverHold stops at the next clean place, wherever sending has got to") {
   const size_t role = kRole.size();
@@ -267,7 +359,7 @@ TEST_CASE_METHOD(Holds, "HandOverHold's fence makes way for the questions of wit
   SECTION("an offset") {
     quorum.on_offset(pop(), {1, 100});
     CHECK_FALSE(hand_over.quiet(quorum));
-    quorum.stop_awaiting();
+    quorum.release_oldest(true, 0);
   }
   SECTION("a WAIT") {
     quorum.on_no_offset(pop(), 1);

@@ -234,14 +234,18 @@ void Upstream::on_stream_quorum(uint16_t replicas) {
 }
 
 void Upstream::check_voters() {
+  release_batches();
   if (io_.awaits_voters()) release_early();
-  if (!quorum_.awaited()) return;
-  const bool enough = quorum_.is_reached() && may_use_redis();
-  if (quorum_.in_time(queue_.front()) && !enough) return quorum_.await(*this);
-  quorum_.stop_awaiting();
-  if (queue_.unsent_bytes() != 0) mark_dirty();
-  release_withheld(enough);
-  after_replies();
+}
+
+void Upstream::release_batches() {
+  while (quorum_.oldest() != nullptr && !closed()) {
+    const bool enough = quorum_.is_reached() && may_use_redis();
+    if (!enough && quorum_.in_time(quorum_.oldest()->asked_us)) return quorum_.await(*this);
+    if (queue_.unsent_bytes() != 0) mark_dirty();
+    offer_withheld(quorum_.release_oldest(enough, worker_.now_us()));
+    after_replies();
+  }
 }
 
 void Upstream::settle_quorum(QuorumHold::Verdict verdict) {
@@ -263,10 +267,10 @@ void Upstream::release_early() {
   }
   const Early step = quorum_.confirm_early(*this);
   if (step != Early::kRelease || !may_use_redis()) return io_.await_voters(step != Early::kReadOn);
-  // The voters keep up, so the question gets its full time again.
-  const auto is_question = [](const Entry& each, uint64_t) { return each.topic == Topic::kQuorum; };
-  if (const size_t index = queue_.find(is_question).index; index != queue_.size())
-    queue_[index].start_us = worker_.now_us();
+  // The voters keep up, so each question gets its full time again.
+  queue_.for_each([this](Entry& each, std::string_view) {
+    if (each.topic == Topic::kQuorum) each.start_us = worker_.now_us();
+  });
   release_withheld(true);
   // Redis has run a command before its reply begins, so the quorum covers an unfinished reply too.
   if (ready() && arriving && intake_.kept_bytes() >= kStreamThresholdBytes) {
@@ -282,9 +286,9 @@ void Upstream::release_early() {
   io_.await_voters(false);
 }
 
-void Upstream::release_withheld(bool enough) {
+void Upstream::offer_withheld(std::vector<Reply> replies) {
   quorum_.end_early();
-  for (Reply& each : quorum_.release(enough)) {
+  for (Reply& each : replies) {
     const ClientRef ref = each.entry.client;
     offer(std::move(each));
     if (const Client* const client = worker_.client(ref))
@@ -319,6 +323,8 @@ void Upstream::flush() {
     if (!ready()) return;
   }
   if (quorum_.due() && !ask_quorum()) return;
+  if (quorum_.has_backlog() && traits_.shared && !hand_over_.held())
+    quorum_.ask_ahead(!identity_->denies_role(worker_.now_ms()));
   if (hand_over_.held()) hand_over_.find_fence(quorum_, unfinished().any());
   uint64_t limit =
       std::min({queue_.fence(), quorum_.send_limit(), socket_.stopped_at, multi_limit()});

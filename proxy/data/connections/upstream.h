@@ -344,7 +344,9 @@ class Upstream : public ServerConnection, protected StreamUser {
 
   bool ask_quorum();
   void settle_quorum(QuorumHold::Verdict verdict);
-  void release_withheld(bool enough);
+  void release_withheld(bool enough) { offer_withheld(quorum_.release(enough)); }
+  void offer_withheld(std::vector<Reply> replies);
+  void release_batches();
   void release_early();
   void on_stream_quorum(uint16_t replicas) override;
 
@@ -382,7 +384,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool retired_ = false;
   bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
   bool bulky_ = false;        // a large body has just passed, so the next reply may be large, too
-  WaitList waiting_;                                   // for room in the queue
+  WaitList waiting_;          // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1
   // Of the process at this socket. Nothing: it was not asked. 0: it has not told.
   std::optional<CursorMark> server_mark_;

@@ -315,8 +315,7 @@ void Upstream::hold() {
 void Upstream::release() {
   if (!hand_over_.held() || socket_.awaits_end) return;
   // The time for a quorum begins only now if the hold has kept the question back.
-  const auto [index, place] =
-      queue_.find([](const Entry& each, uint64_t) { return each.topic == Topic::kQuorum; });
+  const auto [index, place] = quorum_.last_question();
   if (index != queue_.size() && place >= queue_.fence() && !quorum_.awaited())
     queue_[index].start_us = worker_.now_us();
   hand_over_.release();

@@ -408,7 +408,7 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
     backend_.voters().on_tag(question, text);
   if (question.topic == Topic::kQuorum) {
     const std::optional<QuorumHold::Verdict> verdict = quorum_.take_answer(question, text);
-    verdict ? settle_quorum(*verdict) : check_voters();
+    verdict ? settle_quorum(*verdict) : release_batches();
   }
   if (question.topic == Topic::kTouch && text.starts_with("-NOPERM"))
     note_touch_denied(*identity_, worker_.now_ms());

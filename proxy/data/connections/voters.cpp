@@ -160,16 +160,23 @@ const char* QuorumWaiter::ask(Line line, bool may_ask_role, bool handing_over) {
   return "the primary has not said how many copies a quorum takes";
 }
 
-bool QuorumWaiter::in_time(const Entry& question) const {
+void QuorumWaiter::ask_ahead(bool may_ask_role) {
+  const uint32_t now_us = backend_.worker().now_us();
+  if (!may_ask_role || !may_overlap(now_us) || is_split_epoch(backend_.target().epoch)) return;
+  prompt_voters();
+  ask_offset(Line::kShared, now_us);
+}
+
+bool QuorumWaiter::in_time(uint32_t asked_us) const {
   Worker& worker = backend_.worker();
-  return worker.now_us() - question.start_us < quorum_timeout_ms(worker) * 1000;
+  return worker.now_us() - asked_us < quorum_timeout_ms(worker) * 1000;
 }
 
 std::optional<QuorumHold::Verdict> QuorumWaiter::take_answer(const Entry& question,
                                                              std::string_view answer) {
   if (!asks_offset(question)) {
     const Verdict verdict =
-        on_wait(question, answer, in_time(question) ? quorum_count() : std::nullopt);
+        on_wait(question, answer, in_time(question.start_us) ? quorum_count() : std::nullopt);
     // At offset 0, WAIT counts even azimuth's own replication connection. So also wait until the
     // voters have finished their first sync.
     const Position begin{backend_.target().epoch, 0};
@@ -188,7 +195,7 @@ std::optional<QuorumHold::Verdict> QuorumWaiter::take_answer(const Entry& questi
 // request for the offset.
 QuorumHold::Verdict QuorumWaiter::take_unstamped(const Entry& question,
                                                  PositionStamps::Verdict verdict) {
-  if (verdict == PositionStamps::Verdict::kAskAgain && in_time(question))
+  if (verdict == PositionStamps::Verdict::kAskAgain && in_time(question.start_us))
     return ask_offset_again(question);
   const bool denied = verdict == PositionStamps::Verdict::kDenied;
   return on_no_offset(question, denied ? quorum_count() : std::nullopt);
@@ -196,7 +203,7 @@ QuorumHold::Verdict QuorumWaiter::take_unstamped(const Entry& question,
 
 void QuorumWaiter::await(Upstream& upstream) {
   prompt_voters();
-  backend_.voters().await(upstream, awaited()->offset);
+  backend_.voters().await(upstream, oldest()->written.offset);
 }
 
 // Replies that are withheld for a quorum have the same limit per client as the unread replies of a

@@ -78,14 +78,16 @@ class QuorumWaiter : public QuorumHold {
   // reason to refuse the requests: the stall has lasted hold_timeout_ms, or this side of a network
   // split has no majority.
   const char* ask(Line line, bool may_ask_role, bool handing_over);
+  // Queues a ROLE for the backlog of a shared connection, if batches may overlap.
+  void ask_ahead(bool may_ask_role);
   // Handles the reply to the ROLE or WAIT. Returns nothing if the voters must first reach a
-  // position, which awaited() then holds.
+  // position.
   std::optional<Verdict> take_answer(const Entry& question, std::string_view answer);
   Verdict take_unstamped(const Entry& question, PositionStamps::Verdict verdict);
-  bool in_time(const Entry& question) const;
-  // Whether the voters have reached the awaited() position.
-  bool is_reached() { return is_reached_by(safe_position().value_or(Position{})); }
-  // Arranges a call of upstream.check_voters() when the voters may have reached awaited().
+  bool in_time(uint32_t asked_us) const;
+  // Whether the voters have reached the position of oldest().
+  bool is_reached() { return oldest()->is_reached_by(safe_position().value_or(Position{})); }
+  // Arranges a call of upstream.check_voters() when the voters may have reached that position.
   void await(Upstream& upstream);
   // Disconnects the client `arriving_for` if its withheld replies, including the partial one in
   // `intake`, exceed their limit.
