@@ -17,7 +17,8 @@ bool is_distant(const Target& target, const Topology& topology, const NodeSettin
 }
 
 bool reaches_primary(Upstream& upstream) {
-  return upstream.ready() && !upstream.traits().at_replica && !upstream.waits_for_lease();
+  return upstream.ready() && !upstream.traits().at_replica && !upstream.waits_for_lease() &&
+         !upstream.winds_down();
 }
 
 }  // namespace

@@ -83,7 +83,9 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void hold() {
     work_.reset();
-    if (stream() != nullptr) stream()->hold();
+    if (stream() == nullptr) return;
+    if (is_open_for_commands() && !owner_.lead_.successor.empty()) stream()->note(kMayWindDownNote);
+    stream()->hold();
   }
   bool is_open_for_commands() const {
     return kind == StreamKind::kCommands && !parked && epoch != kNextEpoch;
@@ -93,7 +95,9 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (!work_ || parked || uv_now(owner_.loop_) - work_told_ms_ > kRelayInUseMs) return {};
     return {work_->client, work_->age_ms + uv_now(owner_.loop_) - work_told_ms_};
   }
-  bool has_stopped_requests() const { return is_stopped() && midway(); }
+  // Whether this stream of commands stays only for the rest of a reply (kWindsDownNote).
+  bool finishes_reply() const { return parked && winds_down_; }
+  bool has_stopped_requests() const { return is_stopped() && midway() && !finishes_reply(); }
   // Lets a stream of reads finish the reply that it may be in. False: there is no such reply.
   bool wind_down() {
     if (stream() == nullptr || written() == 0 || !is_in_use()) return false;
@@ -125,7 +129,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     stream()->note(std::string(kSuccessorNote) + owner_.lead_.successor);
   }
   void quit(const std::function<bool()>& in_time) {
-    if (!subscribes || !parked || finished()) return;
+    if (!subscribes || !parked || finishes_reply() || finished()) return;
     if (connecting() || midway() || proof_) return finish(StreamEnd::kRefused);
     ask(kQuitRequest);
     if (!in_time()) return finish(StreamEnd::kDone);
@@ -138,6 +142,10 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (payload == kSubscribesNote || payload == kStandsByNote)
       stands_by = payload == kStandsByNote;
     if (payload == kGoesOnNote && std::exchange(parked, false)) ++owner_.commands_;
+    if (payload == kWindsDownNote && is_open_for_commands()) {
+      winds_down_ = true;
+      return on_stream_hold();
+    }
     if (payload == kHangUpNote) return hang_up();
     if (payload == kAwaitsLeaseNote) {
       lapse_ = Lapse::kStops;
@@ -360,8 +368,8 @@ class Relays::Relay final : public Pipe, private StampListener {
   std::unique_ptr<RedisProof> proof_;
   Standbys::Place standby_;  // until Redis has answered the HELLO behind its subscriptions
   FrameCount standby_frames_;
-  // Of a stream of reads.
   bool winds_down_ = false;
+  // Of a stream of reads.
   std::uint64_t told_floor_ = 0;
   std::uint64_t answered_ms_ = 0;
   // Of a stream that wants stamps.
@@ -584,7 +592,7 @@ bool Relays::drain() {
   bool drained = true;
   for (const auto& relay : relays_) {
     if (relay->kind != StreamKind::kCommands) continue;
-    relay->hang_up();
+    if (!relay->finishes_reply()) relay->hang_up();  // Redis would drop the rest of the reply
     drained = false;
   }
   return drained;

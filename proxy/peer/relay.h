@@ -7,7 +7,8 @@
 //     the number of bytes that the kernel took for Redis, so the other side knows what never ran
 //     (I6). A stream that has sent kAwaitsLeaseNote is stopped instead, and is told that number.
 //   - Redis's answers are passed back only while the lease holds, too: Redis may have run the
-//     command late, when another node was already leading (I4).
+//     command late, when another node was already leading (I4). A stream that has sent
+//     kWindsDownNote is exempt, since its opener takes only a reply that began under the lease.
 //   - Commands reach only the redis-server that was promoted; each connection asks first (I3).
 //   - A tunnel is let through while this node leads its epoch, or led it last, or follows it with
 //     a Redis that is in sync. A tunnel of an epoch that this node no longer follows ends. Its
@@ -58,6 +59,10 @@ inline constexpr std::string_view kHangUpNote = "hang up";
 
 // The answer to HOLD of a stream that is owed replies. An OpenWork's age and client follow.
 inline constexpr std::string_view kBusyNote = "busy ";
+// A note in front of a switchover's HOLD, and the answer of a stream that needs only the rest of
+// one reply. Redis gets nothing more from that stream, which stays open until its opener ends it.
+inline constexpr std::string_view kMayWindDownNote = "may wind down";
+inline constexpr std::string_view kWindsDownNote = "winds down";
 
 // A note in front of a refusal: this node still leads, and is only holding requests back for a
 // switchover.

@@ -104,6 +104,22 @@ class HandOverHold {
     if (!is_owed_reply(streams)) return queue_.sent() >= queue_.fence();
     return queue_.front().topic == Topic::kBlocking;
   }
+  // Call once the oldest request's reply has begun. Returns true if Redis has run all of that
+  // request, and every later one that was sent is a read that the successor can answer instead.
+  bool needs_only_front(const QuorumHold& quorum) {
+    if (!quorum.empty() || !is_owed_reply(false)) return false;
+    const Entry& front = queue_.front();
+    // Behind a refused MULTI, Redis runs the commands one by one.
+    if ((front.bound || front.topic == Topic::kTransaction) && !front.is(CommandId::kExec))
+      return false;
+    const auto is_needed = [&](const Entry& entry, uint64_t place) {
+      if (&entry == &front || place >= queue_.taken() || entry.injected || entry.answered())
+        return false;
+      return !entry.repeatable || !entry.retained || entry.tried || entry.bound ||
+             entry.topic == Topic::kBlocking;
+    };
+    return queue_.find(is_needed).index == queue_.size();
+  }
 
  private:
   static constexpr uint64_t kTellAgainMs = 100;

@@ -293,6 +293,30 @@ TEST_CASE_METHOD(Holds, "HandOverHold does not wait for a blocked command, nor s
   CHECK(flush().empty());
 }
 
+TEST_CASE_METHOD(Holds, "I6: a reply is finished alone only if all behind it can be sent again") {
+  const auto needs_only_front = [&] {
+    send(RequestQueue::kNoFence);
+    return hand_over.needs_only_front(quorum);
+  };
+  queue.push(GENERATE(a_read(), a_write(), an_exec()), {}, "begun;", false);
+  CHECK_FALSE(hand_over.needs_only_front(quorum));
+  queue.push(own_entry(Topic::kTag), {}, kRole, false);
+  queue.push(a_read(), {}, "get;", true);
+  CHECK(needs_only_front());
+  SECTION("a write counts once it is sent") {
+    queue.push(a_write(), {}, "set;", true);
+    CHECK(hand_over.needs_only_front(quorum));
+  }
+  SECTION("a read without a copy") { queue.push(a_read(), {}, "get;", false); }
+  SECTION("a read in a transaction") { queue.push(in_multi(a_read()), {}, "get;", true); }
+  SECTION("a withheld reply") { quorum.keep({with_quorum(a_write()), "+OK\r\n", {}}); }
+  SECTION("a refused MULTI") {
+    queue.front().topic = Topic::kTransaction;
+    queue.front().command = static_cast<uint16_t>(CommandId::kMulti);
+  }
+  CHECK_FALSE(needs_only_front());
+}
+
 // --- PositionTags
 
 struct Tagged : Queued {

@@ -390,7 +390,7 @@ void Pool::retarget() {
     for (Upstream* each : std::exchange(identity->idle, {})) each->close();
   }
   for_each([](Upstream& each) {
-    if (!each.waits_for_lease()) each.retarget();
+    if (!each.waits_for_lease() && !each.winds_down()) each.retarget();
   });
 }
 

@@ -21,10 +21,12 @@ struct SocketState {
   uint64_t ends_at_ms = UINT64_MAX;  // when to close, so that abandoned writes there do not run
   bool limit_noted = false;          // it has announced that it has no connection left
   bool reported_quiet = false;       // it hands over, and knows that nothing more is sent
+  bool wind_down_offered = false;    // it hands over, and would let a reply finish afterwards
 
   // --- a change of primary
   bool waits_for_lease = false;  // see Upstream::on_lapse()
   bool awaits_end = false;       // the stream to the former primary is kept only for its END
+  bool winds_down = false;       // see Upstream::winds_down()
   bool awaits_target = false;    // nothing is sent until the REDIRECT target's id is known
   uint64_t parked_since_ms = 0;  // see DedicatedUpstream::parked(); 0: it is not parked
 };

@@ -52,7 +52,7 @@ void Upstream::choose_copies() {
 }
 
 uint32_t Upstream::front_age_us() {
-  if (queue_.empty() || !ready() || quorum_.stalled()) return 0;
+  if (queue_.empty() || !ready() || quorum_.stalled() || winds_down()) return 0;
   return worker_.now_us() - queue_.front().start_us;
 }
 
@@ -311,7 +311,7 @@ void Upstream::flush() {
   if (io_.backlogged() && !io_.full() && may_use_redis()) {
     if (const int error = io_.flush(); error != 0) return on_socket_error(error);
   }
-  if (!ready() || io_.full()) return queue_.settle();
+  if (!ready() || io_.full() || winds_down()) return queue_.settle();
   if (io_.stream() != nullptr && io_.stream()->gone()) return;  // on_stream_end() follows
   check_invariants(queue_);
   if (queue_.sent() == io_.first_place()) {

@@ -182,8 +182,12 @@ class Upstream : public ServerConnection, protected StreamUser {
   void break_off(bool fences);
   // The hand-over need not wait for this connection.
   bool quiet() {
-    return !ready() || !hand_over_.held() || hand_over_.quiet(quorum_, unfinished().request);
+    return !ready() || !hand_over_.held() || winds_down() ||
+           hand_over_.quiet(quorum_, unfinished().request);
   }
+  // The socket or stream stays at its server, primary or not, and ends with the reply that it is
+  // delivering. The connection must not be given retarget() meanwhile.
+  bool winds_down() const { return socket_.winds_down; }
   // The request for whose sake a hand-over should rather be given up, if there is one.
   OpenWork open_work();
 
@@ -200,7 +204,9 @@ class Upstream : public ServerConnection, protected StreamUser {
 
   // --- upstream.cpp
   // False while the lease is missing: nothing is written to Redis or read from it then (I2).
-  bool needs_lease() const { return traits_.leased && socket_.parked_since_ms == 0; }
+  bool needs_lease() const {
+    return traits_.leased && socket_.parked_since_ms == 0 && !winds_down();
+  }
   bool may_use_redis();
   void choose_copies();
   virtual Unfinished unfinished() { return {}; }
@@ -374,6 +380,13 @@ class Upstream : public ServerConnection, protected StreamUser {
   // The index of the first such write at or behind the place `from`.
   size_t first_abandoned(uint64_t from);
   void drop_abandoned();
+
+  // --- wind_down.cpp
+  static constexpr std::string_view kWoundDown = "a switchover has left it to finish one reply";
+  bool may_wind_down();
+  void wind_down();
+  void leave_to_front_client();
+  void tend_wind_down(uint64_t now_ms);
 
   // Since when reads wait here although the connector fails fast; 0: none do.
   uint64_t spared_since_ms_ = 0;

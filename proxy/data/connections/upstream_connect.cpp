@@ -136,6 +136,7 @@ void Upstream::on_stream_note(std::string_view payload) {
   if (positions_.takes_note(payload)) return;
   if (payload == kSuccessorNote && !backend_.holding()) release();  // the switchover is given up
   if (payload == kSwitchoverNote) backend_.succession().on_far_hold();
+  if (payload == kMayWindDownNote) socket_.wind_down_offered = true;
   if (payload.starts_with(kStoppedNote))
     socket_.stopped_at = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
   if (payload == kLeaseBackNote && first_abandoned(socket_.stopped_at) != queue_.size()) {
@@ -313,7 +314,8 @@ void Upstream::hold() {
 }
 
 void Upstream::release() {
-  if (!hand_over_.held() || socket_.awaits_end) return;
+  if (!hand_over_.held() || socket_.awaits_end || winds_down()) return;
+  socket_.wind_down_offered = false;
   // The time for a quorum begins only now if the hold has kept the question back.
   const auto [index, place] =
       queue_.find([](const Entry& each, uint64_t) { return each.topic == Topic::kQuorum; });
@@ -331,6 +333,9 @@ void Upstream::on_stream_hold() {
 
 // Works towards quiet(), and tells a far node how that stands. It may end the connection.
 void Upstream::tend_hold() {
+  // Most replies end within moments, which saves repeating the reads behind them.
+  if (hand_over_.held_for_ms(worker_.now_ms()) >= kStragglersMsMax && may_wind_down()) wind_down();
+  if (winds_down() || closed()) return;
   if (hand_over_.still_for_ms(worker_.now_ms()) >= kStragglersMsMax && waits_for_sender())
     hand_over_.stop();
   if (quiet()) return io_.stream() != nullptr ? leave_far_node() : void();
@@ -386,6 +391,7 @@ OpenWork Upstream::open_work() {
 void Upstream::break_off(bool fences) {
   if (!fences || !traits_.leased) return hand_over_.break_off();
   hand_over_.stop();
+  if (may_wind_down()) wind_down();
   if (!quiet()) lost("the switchover cannot wait any longer", true);
 }
 
@@ -479,6 +485,7 @@ void Upstream::discount_far_hold() {
 }
 
 void Upstream::on_tick(uint64_t now_ms) {
+  if (winds_down()) return tend_wind_down(now_ms);
   if (now_ms >= socket_.ends_at_ms) lost("writes were abandoned", true);
   if (closed()) return;
   if (traits_.shares_primary()) tend_shared(now_ms);
@@ -491,7 +498,7 @@ void Upstream::on_tick(uint64_t now_ms) {
   if (quorum_.stalled() && quorum_.due()) mark_dirty();
   check_voters();
   if (hand_over_.held()) tend_hold();
-  if (closed()) return;
+  if (closed() || winds_down()) return;
   if (hand_over_.held()) {
     const uint64_t held_ms = hand_over_.held_for_ms(now_ms);
     // The far node must have given its hand-over up, or the epoch would be over by now.

@@ -247,7 +247,8 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   const bool error = intake_.type() == '-';
   // A blocking command's error reveals no data, and so needs no replication offset.
   const bool unblocked = entry.topic == Topic::kBlocking && error;
-  if (!entry.injected && !unblocked) positions_.tags().on_reply(entry.changes_data() && !error);
+  if (!entry.injected && !unblocked && !winds_down())
+    positions_.tags().on_reply(entry.changes_data() && !error);
   switch (intake_.fate()) {
     case Fate::kPass:
       if (Client* const client = worker_.client(entry.client)) {
@@ -345,6 +346,7 @@ void Upstream::finish_reply() {
     entry.injected ? take_answer(entry, text) : offer({entry, std::move(text), std::move(request)});
   }
   after_replies();
+  if (winds_down()) return lost(kWoundDown, true);
   // The server has become a replica. Disconnect only after the writes in flight have got their
   // -READONLY, or their outcome would be unknown.
   if (astray && ready() && queue_.find(is_unrepeatable_request).index == queue_.size()) {

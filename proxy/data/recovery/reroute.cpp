@@ -69,6 +69,8 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
       Upstream* const replica = as_client ? substitute(backend, client, requests) : nullptr;
       return replica != nullptr ? *replica : from;
     }
+    case Cause::kWindsDown:
+      return pool.shared(*identity, from.role());
     case Cause::kRedisFull:
       return pool.login_judge();
     case Cause::kLoginStranded:

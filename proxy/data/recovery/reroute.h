@@ -28,6 +28,7 @@ enum class Cause : uint8_t {
   kSlowReader,     // a client that does not read blocks them; they go to another connection
   kReadStranded,   // the node is cut off; a client's reads go to a replica if it may answer all
   kLoginStranded,  // the node is cut off; logins go to a replica that may check them
+  kWindsDown,      // their connection only finishes another client's reply; they go to a new one
   kRedisFull,      // Redis is out of connections; logins go to the first login connection
 };
 
