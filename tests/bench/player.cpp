@@ -8,8 +8,8 @@
 // not repeated, "timed" or "plain". With a period, timed steps are due that far apart. A client
 // that reconnects plays each pass of its script on a new connection. An error reply ends the run.
 //
-// Prints the number of timed steps, their rate a second, and their median time in microseconds.
-// The rate and the median leave out the first quarter of the run, which serves as a warm-up.
+// Prints the number of timed steps, their rate a second, and their median and p99 in microseconds.
+// The rate and the times leave out the first quarter of the run, which serves as a warm-up.
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -132,7 +132,8 @@ class Player {
     if (took_us_.empty()) fail("no timed step has ended");
     std::sort(took_us_.begin(), took_us_.end());
     std::cout << timed_ << ' ' << std::ssize(took_us_) * kUsPerSecond / measured_us_ << ' '
-              << took_us_[took_us_.size() / 2] << '\n';
+              << took_us_[took_us_.size() / 2] << ' ' << took_us_[took_us_.size() * 99 / 100]
+              << '\n';
   }
 
  private:

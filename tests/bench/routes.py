@@ -61,12 +61,12 @@ def start_servers(stage: Stage, lines: regions.Lines, mode: str) -> tuple[list[R
     return [primary], replicas
 
 
-def through_haproxy(stack: contextlib.ExitStack, direct: Route) -> Route:
+def through_haproxy(stack: contextlib.ExitStack, direct: Route, sidecar: str) -> Route:
     servers = {harness.free_port(): f"{ip}:{port}" for ip, port in direct.entries[MEMBER]}
     settings = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()), "haproxy.cfg")
     settings.write_text(haproxy_settings(servers))
     entries, pids = {}, []
-    for name in (PRIMARY, MEMBER, SIDECAR):
+    for name in (PRIMARY, MEMBER, sidecar):
         with direct.lines.hosts[name].net.inside():
             process = stack.enter_context(harness.spawn(["haproxy", "-db", "-q", "-f", settings], None))
             stack.callback(process.kill)
@@ -95,13 +95,13 @@ def through_proxy(stage: Stage, direct: Route, mode: str, servers: list[RedisSer
 
 
 @contextlib.contextmanager
-def started(stage: Stage, mode: str, round_trip_ms: float) -> Iterator[dict[str, Route]]:
+def started(stage: Stage, mode: str, round_trip_ms: float, sidecar: str = SIDECAR) -> Iterator[dict[str, Route]]:
     with contextlib.ExitStack() as stack:
         lines: regions.Lines
         if mode == "cluster":
-            lines = stack.enter_context(regions.Regions(stage, MEMBERS, (), [SIDECAR], between_zones=True, redis=USER))
+            lines = stack.enter_context(regions.Regions(stage, MEMBERS, (), [sidecar], between_zones=True, redis=USER))
         else:
-            lines = stack.enter_context(contextlib.closing(regions.Lines([*MEMBERS, SIDECAR], between_zones=True)))
+            lines = stack.enter_context(contextlib.closing(regions.Lines([*MEMBERS, sidecar], between_zones=True)))
         for host in lines.hosts.values():
             with host.net.inside():  # Disable TIME_WAIT, or one connection per request would use up the host's ports.
                 pathlib.Path("/proc/sys/net/ipv4/tcp_max_tw_buckets").write_text("0")
@@ -114,5 +114,5 @@ def started(stage: Stage, mode: str, round_trip_ms: float) -> Iterator[dict[str,
         azimuth = (through_cluster(lines) if isinstance(lines, regions.Regions)
                    else through_proxy(stage, direct, mode, primaries + replicas))
         azimuth.settle()
-        yield {"direct": direct, "HAProxy": through_haproxy(stack, direct), "azimuth": azimuth}
+        yield {"direct": direct, "HAProxy": through_haproxy(stack, direct, sidecar), "azimuth": azimuth}
         stage.close(False)  # Stop the servers while the simulated links still exist.

@@ -15,9 +15,8 @@ import pathlib
 import random
 import resource
 import statistics
-import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import NamedTuple
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -26,38 +25,12 @@ sys.path += [os.path.join(HERE, "..", "faults"), os.path.join(HERE, "..", "e2e")
 import harness  # noqa: E402
 import regions  # noqa: E402
 from clients import build  # noqa: E402
-from resp import encode  # noqa: E402
-from routes import LOGIN, MEMBER, MODES, PRIMARY, SIDECAR, Route, started  # noqa: E402
+from player import VALUE, Script, keys, play, step  # noqa: E402
+from routes import MEMBER, MODES, PRIMARY, SIDECAR, Route, started  # noqa: E402
 from values import Values  # noqa: E402
 
-VALUE = "x" * 100
 # The number of documents that the workload `loading` sends in one pipeline.
 PIPELINE = 50
-
-
-def step(kind: str, *commands: Sequence[object]) -> bytes:
-    """Encodes one step of a script for the load generator player.cpp. The step's commands are sent together. `kind` is
-    `once` (not repeated), `timed` (repeated and measured) or `plain` (repeated, but not measured)."""
-    requests = b"".join(map(encode, commands))
-    return f"{kind} {len(commands)} {len(requests)}\n".encode() + requests
-
-
-class Script(NamedTuple):
-    """The steps that one client of the load generator repeats after it has logged in."""
-    steps: list[bytes]
-    # On a route with one address for each shard, the client connects to the shard that owns this key.
-    key: str = ""
-    period_us: int = 0
-    reconnects: bool = False
-
-    def text(self, route: Route, host: str) -> bytes:
-        ip, port = route.address(host, self.key)
-        steps = [step("plain" if self.reconnects else "once", LOGIN), *self.steps]
-        return f"{ip} {port} {self.period_us} {self.reconnects:d} {len(steps)}\n".encode() + b"".join(steps)
-
-
-def keys(prefix: str, count: int) -> list[str]:
-    return [f"{prefix}:{number}" for number in range(count)]
 
 
 @functools.cache
@@ -161,19 +134,13 @@ def clients_cpu_s() -> float:
 
 
 def take_turn(player: str, workload: Workload, name: str, route: Route, seconds: float) -> Turn:
-    def play(host: str, scripts: list[Script]) -> bytes:
-        with route.lines.hosts[host].net.inside():
-            return subprocess.check_output([player, str(seconds)], timeout=seconds + 30,
-                                           input=b"".join(script.text(route, host) for script in scripts))
-
     parts = {workload.host: workload.scripts(name)} | ({PRIMARY: workload.background()} if workload.background else {})
     before, clients_before_s = threads_us(route.pids), clients_cpu_s()
     with concurrent.futures.ThreadPoolExecutor() as threads:
-        printed, *_ = threads.map(play, parts, parts.values())
+        played, *_ = threads.map(functools.partial(play, player, route, seconds), parts, parts.values())
     route.settle()
     spent = [now - before.get(thread, 0) for thread, now in threads_us(route.pids).items()]
-    steps, rate, median_us = map(int, printed.split())
-    return Turn(steps, rate, median_us, spent, (clients_cpu_s() - clients_before_s) / seconds)
+    return Turn(played.steps, played.rate, played.median_us, spent, (clients_cpu_s() - clients_before_s) / seconds)
 
 
 def show(workload: Workload, rounds: list[dict[str, Turn]]) -> None:
