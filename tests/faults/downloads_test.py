@@ -1,6 +1,6 @@
 """Tests that a switchover waits for no reply that has begun, and that the former primary finishes it (I16 in
 session/invariants.md)."""
-# load: 8 s, 40 % of a core
+# load: 9 s, 60 % of a core
 import contextlib
 import socket
 from typing import Any
