@@ -9,7 +9,7 @@
 namespace azimuth {
 namespace {
 
-constexpr uint64_t kTickMs = 100;
+constexpr uint64_t kTickMs = 100;  // as the tick of Links, so that both share a wake-up
 
 }  // namespace
 

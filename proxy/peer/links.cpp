@@ -36,6 +36,10 @@ Links::Links(uv_loop_t* loop, LinkSettings settings, StreamHost* host, LinkMetri
       wake_(loop, [this] { on_wake(); }),
       wire_(kReceiveBlockBytes) {
   make_channels();
+  // The tick runs even without links. Started now, it fires together with the worker's tick, which
+  // has the same period, so the thread wakes once for both.
+  ticked_ms_ = now_ms();
+  tick_.start(kLinksTickMs, kLinksTickMs);
 }
 
 Links::~Links() { close(); }
@@ -79,7 +83,6 @@ Link* Links::link_to(const SocketAddress& address, bool for_tunnels) {
     }
     peer.link = std::make_unique<Link>(*this, name, true, for_tunnels);
     peer.link->start(fd, now_ms());
-    want_tick();
   }
   return peer.link.get();
 }
@@ -170,8 +173,7 @@ void Links::count_fault(LinkFault fault, bool was_up) {
 
 void Links::listen(int listener) {
   AZIMUTH_CHECK(!closed_ && !listener_.is_open());
-  listener_.open(
-      loop_, listener, [this](int fd) { accept(fd); }, [this](int) { want_tick(); });
+  listener_.open(loop_, listener, [this](int fd) { accept(fd); });
 }
 
 void Links::accept(int fd) {
@@ -184,7 +186,6 @@ void Links::accept(int fd) {
   const std::string peer = address_text(unmapped(peer_address(fd)), true);
   accepted_.push_back(std::make_unique<Link>(*this, peer, false));
   accepted_.back()->start(fd, now_ms());
-  want_tick();
 }
 
 // Of too many unfinished handshakes any may be an honest one, but one that is slow is less likely
@@ -273,12 +274,6 @@ void Links::on_soon() {
   }
 }
 
-void Links::want_tick() {
-  if (tick_.running()) return;
-  ticked_ms_ = now_ms();
-  tick_.start(kLinksTickMs, kLinksTickMs);
-}
-
 std::vector<Link*> Links::all_links() {
   std::vector<Link*> links;
   for (auto& [name, peer] : peers_) {
@@ -305,7 +300,6 @@ void Links::on_tick() {
     return each.second.link == nullptr && now > each.second.retry_at_ms + kLinkIdleMsMax;
   });
   listener_.resume();
-  if (peers_.empty() && accepted_.empty()) tick_.stop();
 }
 
 // --- packing -----------------------------------------------------------------------------------

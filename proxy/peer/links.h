@@ -163,7 +163,6 @@ class Links {
   void note_failure(Peer& peer, const std::string& name, std::string_view why);
   void on_tick();
   void on_soon();
-  void want_tick();
   std::vector<Link*> all_links();
   void end_later(std::unique_ptr<Stream> stream, StreamEnd end, std::uint64_t delivered);
   void bury(std::unique_ptr<Stream> stream) { buried_streams_.push_back(std::move(stream)); }
