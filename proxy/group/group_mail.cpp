@@ -24,7 +24,10 @@ void Group::start_redis(const TlsContexts& tls) {
   // in a turn. A `quorum` write learns of it through on_applied().
   // A replica in sync needs no turn for its offset: on_message() and on_tick() fetch it.
   hooks.on_facts = [this](bool only_offset) {
-    if (only_offset && leads_steadily()) return turns_.run_soon();
+    if (only_offset && leads_steadily()) {
+      if (!announcer_.ticking()) turns_.run_soon();  // otherwise announce() runs the turn
+      return;
+    }
     const bool in_sync = !published_.leading && published_.leader_ready && gossip_.self().readable;
     if (only_offset && in_sync) return;
     turns_.run();
@@ -66,8 +69,10 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset, std::strin
 void Group::announce() {
   catch_up();
   announcer_.on_tick(*topology_, lease_.holds(published_.epoch));
-  // A batch that was just read has scheduled a turn. Running it now saves a wake-up.
-  redis_.control().tap_batching() ? turns_.run() : decide_batches(clock_now());
+  // While writes keep coming, only back-pressure needs turns. The turn after the last write brings
+  // the final offset into gossip and status.
+  const Instant now = clock_now();
+  !announcer_.ticking() || back_pressure_.due(now) ? turns_.run() : decide_batches(now);
 }
 
 void Group::catch_up() {

@@ -118,7 +118,6 @@ class RedisControl {
   // tap read the pending batch now.
   void allow_tap_batches(bool allowed) { tap_.allow_batches(allowed); }
   void catch_up() { tap_.catch_up(); }
-  bool tap_batching() const { return tap_.batching(); }
 
  private:
   RedisClient::Hooks client_hooks();
