@@ -100,11 +100,6 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   if (client.owed.any()) {
     Upstream* current = client.owed.upstream();
     if (current == client.dedicated) return follow(*current);
-    if (role == Role::kReads && current->role() == role &&
-        backend.replica().takes_back(client, *row)) {
-      park(client, Wait::kDrain);
-      return nullptr;
-    }
     if (may_follow(*current, role)) return follow(*current);
     if (current->traits().reads_only()) {
       client.mixed_credit = kMixedCredit;
@@ -440,6 +435,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   }
   if (p == begin) return p;
   client.owed.add(&upstream, requests);
+  client.deferral.on_sent(requests, primary_only == 0);
   worker.clients().add_to(client, Total::kCommands, requests);
   if (at_replica) {
     const bool near = backend.replica().place(upstream.seat()).near;

@@ -5,11 +5,15 @@
 #include <utility>
 #include <vector>
 
+#include "proxy/command/handlers.h"
 #include "proxy/data/clients/replies.h"
 #include "session/own_command.h"
 
 namespace azimuth {
 namespace {
+
+// A client with more bytes of deferred reads is not read until its outstanding replies have come.
+constexpr size_t kDeferredReadBytesMax = 64 * kKiB;
 
 // Guesses from the client's last command whether its next one is a write.
 bool is_writer(const Client& client) {
@@ -46,7 +50,9 @@ void RespFront::on_readable(Client& client) {
   worker_.receive_buffer().received(n);
   const bool behind_loss = client.behind_loss;
   if (behind_loss) Losses::on_new_input(client);
-  on_bytes(client, space.block, space.data, space.data + n);
+  client.deferral.on_input(client.owed.count());
+  const bool defers = (client.owed.any() || client.input) && defer(client, {space.data, n});
+  if (!defers) on_bytes(client, space.block, space.data, space.data + n);
   if (behind_loss) Losses::on_dispatched(client);
   if (little && client.stream && client.wait == Wait::kNone) splice_stream(client);
 }
@@ -62,6 +68,7 @@ void RespFront::on_bytes(Client& client, const BlockRef& block, const char* p, c
 }
 
 void RespFront::on_resume(Client& client) {
+  client.deferral.set_active(false);
   if (!client.input || client.stream) return;
   if (!client.input->scanned) {
     if (client.paced_bytes == kPacedBytesMax && !client.translated) read_along(client);
@@ -182,6 +189,38 @@ void RespFront::protocol_error(Client& client, std::string_view reply) {
   answer(worker_, client, reply);
   client.input.reset();
   worker_.clients().close_when_flushed(client);
+}
+
+// --- deferred reads -----------------------------------------------------------------------------
+
+// Returns true if the new `bytes` were added to `client.input`, to be dispatched when the client is
+// woken. Anything but whole reads wakes the client at once. So no write waits for a deferral, and a
+// mixed pipeline takes one round trip even if it arrives in pieces.
+bool RespFront::defer(Client& client, std::string_view bytes) {
+  const bool begins = client.wait == Wait::kNone;
+  Replica& replica = worker_.backend().replica();
+  if (begins && (client.input || client.stream || !replica.may_defer(client))) return false;
+  const bool only_reads = are_replica_reads(client, bytes);
+  if (begins && (!only_reads || !replica.takes_back(client))) return false;
+  park(client, Wait::kDrain);
+  keep_input(client, {}, bytes);
+  client.deferral.set_active(client.input->bytes.size() <= kDeferredReadBytesMax);
+  if (!only_reads) worker_.parking().wake(client, Wait::kDrain);
+  return true;
+}
+
+// Whether `bytes` consist of whole requests that a replica may answer.
+bool RespFront::are_replica_reads(const Client& client, std::string_view bytes) {
+  ProtocolError error;
+  const char* const end = bytes.data() + bytes.size();
+  for (const char* p = bytes.data(); p != end; p += frame_.size) {
+    if (frame_request(p, end, limits(client), frame_, error) != FrameStatus::kComplete)
+      return false;
+    const CommandRow* const row =
+        resolve({frame_.args.data(), frame_.stored}, worker_.extra_commands());
+    if (row == nullptr || !replica_may_answer(worker_, *row, frame_)) return false;
+  }
+  return true;
 }
 
 // --- requests that have arrived in part ---------------------------------------------------------

@@ -37,6 +37,10 @@ class RespFront final : public Front {
   void read_along(Client& client);
   void protocol_error(Client& client, std::string_view reply);
 
+  // These methods bring a busy connection back to its replica (router/read_deferral.h).
+  bool defer(Client& client, std::string_view bytes);
+  bool are_replica_reads(const Client& client, std::string_view bytes);
+
   // These methods handle requests that have arrived only in part.
   void keep_input(Client& client, const BlockRef& block, std::string_view bytes);
   void scan_partial(Client& client);

@@ -10,6 +10,7 @@ A session is a group of client connections that see each other's writes.
 # checks: tsan --only i4_a_read_behind_a_message
 import contextlib
 import time
+from typing import Any
 
 import harness
 from cluster import Cluster
@@ -17,7 +18,7 @@ from followed import Follower, ask, group, wait_in_sync
 from harness import Stage, free_port, held, needs, only_azimuth, wait_until
 from reading import is_told_of_loss, lagging, lose_a_write, reads, reads_next_door, replicas_of, route
 from redis_cluster import RedisCluster
-from resp import Client
+from resp import Client, encode
 from rest import Rest
 from sharded import Sharded
 
@@ -35,6 +36,17 @@ def subscribe(client: Client, *command: str) -> Client:
     client.send(*command)
     assert client.read()[0] == command[0].lower().encode()
     return client
+
+
+def send_apart(node: Any, client: Client, *pieces: bytes) -> None:
+    """Sends each piece once the node has read the one before. No other client of the node may send meanwhile."""
+    def received() -> int:
+        return int(node.status()["counters"]["clients"]["bytes_in"])
+
+    for piece in pieces:
+        goal = received() + len(piece)
+        client.send_raw(piece)
+        wait_until(lambda: received() >= goal, what="the node reads the piece")
 
 
 @only_azimuth
@@ -104,6 +116,54 @@ def a_connection_that_is_never_idle_returns_to_its_replica(stage: Stage) -> None
                 assert [reader.read(), reader.read()] == [b"v", b"v"]
                 return bool(reads(near).get("read-local", 0) > local)
             wait_until(second_read_is_local, what="a read that does not follow the one in front")
+
+
+@only_azimuth
+@needs((6, 2))
+def reads_behind_a_write_in_flight_are_local_and_delay_no_write(stage: Stage) -> None:
+    """The primary is paused, so the first INCR stays in flight while the other requests arrive."""
+    incr, get = encode(["INCR", "k"]), encode(["GET", "k"])
+    with Cluster(stage, regions=True) as cluster:
+        primary = cluster.wait_whole()
+        near = replicas_of(cluster, primary)[0]
+        with near.client() as client:
+            def count(reason: str) -> int:
+                return int(reads(near).get(reason, 0))
+
+            def read_locally() -> None:
+                before = count("read-local")
+                wait_until(lambda: client.cmd("GET", "none") is None and count("read-local") > before, what="a local read")
+
+            def reads_see_the_write() -> None:
+                written = b"%d" % client.read()
+                held(client.read_n(2) == [written] * 2, "a read shows another write than the one in front")
+
+            def both_are_local() -> bool:
+                read_locally()
+                before = count("read-local")
+                with lagging(primary.redis):
+                    send_apart(near, client, incr, get, get)
+                reads_see_the_write()
+                return count("read-local") == before + 2
+            wait_until(both_are_local, what="reads that do not follow the write")
+
+            # A second write takes the reads to the primary before any reply has come, however the bytes are divided.
+            for pieces in ((incr + get + get + incr,), (incr, get, get, incr), (incr, get, get[:9], get[9:] + incr)):
+                read_locally()
+                followers = count("write-in-flight")
+                with lagging(primary.redis):
+                    send_apart(near, client, *pieces)
+                    wait_until(lambda: count("write-in-flight") >= followers + 2, what="the reads follow the write")
+                reads_see_the_write()
+                assert isinstance(client.read(), int)
+
+            for level in ("causal", "eventual"):
+                assert client.cmd("AZIMUTH", "CONSISTENCY", level) == "OK"
+                read_locally()
+                with lagging(near.redis):
+                    with lagging(primary.redis):
+                        send_apart(near, client, incr, get, get)
+                    reads_see_the_write()
 
 
 @only_azimuth

@@ -1,6 +1,7 @@
 // One client connection: its socket, its session, and what it has sent but not been answered.
 //
-// A waiting client is not read, so TCP passes the pressure on to it.
+// A waiting client is not read, so TCP passes the pressure on to it. Only a client with deferred
+// reads is read a little further (router/read_deferral.h).
 //
 // Large because it is one packed record: an idle client takes about 0.4 KiB and no allocation, and
 // parts of their own would cost padding and pointers. Owned by one worker, through Clients.
@@ -24,6 +25,7 @@
 #include "proxy/redis/blocked_command.h"
 #include "proxy/redis/entry.h"
 #include "proxy/redis/transaction_state.h"
+#include "router/read_deferral.h"
 #include "session/pubsub.h"
 #include "session/request_framer.h"
 #include "session/sentinel.h"
@@ -202,7 +204,7 @@ struct Client {
   uint32_t active_s = 0;
   uint32_t paced_bytes = 0;  // of writes that may go now, because their delay is over
   uint32_t batch = 0;        // the last BatchTag that it was part of
-  uint32_t chosen_ms = 0;    // when a replica was last considered for its reads; it wraps
+  ReadDeferral deferral;     // brings its reads back from the primary to a replica
   uint32_t sightings = 0;    // Replica::generation() when its floor last covered all it had seen
   WaitState wait;
   Session session;

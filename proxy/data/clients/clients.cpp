@@ -129,7 +129,9 @@ void Clients::on_poll(void* owner, int status, int events) {
 
 void Clients::on_readable(Client& client) {
   if (client.resuming || client.closing) return;  // go_on() takes the earlier bytes first
-  if (client.wait == Wait::kNone && !client.close_after_flush) {
+  const bool takes_input =
+      client.wait == Wait::kNone || (client.wait == Wait::kDrain && client.deferral.active());
+  if (takes_input && !client.close_after_flush) {
     return client.front->on_readable(client);
   }
   // Check for a disconnect, so that BLPOP or the like pops no element for a client that has left.

@@ -1,5 +1,5 @@
 // The one place where a client is parked and woken. A parked client is not read, and its next
-// request is not looked at.
+// request is not looked at, unless its reads are deferred (router/read_deferral.h).
 //
 //   park() -> a Ticket, kept in a WaitList, with a deadline, or in a continuation
 //     -> wake() or continue_command() -> the client goes on before the loop sleeps

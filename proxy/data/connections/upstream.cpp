@@ -67,6 +67,7 @@ bool Upstream::is_stuck(uint64_t floor_ms) {
 
 void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::string_view bytes) {
   client.owed.add(this);
+  client.deferral.on_sent(1, entry.anywhere);
   entry.start_us = worker_.now_us();
   entry.pinned = client.pinned();
   if (entry.write) client.wrote = true;

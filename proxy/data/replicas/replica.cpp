@@ -13,8 +13,6 @@ namespace {
 // The timer's period, and how long it keeps running after the last read.
 constexpr uint64_t kTendMs = 5;
 constexpr uint64_t kIdleAfterMs = 2000;
-// How long reads follow each other to the primary before a replica is considered again.
-constexpr uint32_t kDetourMs = 20;
 // How long a remote replica is avoided after it failed to answer.
 constexpr uint64_t kAvoidMs = 1000;
 // A primary that has owed a reply for this long is busy, and is sent no TOUCH.
@@ -47,6 +45,7 @@ std::vector<Replica::Place> Replica::places_of(const Topology& topology) const {
     place.member = index;
     place.epoch = topology.epoch;
     place.near = index == topology.local;
+    place.in_zone = place.near || (!self.zone.empty() && member.zone == self.zone);
     place.port = member.replica_port;
     place.key = std::hash<std::string>{}(member.id + ' ' + std::to_string(place.port) + ' ' +
                                          std::to_string(place.epoch));
@@ -200,7 +199,6 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   const bool in_flight = client.owed.any();
   // Replies are outstanding elsewhere (I7), perhaps on a connection retired for a slow reader.
   if (in_flight && current != connection(client, current->seat())) return nullptr;
-  client.chosen_ms = static_cast<uint32_t>(worker_.now_ms());
   Scope::Sight shared = there() ? Floors::shared_sight(client) : Scope::Sight();
   SessionView view = backend_.floors().view_of(client, shared);
   if (view.untagged && !in_flight && complete_floor(client)) [[unlikely]] {
@@ -229,25 +227,41 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   client.waited = false;
   worker_.metrics().count_read(reason);
   if (!goes_to_replica(pick)) {
-    if (row.place == azimuth::Place::kAnywhere && reason != Reason::kPrimaryOnly)
+    if (row.place == azimuth::Place::kAnywhere && reason != Reason::kPrimaryOnly) {
       last_detour_ = reason;
+      client.deferral.divert(worker_.now_ms());
+    }
     return nullptr;
   }
   ReplicaUpstream& upstream = *connection(client, pick.seat);
   if (!client.owed.allows(&upstream)) return nullptr;  // a retired connection still owes it replies
   require(client, pick, view.floor);
+  const bool nearer = places_[pick.seat].in_zone || backend_.distant();
+  nearer ? client.deferral.on_local_read() : client.deferral.divert(worker_.now_ms());
   return &upstream;
 }
 
-bool Replica::takes_back(Client& client, const CommandRow& row) {
-  const auto now_ms = static_cast<uint32_t>(worker_.now_ms());
-  if (now_ms - client.chosen_ms < kDetourMs || !may_take(client, row, 0)) return false;
-  client.chosen_ms = now_ms;
+bool Replica::may_defer(const Client& client) const {
+  const Upstream* const current = client.owed.upstream();
+  if (current == nullptr || !current->traits().shares_primary()) return false;
+  const bool awaits_writes =
+      minds_floor(client.session.consistency) && worker_.settings().reads.wait_ms != 0;
+  return client.deferral.pays(client.owed.count(), awaits_writes, worker_.now_ms()) &&
+         may_take(client, command_row(CommandId::kGet), 0);
+}
+
+bool Replica::takes_back(Client& client) {
   note_reader(client);
   const Scope::Sight shared = Floors::shared_sight(client);
   SessionView view = backend_.floors().view_of(client, shared);
   view.untagged = false;  // the missing positions come with the replies
-  return goes_to_replica(pick(client, &row, view, shared));
+  const Pick pick = this->pick(client, &command_row(CommandId::kGet), view, shared);
+  // While others write, even a healthy replica is often just behind the floor.
+  const bool diverted = client.deferral.diverted();
+  const bool likely =
+      goes_to_replica(pick) || (pick.route.reason == Reason::kBehindFloor && !diverted);
+  if (diverted || !likely) client.deferral.divert(worker_.now_ms());
+  return likely;
 }
 
 void Replica::require(Client& client, const Pick& pick, const Position& floor) {

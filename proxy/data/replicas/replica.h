@@ -60,6 +60,7 @@ class Replica {
   struct Place {
     int member = -1;  // index in the topology; -1: the seat is empty
     bool near = false;
+    bool in_zone = false;  // in this node's zone
     std::uint64_t epoch = 0;
     std::uint16_t port = 0;  // that its Redis replicates from in this epoch
     std::uint64_t key = 0;   // hash of member, port and epoch; the same on all workers
@@ -88,9 +89,12 @@ class Replica {
   // Returns the connection for a read of `bytes`, and counts the reason. Null: the read goes to the
   // primary, or the client now waits briefly (Wait::kReplica) for a replica to reach its floor.
   Upstream* choose(Client& client, const CommandRow& row, std::size_t bytes);
-  // Reads follow those that the primary still owes the client, so a connection that is never idle
-  // would stay there. True, at most every few milliseconds: a replica could answer this one.
-  bool takes_back(Client& client, const CommandRow& row);
+  // Whether the client's next reads would follow its outstanding requests to the primary, and are
+  // worth deferring instead (router/read_deferral.h). Cheap, and ignores the replica's state.
+  bool may_defer(const Client& client) const;
+  // Call if may_defer() is true and reads have arrived. Returns true if a replica is likely to take
+  // them once the outstanding replies have come.
+  bool takes_back(Client& client);
   // Whether a request of at least `bytes` is worth gathering, because a replica may answer it.
   bool may_take(const Client& client, const CommandRow& row, std::uint64_t bytes) const;
   // While the node is cut off: the connection that would now take a read which waits for the
