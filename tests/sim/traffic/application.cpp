@@ -89,6 +89,14 @@ void Application::send(std::vector<Request> batch) {
   }
   if (random.chance(0.1)) {
     connection.held_back = random.below(connection.output.size());
+    // Half of the pauses fall between two requests, because azimuth defers only whole reads.
+    if (connection.held_back % 2 == 0) {
+      const auto cut = std::ranges::find_if(connection.unanswered, [&](const Request& each) {
+        return connection.sent - each.end <= connection.held_back;
+      });
+      if (cut != connection.unanswered.end() && cut->end != connection.sent)
+        connection.held_back = connection.sent - cut->end;
+    }
     later(random.mostly_little(us(50), ms(100)), [this] {
       connection_->held_back = 0;
       flush();
