@@ -132,7 +132,8 @@ def reads_behind_a_write_in_flight_are_local_and_delay_no_write(stage: Stage) ->
 
             def read_locally() -> None:
                 before = count("read-local")
-                wait_until(lambda: client.cmd("GET", "none") is None and count("read-local") > before, what="a local read")
+                wait_until(lambda: client.cmd("GET", "none") is None and count("read-local") > before,
+                           what="a local read")
 
             def reads_see_the_write() -> None:
                 written = b"%d" % client.read()
