@@ -171,6 +171,33 @@ void watch_ends_in_move(Stage& stage) {
                 "the primary moves between the transactions");
 }
 
+// A sidecar's download takes about six seconds. The primary moves meanwhile, and the reply arrives
+// whole. The write that the client sends next runs at the successor.
+void download_outlasts_move(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.set_writing(false);
+  const std::size_t sidecar = world.size() - 1, successor = cast->others[0];
+  const ScriptedWrite large(world, kLargeKey), later(world);
+  ScriptedClient client(world, sidecar);
+  client.ask({large.set()});
+  ScriptedClient::Command mget(6'000'000 / value_of(large.id).size(),
+                               std::string(kKeyNames[kLargeKey]));
+  mget[0] = "MGET";
+  const auto line = world.network.sicken({.inside = {sidecar}, .bytes_per_second = 1'000'000});
+  client.send({{"MULTI"}, mget, {"EXEC"}});
+  expect_staged(world, client.hears("$"), "the download begins");
+  world.node(cast->leader).switch_over(world.name_of(successor));
+  if (!world.wait_for(seconds_of(4), [&] { return world.leader() == successor; }))
+    return world.fail(cast->leader, "I16", "a download prevents a switchover");
+  client.send({later.set()});
+  world.network.cure(line);
+  if (!client.receive().ends_with("\r\n+OK\r\n") || world.ledger.machine_of(later.id) != successor)
+    return world.fail(sidecar, "I16", "a download does not outlast a switchover");
+  stage.set_writing(true);
+}
+
 // --- transactions on a shared connection ---------------------------------------------------------
 
 // A transaction that consists of MULTI, two writes and EXEC.
@@ -482,6 +509,7 @@ std::vector<Scenario> client_scenarios() {
       {"write_at_source_is_lost", 6, takeover_without_disks, write_at_source_is_lost},
       {"watch_follows_moved_transaction", 4, three_and_a_sidecar, watch_follows_moved_transaction},
       {"watch_ends_in_move", 4, three_and_a_sidecar, watch_ends_in_move},
+      {"download_outlasts_move", 2, three_and_a_sidecar, download_outlasts_move},
       in_front("transactions_share_a_connection", Mode::kSingle, transactions_share_a_connection),
       in_front("shared_transaction_is_refused", Mode::kFollowing, shared_transaction_is_refused),
       in_front("shared_transaction_is_lost", Mode::kSingle, shared_transaction_is_lost),
