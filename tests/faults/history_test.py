@@ -3,6 +3,7 @@ a witness (I1, I3, I5)."""
 # load: 45 s, 25 % of a core
 import time
 
+from disks import wait_checkpointed
 from splits import losers_of, wait_settled
 from writers import Writers
 
@@ -34,6 +35,8 @@ def keys_like(node, pattern):
 def left_behind(cluster, redis_restarts):
     """The primary's azimuth dies; its Redis grows on; the others go on in a newer epoch."""
     primary = cluster.wait_whole()
+    if redis_restarts:  # The merge finds the fork in the file by a checkpoint that both sides have.
+        wait_checkpointed(cluster.nodes, primary)
     cluster.write(primary, "shared", "1")
     cluster.wait_same_data()
     primary.kill()

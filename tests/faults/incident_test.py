@@ -55,7 +55,7 @@ def the_page_leads_from_the_alert_to_the_restored_writes(stage: Stage) -> None:
         wait_open(cluster, split.loser, 5)
         for command in ("status", "doctor"):
             assert "5 acknowledged writes" in output_of(nodes["b"], command)
-        assert json.loads(nodes["b"].get("/live/now")[1])["tone"] != "good"
+        wait_until(lambda: json.loads(nodes["b"].get("/live/now")[1])["tone"] != "good", what="the page warns")
         commands = output_of(split.loser, "conflicts --restore")
 
         page = re.sub(r"\ba(?= holds|;|\n)", split.loser.id, PAGE.read_text())
@@ -99,7 +99,7 @@ def no_write_is_applied_twice(stage: Stage) -> None:
         assert ask(primary, "GET n") == [b"1"]
         cluster.wait_primary(but=Split(cluster).loser)
         primary.start()
-        cluster.wait_whole()
+        wait_settled(cluster)
         with begin(holder, "conflicts --apply") as first, begin(holder, "conflicts --apply") as second:
             ends = sorted(each.communicate(timeout=120)[0].splitlines()[-1] for each in (first, second))
         assert ends == [f"applied {count} writes of {holder.id}; held back 4" for count in (0, 2)], ends
@@ -136,7 +136,8 @@ def inherited_writes_are_open_until_their_primary_merges_them(stage: Stage) -> N
             return bool(behind.status()["role"] == "primary")
         wait_until(is_elected, 60, "elected")
         wait_open(cluster, ahead.start(), 1)
-        assert "--reason inherited" in output_of(ahead, "conflicts --apply", 1)
+        # The write may be counted before its merge has ended. Until then, the command refuses for that reason.
+        wait_until(lambda: "--reason inherited" in output_of(ahead, "conflicts --apply", 1), 60, "it is held back")
         primary.start()
         wait_open(cluster, ahead, 0)
         wait_settled(cluster)
