@@ -68,7 +68,6 @@ void RespFront::on_bytes(Client& client, const BlockRef& block, const char* p, c
 }
 
 void RespFront::on_resume(Client& client) {
-  client.deferral.set_active(false);
   if (!client.input || client.stream) return;
   if (!client.input->scanned) {
     if (client.paced_bytes == kPacedBytesMax && !client.translated) read_along(client);

@@ -141,6 +141,7 @@ class ClientConnections {
   // Call while no call is outstanding, with the worker's time if the client is heavy, and else 0.
   // The next calls use only bulk connections that were ready by then, so none overtakes another.
   void begin_burst(uint64_t heavy_since_ms) { heavy_since_ms_ = heavy_since_ms; }
+  bool began_heavy() const { return heavy_since_ms_ != 0; }
   bool shares() const { return !alone_ && tracker_ == nullptr; }
   // Returns the connection for the call, or null if its server is unreachable.
   ShardConnection* for_call(const Call& call);

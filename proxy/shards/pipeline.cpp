@@ -85,7 +85,8 @@ void Pipeline::mark_dirty() {
 
 bool Pipeline::room_or_wait() {
   if (!empty()) {
-    const bool same_routes = !retries_.redirected() && version_ == shards_.servers().version();
+    const bool same_routes = !retries_.redirected() && version_ == shards_.servers().version() &&
+                             (!client_.load.heavy() || connections_.began_heavy());
     return (same_routes && calls_.request_bytes() < kPipelinedBytesMax) || drained_or_wait(client_);
   }
   // The client may still await replies to keyless commands, which bypass this pipeline.

@@ -86,6 +86,7 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
   if (greeting == Greeting::kAccepted) {
     connector_.on_ready();
     ready_ms_ = worker_.now_ms();
+    if (via_ == Via::kBulk) shards_.servers().note_new_route();
     server_.retry_at_ms = 0;
     worker_.metrics().upstream_connects.add();
     mark_dirty();
@@ -392,6 +393,7 @@ void ShardConnection::give_up(std::string_view why) {
   }
   if (!ready()) {
     worker_.metrics().upstream_connect_failures.add();
+    if (via_ == Via::kBulk) return close();  // the shared connection shows whether the server lives
     server_.retry_at_ms = worker_.now_ms() + kRedialMs;
     shards_.servers().forget_moves();
   }

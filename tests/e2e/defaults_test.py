@@ -168,6 +168,27 @@ def reads_behind_a_write_in_flight_are_local_and_delay_no_write(stage: Stage) ->
 
 
 @only_azimuth
+@needs((6, 2))
+def deferred_reads_stay_behind_a_write_that_redis_refuses_for_now(stage: Stage) -> None:
+    """The primary answers -NOREPLICAS until its node has put the setting right. More requests arrive meanwhile."""
+    incr, get = encode(["INCR", "k"]), encode(["GET", "k"])
+    with Cluster(stage, regions=True) as cluster:
+        primary = cluster.wait_whole()
+        near = replicas_of(cluster, primary)[0]
+        with near.client() as client, primary.redis.connect() as direct:
+            for _ in range(3):
+                reads_next_door(client)
+                client.cmd("GET", "k")
+                with lagging(primary.redis):
+                    send_apart(near, client, incr, get)
+                    assert direct.cmd("CONFIG", "SET", "min-replicas-to-write", 9) == "OK"
+                near.status()  # the node most likely has the refusal after this round trip
+                client.send_raw(incr + get)
+                first = client.read()
+                assert client.read_n(3) == [b"%d" % first, first + 1, b"%d" % (first + 1)]
+
+
+@only_azimuth
 def i4_each_writer_is_told_of_its_loss_and_no_bystander(stage: Stage) -> None:
     with Cluster(stage, workers=2, sidecars=1) as cluster, contextlib.ExitStack() as stack:
         primary = cluster.wait_whole()

@@ -260,6 +260,7 @@ struct Client {
     return transaction.active() || session.subscribed || session.monitoring || session.tracking ||
            opaque || keep_dedicated || redirected_to;
   }
+  bool takes_input() const { return wait == Wait::kNone || deferral.active(); }
   // It must keep its own connection: that has state, or may until a reply says otherwise.
   bool pinned() const { return holds_state() || transaction.ending(); }
   bool last_was(CommandId command) const { return last_command == static_cast<uint16_t>(command); }

@@ -129,9 +129,7 @@ void Clients::on_poll(void* owner, int status, int events) {
 
 void Clients::on_readable(Client& client) {
   if (client.resuming || client.closing) return;  // go_on() takes the earlier bytes first
-  const bool takes_input =
-      client.wait == Wait::kNone || (client.wait == Wait::kDrain && client.deferral.active());
-  if (takes_input && !client.close_after_flush) {
+  if (client.takes_input() && !client.close_after_flush) {
     return client.front->on_readable(client);
   }
   // Check for a disconnect, so that BLPOP or the like pops no element for a client that has left.
@@ -364,7 +362,7 @@ void Clients::on_closed(void* owner, int, int) {
 void Clients::drain() {
   for_each([this](Client& each) {
     if (each.resuming) go_on(each);
-    if (!each.pinned() && !each.stream && each.wait == Wait::kNone) on_readable(each);
+    if (!each.pinned() && !each.stream && each.takes_input()) on_readable(each);
     // A large request that is still arriving may finish, as long as its client keeps sending.
     if (each.stream) each.stream->heard_ms = worker_.now_ms();
     if (each.closing || each.stream) return;

@@ -28,6 +28,7 @@ using WaitList = std::vector<Ticket>;
 inline Ticket park(Client& client, Wait reason) {
   client.wait.reason_ = reason;
   ++client.wait.number_;
+  client.deferral.set_active(false);  // new input may end only the wait that a deferral has begun
   return {client.self, client.wait};
 }
 // Ends the wait without waking the client: the caller must resume or close the client itself.

@@ -199,7 +199,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool opens_soon() const;
   // The outstanding requests, plus the clients that wait for room.
   size_t demand() const { return outstanding() + waiting_.size(); }
-  // Ends the wait for a bulk connection that is late, and closes one that has failed.
+  // Ends the wait for a bulk connection that is late, and closes one that has failed. Retires it
+  // if the primary has no connection to spare.
   void tend_bulk();
 
  protected:

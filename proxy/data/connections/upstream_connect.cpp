@@ -103,7 +103,7 @@ void Upstream::reconnect() {
 }
 
 void Upstream::on_redis_back() {
-  if (traits_.shares_primary() && connector_.idle() && !retired_) {
+  if (traits_.shares_primary() && connector_.idle() && !retired_ && !is_bulk()) {
     connector_.end_outage();
     connect();
   } else if (role_ == Role::kAuth && wanted()) {
@@ -126,6 +126,7 @@ bool Upstream::opens_soon() const {
 
 // A failed connection is kept for a while, because the pool dials no other as long as it exists.
 void Upstream::tend_bulk() {
+  if (ready() && !traits_.at_replica && backend_.pool().redis_full()) return retire();
   if (!queue_.empty() || opens_soon()) return;
   if (!waiting_.empty()) resume_waiting();
   if (connector_.idle() && worker_.now_ms() - bulk_since_ms_ > kSurplusIdleMsMax) close();
@@ -453,7 +454,7 @@ bool Upstream::has_uncertain() {
 
 void Upstream::retarget() {
   if (traits().at_replica) return;
-  if (retired() && queue_.empty()) return close();
+  if ((retired() || is_bulk()) && queue_.empty()) return close();
   follow_primary(false, !retired());
 }
 

@@ -22,7 +22,7 @@ struct Client;
 enum class Cause : uint8_t {
   kLost,           // their socket or stream has ended; they wait for it to reconnect
   kBroken,         // as kLost, but a suspect's client goes to a connection of its own
-  kNotOpened,      // that connection cannot be opened; they go back to a shared one
+  kNotOpened,      // that connection, or a bulk one, cannot be opened; they go to a shared one
   kRefused,        // Redis has refused them for now; they go to a connection of the same kind
   kReplicaFailed,  // a replica cannot answer them; they go to the primary
   kSlowReader,     // a client that does not read blocks them; they go to another connection

@@ -64,6 +64,7 @@ void Upstream::recover(bool was_ready) {
   if (was_ready)
     requeue_outstanding(queue_.broken() && traits_.shares_primary() ? Cause::kBroken
                                                                     : Cause::kLost);
+  if (!was_ready && is_bulk()) requeue_outstanding(Cause::kNotOpened);
   if (retired_ && queue_.empty()) return close();
   backend_.on_upstream_lost(*this);
   schedule_connect();
