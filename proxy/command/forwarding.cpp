@@ -353,7 +353,8 @@ bool in_step_or_wait(Client& client) {
 }
 
 bool own_connection(Worker& worker, Client& client) {
-  const bool there = client.pinned() && client.owed.allows(client.dedicated);
+  const bool ends = client.dedicated != nullptr && client.dedicated->winds_down();
+  const bool there = client.pinned() && client.owed.allows(client.dedicated) && !ends;
   if (!there && !drained_or_wait(client)) return false;
   if (client.dedicated == nullptr) worker.backend().pool().lend(client);
   client.load.forget();

@@ -28,6 +28,7 @@ struct SocketState {
   bool awaits_end = false;       // the stream to the former primary is kept only for its END
   bool winds_down = false;       // see Upstream::winds_down()
   bool awaits_target = false;    // nothing is sent until the REDIRECT target's id is known
+  uint64_t last_epoch = 0;       // the epoch in which it began to wind down
   uint64_t parked_since_ms = 0;  // see DedicatedUpstream::parked(); 0: it is not parked
 };
 

@@ -26,6 +26,8 @@ bool Upstream::may_wind_down() {
 
 void Upstream::wind_down() {
   socket_.winds_down = true;
+  socket_.last_epoch = backend_.target().epoch;
+  heard_ms_ = worker_.now_ms();  // the reads behind the reply have not stalled Redis
   hand_over_.stop();
   io_.await_lease(false);
   // The reply's offset is behind it, and will not be read. Its session therefore reads at the
@@ -57,7 +59,10 @@ void Upstream::leave_to_front_client() {
 
 void Upstream::tend_wind_down(uint64_t now_ms) {
   if (worker_.client(queue_.front().client) == nullptr) return lost(kWoundDown, true);
-  if (paused()) heard_ms_ = now_ms;  // the client is slow, and not Redis
+  // Silence does not count if the client is slow, or if the server is still the primary.
+  const Target& target = backend_.target();
+  if (paused() || (target.kind != TargetKind::kNone && target.epoch == socket_.last_epoch))
+    heard_ms_ = now_ms;
   const uint64_t silent_ms = now_ms - std::min(now_ms, heard_ms_);
   if (silent_ms > kHandOverMsMax && silent_ms > io_.deadline_ms(kHandOverMsMax))
     lost("the former primary has fallen silent in a reply", false);
