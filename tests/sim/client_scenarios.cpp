@@ -509,7 +509,7 @@ std::vector<Scenario> client_scenarios() {
       {"write_at_source_is_lost", 6, takeover_without_disks, write_at_source_is_lost},
       {"watch_follows_moved_transaction", 4, three_and_a_sidecar, watch_follows_moved_transaction},
       {"watch_ends_in_move", 4, three_and_a_sidecar, watch_ends_in_move},
-      {"download_outlasts_move", 2, three_and_a_sidecar, download_outlasts_move},
+      {"download_outlasts_move", 4, three_and_a_sidecar, download_outlasts_move},
       in_front("transactions_share_a_connection", Mode::kSingle, transactions_share_a_connection),
       in_front("shared_transaction_is_refused", Mode::kFollowing, shared_transaction_is_refused),
       in_front("shared_transaction_is_lost", Mode::kSingle, shared_transaction_is_lost),

@@ -56,11 +56,13 @@ class ScriptedClient {
   std::string receive(Time within = seconds_of(5)) {
     std::string replies;
     const auto has_all = [&] {
-      const std::string_view input = socket_->input();
-      std::string_view rest = input;
+      begun_ += socket_->input();
+      socket_->consume(socket_->input().size());
+      std::string_view rest = begun_;
       for (resp::Value reply; resp::parse(rest, reply) == resp::Parsed::kWhole;) --unanswered_;
-      replies += input.substr(0, input.size() - rest.size());
-      socket_->consume(input.size() - rest.size());
+      const std::size_t whole = begun_.size() - rest.size();
+      replies.append(begun_, 0, whole);
+      begun_.erase(0, whole);
       return unanswered_ == 0;
     };
     simulation_.wait_for(within, has_all, ms(1));
@@ -85,6 +87,7 @@ class ScriptedClient {
   Simulation& simulation_;
   std::shared_ptr<Socket> socket_;
   std::size_t unanswered_ = 0;
+  std::string begun_;  // an unfinished reply, which may exceed the socket's buffer
 };
 
 // A write with a fresh id for the given key. The default is key 0, whose values are short.
