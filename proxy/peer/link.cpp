@@ -2,9 +2,11 @@
 // link_streams.cpp.
 #include "proxy/peer/link.h"
 
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/crypto.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <cerrno>
@@ -27,6 +29,14 @@ void set_unsent_mark(int fd, const TurnShare& share) {
   // streams take turns.
   const int bytes = static_cast<int>(kLinkUnsentBytesMax / kStreamTurnBytes * share.bytes());
   ::setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes));
+}
+
+// Whether the kernel holds a whole turn that it has not sent. A stream can use up its window before
+// the socket refuses a write, so only this shows that the line is full.
+bool has_unsent_turn(int fd, const TurnShare& share) {
+  int bytes = 0;
+  return share.is_busy() && ::ioctl(fd, SIOCOUTQNSD, &bytes) == 0 &&
+         std::cmp_greater_equal(bytes, share.bytes());
 }
 
 std::string key_proof(std::string_view psk, bool of_opener, const SecureChannel& channel) {
@@ -257,7 +267,8 @@ void Link::on_tick(std::uint64_t now_ms) {
   }
   if (!opener_) links_.news().tell_pace(*this);
   give_back_credit(now_ms);
-  if (share_.on_tick(want_write_ && !tunnels_, round_trip().smoothed())) {
+  const bool full = !tunnels_ && (want_write_ || has_unsent_turn(socket_.fd(), share_));
+  if (share_.on_tick(full, round_trip().smoothed())) {
     set_unsent_mark(socket_.fd(), share_);
   }
   if (plain_.empty() && timeouts_.fell_quiet(now_ms)) {

@@ -61,18 +61,25 @@ static_assert(kTunnelTurnBytes <= kLinkOutBytesMax);
 // The streams of a link take turns to write. This class sets how many bytes a stream other than a
 // replication stream may write in one turn. The kernel may hold two turns' worth of unsent bytes,
 // and a small frame waits behind about four turns' worth in total. To keep that wait short on a
-// slow, saturated network, the limit shrinks with the throughput.
+// slow, saturated network, a turn shrinks to what the network carries in an eighth of a round
+// trip, or in a millisecond if that is more.
 class TurnShare {
  public:
   std::size_t bytes() const { return bytes_; }
+  // Whether a whole turn was written of late.
+  bool is_busy() const { return written_ >= bytes_; }
   void on_written(std::size_t n) { written_ += n; }
   // Call every 100 ms. `full` means that the network is saturated. Returns true if bytes() has
   // changed.
   bool on_tick(bool full, Duration round_trip) {
-    const bool follows = full && round_trip >= kWindowRoundTripLeast;
-    const std::size_t fits = std::clamp(std::bit_floor(written_ / 32), kLeast, kStreamTurnBytes);
+    const auto turn_ms =
+        static_cast<std::size_t>(std::clamp<std::int64_t>(round_trip.ms / 8, 1, 12));
+    const std::size_t fits =
+        std::clamp(std::bit_floor(written_ / 400 * turn_ms), kLeast, kStreamTurnBytes);
     written_ -= written_ / 4;
-    const std::size_t before = std::exchange(bytes_, follows ? fits : kStreamTurnBytes);
+    // The share grows in steps, so that it outlasts the gap between two pipelines of an import.
+    const std::size_t grown = std::clamp(2 * bytes_, fits, kStreamTurnBytes);
+    const std::size_t before = std::exchange(bytes_, full ? fits : grown);
     return bytes_ != before;
   }
 

@@ -171,7 +171,7 @@ TEST_CASE("a peer gives back only credit that it has, beyond the first window") 
   CHECK_FALSE(window.admit(1));
 }
 
-TEST_CASE("a turn's share is small only while a long line is both full and thin") {
+TEST_CASE("a turn's share is small only while a line is both full and thin") {
   const auto share_at = [](std::size_t bytes_a_tick, bool full, std::int64_t round_trip_ms) {
     TurnShare share;
     for (int tick = 0; tick < 20; ++tick) {
@@ -182,8 +182,9 @@ TEST_CASE("a turn's share is small only while a long line is both full and thin"
   };
   CHECK(share_at(50'000, true, 80) == 8 * kKiB);
   CHECK(share_at(1'000'000, true, 80) == kStreamTurnBytes);
+  CHECK(share_at(1'000'000, true, 1) == 8 * kKiB);
+  CHECK(share_at(10'000'000, true, 0) == kStreamTurnBytes);
   CHECK(share_at(50'000, false, 80) == kStreamTurnBytes);
-  CHECK(share_at(50'000, true, 0) == kStreamTurnBytes);
 }
 
 }  // namespace azimuth::stream_window_test
