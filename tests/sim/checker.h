@@ -77,6 +77,9 @@ class Checker {
   void stop_expecting() { expecting_ = files_count_ = false; }
 
   std::size_t copies_needed(const Electorate& electorate) const;  // of a `quorum` write
+  std::uint64_t epoch_of(WriteId id) const { return writes_[id].epoch; }
+  // Whether a leader has begun without this write, or may do so. I3 judges such a loss.
+  bool is_lost(WriteId id) const { return writes_[id].forgiven || writes_[id].dropped; }
   const TrueHoldings& holdings() const { return holdings_; }
   // The machine that led the newest epoch that was ready.
   std::size_t last_leader() const { return last_leader_; }

@@ -66,6 +66,12 @@ void History::on_served(std::size_t server, WriteId value, bool by_replica) {
   version(value).served[server] = {world_.scheduler.now(), by_replica};
 }
 
+bool History::has_replica_served(std::size_t server, WriteId value, Time since) {
+  const std::map<std::size_t, Served>& served = version(value).served;
+  const auto last = served.find(server);
+  return last != served.end() && last->second.at >= since && last->second.by_replica;
+}
+
 // A reply does not say which server gave it, so each counts that has shown this value meanwhile.
 bool History::may_go_untold(std::size_t machine, WriteId value, Time invoked) {
   return std::ranges::any_of(version(value).served, [&](const auto& entry) {

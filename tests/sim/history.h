@@ -47,6 +47,9 @@ class History {
   void forgive_loss(std::size_t key, WriteId value);
   // A server has answered a read with `value`.
   void on_served(std::size_t server, WriteId value, bool by_replica);
+  bool has_replica_served(std::size_t server, WriteId value, Time since);
+  // Whether `value` is `wanted`, or has replaced it directly or through other writes.
+  bool at_least(WriteId value, WriteId wanted);
   // An operator has overruled the group: nothing is promised of what was before, in this run.
   void give_up() { given_up_ = true; }
   bool given_up() const { return given_up_; }
@@ -102,7 +105,6 @@ class History {
   };
 
   Version& version(WriteId id);
-  bool at_least(WriteId value, WriteId wanted);
   bool may_go_untold(std::size_t machine, WriteId value, Time invoked);
   // What is left of `known` in the first epoch from `epoch` on whose beginning is known.
   bool cut_back(Values& known, std::uint64_t epoch);

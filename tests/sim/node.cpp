@@ -164,6 +164,7 @@ void Node::on_datagram(std::size_t to, std::string_view sealed) {
   if (!envelope || envelope->kind != DatagramKind::kLeadership) return;
   const Result<GroupMessage> message = decode_group_message(envelope->body);
   if (!message.ok()) return world_.fail(index_, "codec", message.error().message);
+  if (std::holds_alternative<AskReadLease>(*message)) ++lease_questions_;
   world_.checker.on_message(index_, world_.name_of(to), *message);
 }
 

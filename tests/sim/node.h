@@ -96,6 +96,8 @@ class Node {
   bool promoted(const FakeRedis& redis) const;
   // The local Redis may answer reads before this instant.
   Instant reads_until() const;
+  // How often its processes have asked for a read lease.
+  std::uint64_t lease_questions() const { return lease_questions_; }
   // Where its tunnel leads; empty: nowhere yet.
   std::string tunnel_source() const;
   std::uint64_t tunnel_epoch() const;
@@ -132,7 +134,7 @@ class Node {
   std::unique_ptr<Settings> settings_;
   std::unique_ptr<SealedDatagrams> opener_;  // of its datagrams, for the checker
   std::unique_ptr<AzimuthProcess> process_;
-  std::uint64_t generation_ = 0, led_epoch_ = 0;
+  std::uint64_t generation_ = 0, led_epoch_ = 0, lease_questions_ = 0;
   unsigned steps_to_crash_ = 0;
   bool departs_ = false;
 };

@@ -34,6 +34,7 @@ class Run {
     result.plan = describe(plan_);
     result.elections = world_.checker.elections();
     result.quorum_acked = world_.checker.quorum_acked();
+    result.fresh_reads = world_.fresh_reads.checked();
     result.acked = world_.checker.acked();
     result.full_syncs = world_.full_syncs_over_data();
     const std::set<std::uint64_t>& epochs = world_.checker.ready_epochs();
@@ -92,6 +93,7 @@ class Run {
     for (std::size_t i = 0; i < plan_.sessions; ++i) {
       Promises promises;
       promises.quorum = i % 4 == 2 && random.chance(0.5);
+      if (promises.quorum) world_.start_chasers(0.25);
       promises.strong = i % 4 == 1 && plan_.has_strong_reads;
       const bool bounded = i % 4 == 3, far = plan_.has_far_regions;
       if (bounded)

@@ -5,6 +5,7 @@
 #include "tests/sim/absence_scenarios.h"
 #include "tests/sim/client_scenarios.h"
 #include "tests/sim/disk_scenarios.h"
+#include "tests/sim/fresh_scenarios.h"
 #include "tests/sim/gray_scenarios.h"
 #include "tests/sim/habit_scenarios.h"
 #include "tests/sim/lost_scenarios.h"
@@ -540,6 +541,7 @@ const std::vector<Scenario>& scenarios() {
     std::ranges::copy(subscriber_scenarios(), std::back_inserter(joined));
     std::ranges::copy(gray_scenarios(), std::back_inserter(joined));
     std::ranges::copy(absence_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(fresh_scenarios(), std::back_inserter(joined));
     return joined;
   }();
   return all;

@@ -135,6 +135,9 @@ class Simulation {
   virtual void on_acked(std::size_t /*machine*/, WriteId, bool /*quorum*/) {}
   // Called when a `strong` read has returned the value of this write.
   virtual void on_shown(std::size_t /*machine*/, WriteId) {}
+  // Called when a read on a `quorum` connection, at the default level, has returned this write.
+  virtual void on_quorum_read(std::size_t /*machine*/, const Request&, std::size_t /*key*/,
+                              WriteId) {}
 
   // --- callbacks from the Redis servers
   // Connects a replica to its primary. Returns null if the connection is refused.

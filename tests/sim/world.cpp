@@ -24,6 +24,11 @@ World::World(const Plan& of, bool verbose)
   if (of.has_source) server(source()).start();
 }
 
+void World::start_chasers(double share) {
+  chased_share_ = share;
+  while (chasers_.size() < size()) chasers_.emplace_back(*this, traffic, chasers_.size());
+}
+
 void World::refuse_checkpoints(RefusedCheckpoints which) {
   constexpr std::array<std::string_view, 3> kNames = {"none", "libraries", "all"};
   trace(0, "refused checkpoints: " + std::string(kNames.at(static_cast<std::size_t>(which))));
@@ -158,6 +163,7 @@ void World::on_fence_lifted(std::size_t machine) {
 
 void World::on_turn(std::size_t machine) {
   checker.on_turn(machine);
+  fresh_reads.on_turn(machine);
   outcomes.on_turn(machine);
   user_checker.check(machine);
 }
@@ -185,6 +191,11 @@ void World::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
 void World::on_acked(std::size_t machine, WriteId id, bool quorum) {
   if (machine == source()) return checker.on_acked_by_source(id);
   checker.on_acked(machine, id, quorum && !procedures.leaver().has_left());
+  if (!quorum) return;
+  fresh_reads.on_acked(id);
+  for (Chaser& chaser : chasers_) {
+    if (random.chance(chased_share_)) chaser.chase(id);
+  }
 }
 
 void World::trace_state() {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "tests/sim/checker.h"
+#include "tests/sim/fresh_judge.h"
 #include "tests/sim/members.h"
 #include "tests/sim/merges.h"
 #include "tests/sim/network.h"
@@ -26,6 +27,7 @@
 #include "tests/sim/redis_server.h"
 #include "tests/sim/scheduler.h"
 #include "tests/sim/simulation.h"
+#include "tests/sim/traffic/chaser.h"
 #include "tests/sim/traffic/session.h"
 #include "tests/sim/traffic/stateful_session.h"
 #include "tests/sim/traffic/writers.h"
@@ -39,6 +41,7 @@ class World final : public Simulation {
 
   Checker checker;
   const Plan& plan;
+  FreshJudge fresh_reads{*this};
   Members members{*this};
   Merges merges{*this};
   Operators operators{*this};
@@ -58,6 +61,9 @@ class World final : public Simulation {
   Node& node(std::size_t index) { return *nodes_[index]; }
   const Node& node(std::size_t index) const { return *nodes_[index]; }
   bool member(std::size_t index) const { return nodes_[index]->setup().member; }
+
+  // Gives each node a Chaser, which reads after this `share` (0 to 1) of the `quorum` writes.
+  void start_chasers(double share);
 
   void refuse_checkpoints(RefusedCheckpoints which);
   bool has_refused_all_checkpoints() const { return has_refused_all_checkpoints_; }
@@ -91,6 +97,10 @@ class World final : public Simulation {
                    const Values& before) override;
   void on_acked(std::size_t machine, WriteId id, bool quorum) override;
   void on_shown(std::size_t machine, WriteId id) override { checker.on_shown(machine, id); }
+  void on_quorum_read(std::size_t machine, const Request& request, std::size_t key,
+                      WriteId value) override {
+    fresh_reads.on_read(machine, request, key, value);
+  }
 
   std::string name_of(std::size_t machine) const override;
   WriteId new_write() override { return checker.new_write(); }
@@ -110,6 +120,8 @@ class World final : public Simulation {
   std::uint64_t full_syncs_over_data() const { return full_syncs_over_data_; }
 
  private:
+  std::deque<Chaser> chasers_;
+  double chased_share_ = 0;
   std::map<std::size_t, std::weak_ptr<PrimaryLink>> streams_;  // by replica
   std::vector<std::unique_ptr<Node>> nodes_;
   std::uint64_t full_syncs_over_data_ = 0;

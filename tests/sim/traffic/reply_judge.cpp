@@ -126,6 +126,7 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
   const std::uint32_t bound_ms = promises_.bound_ms;
   if (bound_ms == 0) {
     simulation_.history.on_read(machine_, promises_.session, step.key, *value, request.asked);
+    if (promises_.quorum) simulation_.on_quorum_read(machine_, request, step.key, *value);
     if (const std::optional<Time> within = simulation_.follows_within(machine_, request.asked))
       check_bound(*within);
   } else {
