@@ -1,5 +1,5 @@
 #!/bin/bash
-# All figures of results.md in one run of at most 64 minutes, the most important first. Run it as root on an idle machine.
+# All figures of results.md in one run of at most 65 minutes, the most important first. Run it as root on an idle machine.
 #
 #   tests/bench/all.sh DIR [--predixy PATH]
 #
@@ -7,7 +7,7 @@
 # A step that fails does not stop the others, but makes the exit code 1. AZIMUTH names another binary than
 # build/release/azimuth, and STEPS="tls zones" runs only those steps.
 set -u
-readonly budget_s=3840 grace_s=15
+readonly budget_s=3900 grace_s=15
 
 if ! [[ $# -eq 1 || ($# -eq 3 && $2 == --predixy && -x $3) ]] || [[ $1 == -* ]]; then
   echo "usage: $0 DIR [--predixy PATH]" >&2
@@ -80,6 +80,7 @@ step power_cuts 90 outages.py --only power
 step own_write 45 outages.py --only reads --jobs 1 --rounds 1
 step sick_zones 320 sick_zones.py
 step reads 30 reads.py --seconds 3
+step fresh_reads 60 fresh_reads.py
 step pools 110 pools.py
 step compression 50 compression.py --rates 1,8 --seconds 6
 step kubernetes 430 kubernetes.py --rounds 2
