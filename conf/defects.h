@@ -106,6 +106,13 @@ enum class Defect : std::uint8_t {
   kConfirmationIgnored,  // the confirmation of a SUBSCRIBE raises no floor
   kLoginAmongPushes,     // a wrong password is sent on a connection that gets pushes
   kReturnProvesNoLoss,   // the history trusts a former primary that returns without a tail
+  // Read leases (I19).
+  kReadLeaseNoMargin,       // the leader allows nothing for the drift of clocks
+  kReadLeaseFromGrant,      // the holder counts a lease from the answer's arrival
+  kOnlyNewestReadLease,     // the leader remembers only a holder's newest lease
+  kGrantsWithoutLease,      // a leader grants read leases without the primary's lease
+  kNewLeaderDoesNotWait,    // a new leader ignores its predecessor's read leases
+  kRemoteLeaseIgnored,      // a read at another member's replica needs no lease
 };
 
 #ifdef AZIMUTH_DEFECTS

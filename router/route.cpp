@@ -9,10 +9,11 @@
 namespace azimuth {
 namespace {
 
-constexpr std::array<std::string_view, 12> kReasonNames = {
+constexpr std::array<std::string_view, 13> kReasonNames = {
     "only-node",   "primary-only",     "read-local",      "read-region",
     "not-ready",   "in-transaction",   "write-in-flight", "behind-floor",
-    "stale-bound", "not-replica-safe", "no-permission",   "vacant"};
+    "stale-bound", "not-replica-safe", "no-permission",   "no-lease",
+    "vacant"};
 static_assert(name_of(kReasonNames, Reason::kVacant) == "vacant");
 
 constexpr std::array<std::string_view, 3> kChannelNames = {"reads", "writes", "dedicated"};
@@ -84,7 +85,8 @@ std::optional<Reason> gate(const Topology& topology, const SessionView& session,
   // A floor of another epoch says nothing here, until it is carried over (session/floor.h).
   const bool comparable = session.floor == Position{} || session.floor.epoch == topology.epoch;
   if (comparable && !session.untagged) marks.floor = session.floor.offset;
-  return read_gate(session.consistency, marks);
+  if (const std::optional<Reason> failed = read_gate(session.consistency, marks)) return failed;
+  return replica.lease.admits(replica.applied) ? std::nullopt : std::optional(Reason::kNoLease);
 }
 
 }  // namespace

@@ -21,7 +21,8 @@
 // The replica is the one next door if it follows the primary, else one in the region (replica_for).
 // The gate has three checks: (1) the replica is ready and nearly current, (2) the session has
 // nothing under way that its floor does not cover yet, (3) the replica has applied the floor.
-// Levels that promise less skip checks. An unknown command goes to the primary.
+// Levels that promise less skip checks, and `quorum` adds one: the replica holds a read lease. An
+// unknown command goes to the primary.
 //
 // Invariants: a write is never routed to anyone but the primary; with a vacant group no route but
 // that of an eventual or bounded-staleness read names a member; the channel depends on the command
@@ -39,6 +40,7 @@
 #include "conf/consistency.h"
 #include "conf/limits.h"
 #include "conf/position.h"
+#include "conf/read_lease.h"
 #include "router/command_table.h"
 #include "router/topology.h"
 
@@ -65,6 +67,7 @@ enum class Reason : std::uint8_t {
   kStaleBound,      // the staleness bound cannot be shown to hold there
   kNotReplicaSafe,  // a read that a replica may answer otherwise (SCAN, XPENDING, scripts...)
   kNoPermission,    // the replica refuses the user, or nobody may ask for the user's positions
+  kNoLease,         // the replica lacks the read lease that a `quorum` session needs
   kVacant,          // no primary: held
 };
 
@@ -87,6 +90,7 @@ struct ReplicaSight {
   // bounded-staleness: the offset that the session's bound asks for; none: nothing shows it.
   std::optional<std::uint64_t> bound;
   bool denied = false;  // it is not `reachable` for want of a right
+  ReadLease lease = {};  // exempt if the session needs none
 };
 
 // What the gate compares, in one unit that grows as a replica catches up: replication offsets for

@@ -18,7 +18,8 @@ namespace {
 constexpr unsigned kSuspicionTrips = 4;
 // The flags that describe a node's release. Older releases drop them when they forward a record.
 constexpr bool NodeRecord::*kReleaseFlags[] = {
-    &NodeRecord::knows_regions, &NodeRecord::marks_cursors, &NodeRecord::answers_probes};
+    &NodeRecord::knows_regions, &NodeRecord::marks_cursors, &NodeRecord::answers_probes,
+    &NodeRecord::leases_reads};
 
 // If two nodes have the same id, a node that has been in contact with the cluster for this long
 // assumes that it had the id first.

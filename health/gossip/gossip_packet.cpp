@@ -42,6 +42,7 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {2097152, &NodeRecord::was_busy},
     {268435456, &NodeRecord::keeps_nothing},
     {131072, &NodeRecord::keeps_history},
+    {536870912, &NodeRecord::leases_reads},
 };
 
 // Encodes or decodes a text. The decoder accepts only printable ASCII without spaces.

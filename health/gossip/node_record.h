@@ -83,6 +83,7 @@ struct NodeRecord {
   // (GroupView::lossless_from).
   std::uint64_t lossless_from = 0;
   bool keeps_history = false;  // it saves the cluster's history (health/history)
+  bool leases_reads = false;   // its release has read leases (health/replication/read_leases.h)
 
   unsigned release_major() const { return release >> 8U & 0xFFU; }
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }

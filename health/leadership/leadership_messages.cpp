@@ -197,6 +197,10 @@ void message_fields(Codec& codec, M& m) {
     codec(m.asked_ms);
   } else if constexpr (MaybeConst<M, HasOffset>) {
     codec(m.asked_ms, m.position);
+  } else if constexpr (MaybeConst<M, AskReadLease>) {
+    codec(m.asked_ms, m.applied);
+  } else if constexpr (MaybeConst<M, ReadLeaseAnswer>) {
+    codec(m.asked_ms, m.floor, m.granted);
   } else if constexpr (MaybeConst<M, Claim>) {
     codec(m.promised, m.base, m.offset, m.primary, m.founding);
   } else if constexpr (MaybeConst<M, SplitRenew>) {

@@ -405,12 +405,28 @@ struct Saving {
   friend bool operator==(const Saving&, const Saving&) = default;
 };
 
+// Asks the leader for a read lease (health/replication/read_leases.h).
+struct AskReadLease {
+  std::uint64_t asked_ms = 0;  // the send time on the sender's clock; the answer repeats it
+  Position applied;            // makes up for a lost HasApplied, but counts as no copy
+
+  friend bool operator==(const AskReadLease&, const AskReadLease&) = default;
+};
+
+struct ReadLeaseAnswer {
+  std::uint64_t asked_ms = 0;
+  Position floor;  // the offset is 0 in a refusal
+  bool granted = false;
+
+  friend bool operator==(const ReadLeaseAnswer&, const ReadLeaseAnswer&) = default;
+};
+
 // Any of the messages above. New kinds can be appended: an older release rejects those messages,
 // but still reads all others.
 using GroupMessage =
     std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
                  WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached,
-                 AskOffset, HasOffset, NewEra, Saving>;
+                 AskOffset, HasOffset, NewEra, Saving, AskReadLease, ReadLeaseAnswer>;
 
 std::string encode(const GroupMessage& message);
 // Whether `message` fits into a datagram. A Renew with all of its optional parts may not.

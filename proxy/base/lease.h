@@ -14,6 +14,7 @@
 #include "proxy/base/applied.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/quorum_count.h"
+#include "proxy/base/read_lease_board.h"
 #include "proxy/base/standbys.h"
 
 namespace azimuth {
@@ -66,6 +67,8 @@ class Lease {
   // (invariant I12).
   std::atomic<std::uint64_t> users_process{kAnyProcess};
   Standbys standbys;
+  // The read lease of the local Redis, while it is a replica (invariant I19).
+  ReadLeaseBoard reads;
 
  private:
   std::atomic<std::uint64_t> process_{kNoProcess};

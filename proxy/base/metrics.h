@@ -151,6 +151,7 @@ struct alignas(64) WorkerMetrics {
   std::array<Counter, kRefusalCauseNames.size()> refusals;
   Counter floors_lost;       // sessions that had seen data which a failover lost
   Counter gates_closed;      // batches of reads whose replica failed the freshness check
+  Counter unleased_reads;    // reads that waited for a read lease, or went to the primary for one
   Counter commands_resent;   // retries of reads, and of commands that are known not to have run
   Counter scripts_reloaded;  // SCRIPT LOAD repeated after NOSCRIPT
 

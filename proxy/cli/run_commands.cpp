@@ -259,6 +259,7 @@ void add_dev(Commands& commands) {
              "Where clients connect: this port, and up (default " +
                  std::to_string(options.base_port) + ")",
              options.base_port, 1, UINT16_MAX);
+  add_durability_option(dev, options.durability);
   dev.flag("--verbose,-v", "Show the logs instead of writing them to files", options.verbose);
   dev.text("--dir", "DIR", "Keep the data there; without it, in memory only", options.directory)
       .check([](const std::string& directory) {  // a shell does not expand the ~ in --dir=~/x

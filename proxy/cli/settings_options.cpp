@@ -256,4 +256,13 @@ Option& ask_node(Command& command, AskNode ask) {
   return ask_node(command, command.keep<NodeArguments>(), std::move(ask));
 }
 
+void add_durability_option(Command& command, Durability& into) {
+  command.option("--durability", "LEVEL", "async (default), or quorum: no write is lost or missed",
+                 [&into](const std::string& value) {
+                   const std::optional<Durability> level = parse_durability(value);
+                   into = level.value_or(into);
+                   return level ? "" : "takes async or quorum";
+                 });
+}
+
 }  // namespace azimuth::cli

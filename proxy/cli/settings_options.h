@@ -41,6 +41,9 @@ struct SettingsArguments {
 // make it a positional argument with Option::bare().
 Option& add_settings_options(Command& command, SettingsArguments& arguments);
 
+// Adds the option --durability, for a command that writes settings.
+void add_durability_option(Command& command, Durability& into);
+
 // Parses the settings file and applies `arguments`. Ignores errors, which load_settings() reports
 // later.
 Settings unchecked_settings(SettingsArguments arguments);

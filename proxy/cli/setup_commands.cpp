@@ -63,6 +63,7 @@ void add_setup_commands(Commands& commands) {
   init.text("--from", "URL", "Copy from a Redis on another machine, until takeover", first.from)
       .not_empty()
       .secret();
+  add_durability_option(init, first.durability);
   add_new_node_options(init, first);
   init.action = [&] { return run_setup(init, first, setup::run_init); };
 

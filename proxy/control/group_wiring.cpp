@@ -95,6 +95,9 @@ Group::Hooks GroupWiring::group_hooks() {
     if (process_.applied.of(position.epoch) >= position.offset) return;
     process_.post_to_workers([=](Worker& each) { each.peers().pass_on_floor(position); });
   };
+  hooks.on_read_lease = [this] {
+    process_.post_to_workers([](Worker& each) { each.backend().replica().on_news(); });
+  };
   hooks.on_elsewhere = [this](const auto& nodes) { syncs_.on_elsewhere(clock_now(), nodes); };
   hooks.on_too_old = [this](const auto& nodes) { syncs_.on_too_old(clock_now(), nodes); };
   hooks.on_pinged = [this](const std::string& node, const PingRecord& record) {
@@ -207,6 +210,7 @@ void GroupWiring::mail_relay(const CopyQueue::Outbox::Send& order) const {
 
 void GroupWiring::serve_workers() {
   process_.await_copies = process_.posted([this] { group_.await_copies(); });
+  process_.want_read_lease = process_.posted([this] { group_.want_read_lease(); });
   process_.on_reading = process_.posted([this](bool begun) { group_.on_reading(begun); });
   process_.worker_quiet = process_.posted(std::bind_front(&GroupWiring::on_worker_quiet, this));
   process_.worker_busy =

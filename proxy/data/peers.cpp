@@ -5,6 +5,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/data/worker.h"
+#include "proxy/peer/lease_note.h"
 #include "proxy/peer/proof_note.h"
 
 namespace azimuth {
@@ -22,6 +23,11 @@ Peers::Peers(Worker& worker) : worker_(worker) {
       return asker(redis, worker_.settings().redis->address);
     });
     relays_->set_proofs([&](std::string_view note) {
+      if (const std::optional<uint64_t> epoch = decode_lease_question(note)) {
+        LeaseCheck& leases = backend.replica().leases();
+        leases.want_own();
+        return lease_answer(leases.own(*epoch));
+      }
       // Read the clock afresh and round up, so that the answer never makes the replica look fresher
       // than it is. The worker's cached time may be earlier than the other node's request.
       const uint64_t now_ms = monotonic_next_ms();

@@ -107,6 +107,8 @@ struct Process {
   // Call while `quorum` writes are waiting. Asks the voting members to report their replication
   // offsets without delay.
   std::function<void()> await_copies;
+  // Call while reads at the local replica need a read lease.
+  std::function<void()> want_read_lease;
   // Reports that a worker has begun or ceased to read at the local replica, for its own clients or
   // for other nodes. During such reads, the replica and `applied` must follow each write without
   // delay.

@@ -21,7 +21,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
   if (self.member) self.lease_ms = settings.cluster->lease_ms;
-  self.shares_config = self.answers_probes = self.knows_checkpoints = true;
+  self.shares_config = self.answers_probes = self.knows_checkpoints = self.leases_reads = true;
   self.can_leave = self.tries_tcp = self.knows_regions = self.marks_cursors = true;
   self.keeps_history = self.takes_part();
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
@@ -102,8 +102,9 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
           [this](const std::string& node, const GroupMessage& message) {
             messenger_.send(node, message);
           },
-          [this](Position copied) { return checkpoints_.covered(copied); }),
+          [this](Position copied) { return read_leases_.limit(checkpoints_.covered(copied)); }),
       proofs_(published_, lease, applied, redis_, messenger_, hooks_.on_proof),
+      read_leases_(loop, published_, gossip_, messenger_, proofs_, lease.reads, read_lease_hooks()),
       announcer_(published_, announcer_hooks(settings)),
       merges_(loop, settings, membership_, hooks_.pipe_to_primary),
       history_(*membership_.file, messenger_, barrier_.state()),
@@ -357,6 +358,7 @@ void Group::set_lease() {
   if (will_stop_) checkpoints_.hurry();
   if (view.leading && has_say()) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
+    read_leases_.grantor().lead(clock_now(), view.epoch);
     copies_.lead(defective(Defect::kQuorumByOwnView) ? by_gossip(view, gossip_) : view,
                  gossip_.self().id, redis_.reported_facts().offset);
     copies_.on_grants(leadership_.replicas());
@@ -397,6 +399,7 @@ void Group::publish(Instant now) {
   if (!std::exchange(topology_stale_, false) && !news) return;
   if (is_sidecar()) sidecar_.follow(published_);
   if (!is_sidecar()) probes_.set_voters(has_left() ? Electorate{} : published_.electorate);
+  read_leases_.on_view();
   Topology topology = topology_of(sight());
   // Other replicas may replicate from this Redis only while it follows the current primary.
   const bool feeds = has_say() && redis_.follows(published_.epoch) && !gossip_.self().diverged;
@@ -459,7 +462,8 @@ Instant Group::next_wakeup(Instant now) const {
   const Instant next =
       std::min({now + kSleepMax, gossip_.next_wakeup(), leave_.machine().next_wakeup(),
                 seeds_.next_wakeup(), operations_.next_wakeup()});
-  if (has_left()) return next;
+  const Instant leases_end = read_leases_.grantor().all_ended();  // follow_leave() waits for that
+  if (has_left()) return leases_end >= now ? earlier_of(next, leases_end + milliseconds(1)) : next;
   return std::min({next, leadership_.next_wakeup(), participation_.next_wakeup(now),
                    ports_.next_wakeup(), proofs_.next_wakeup(), takeover_.next_wakeup(),
                    lease_.standbys.next_wakeup(now), merges_.next_wakeup(now),
@@ -516,6 +520,7 @@ void Group::close() {
   if (turns_.closing()) return;
   turns_.close();
   announcer_timer_.close();
+  read_leases_.close();
   participation_.stop();
   lease_.drop();
   operations_.end("the node stops");

@@ -52,6 +52,7 @@
 #include "proxy/group/replication/checkpoint_writer.h"
 #include "proxy/group/replication/copies.h"
 #include "proxy/group/replication/proofs.h"
+#include "proxy/group/replication/read_lease_keeper.h"
 #include "proxy/group/scale/stateful_set.h"
 #include "proxy/group/sidecar.h"
 #include "proxy/group/status/report.h"
@@ -93,6 +94,8 @@ class Group {
     Proofs::Take on_proof = [](Instant, Position) {};
     // Called when the primary's node announces its replication offset (replication/proofs.h).
     std::function<void(Position)> on_announced = [](Position) {};
+    // The reads that wait for this member's read lease can go on.
+    std::function<void()> on_read_lease = [] {};
     // A node has answered a ping, or has died.
     std::function<void(const std::string& node, const PingRecord&)> on_pinged = {};
   };
@@ -132,6 +135,8 @@ class Group {
   bool is_short_of_replicas() const;
   // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.
   void await_copies();
+  // Obtains a read lease and renews it for a while, because reads at the local replica need one.
+  void want_read_lease() { read_leases_.want(); }
   // See RedisPilot::expect_aof(). Call it before start().
   void expect_aof() { redis_.expect_aof(); }
   // Reads at the replica have begun, or ceased, at one worker.
@@ -268,6 +273,7 @@ class Group {
 
   // group_mail.cpp
   Announcer::Hooks announcer_hooks(const Settings& settings);
+  ReadLeaseKeeper::Hooks read_lease_hooks();
   void start_redis(const TlsContexts& tls);
   void on_envelope(Instant now, std::string_view from, const Envelope& envelope);
   LocalRedis facts_to_share(Instant now);
@@ -315,6 +321,7 @@ class Group {
   CheckpointWriter checkpoints_;
   Copies copies_;
   Proofs proofs_;
+  ReadLeaseKeeper read_leases_;
   Announcer announcer_;
   Timer announcer_timer_;
   Merges merges_;

@@ -17,6 +17,17 @@ Announcer::Hooks Group::announcer_hooks(const Settings& settings) {
           [this, tick_ms] { announcer_timer_.start(tick_ms); }, hooks_.on_announced};
 }
 
+ReadLeaseKeeper::Hooks Group::read_lease_hooks() {
+  const auto on_limit = [this] {
+    if (!has_left()) copies_.publish();
+  };
+  const auto is_avoided = [this](const std::string& node) {
+    const auto member = std::ranges::find(topology_->members, node, &Member::id);
+    return member != topology_->members.end() && member->impaired;
+  };
+  return {on_limit, hooks_.on_read_lease, is_avoided};
+}
+
 void Group::start_redis(const TlsContexts& tls) {
   announcer_timer_.open(turns_.loop(), [this] { announce(); });
   RedisControl::Hooks hooks;
@@ -60,8 +71,9 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset, std::strin
   if (!is_readable(facts, published_)) return;
   const Position applied{published_.epoch, offset};
   applied_.set(applied);
-  if (replid == published_.replid && !published_.leader.empty() && has_say() &&
-      facts.counts_as_copy()) {
+  if (replid != published_.replid) return;
+  read_leases_.on_applied(applied);
+  if (!published_.leader.empty() && has_say() && facts.counts_as_copy()) {
     copies_.on_applied(clock_now(), published_.leader, applied);
   }
 }
@@ -116,6 +128,7 @@ void Group::on_tunnel_source(std::uint64_t epoch, const std::string& node) {
 
 void Group::await_copies() {
   if (turns_.closing() || has_left() || !leadership_.view().leading) return;
+  read_leases_.grantor().on_writes_waiting(clock_now());
   checkpoints_.on_awaited();
   decide_batches(clock_now());
   const std::vector<std::string> silent = copies_.await();
@@ -273,6 +286,7 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
   const bool tries_disk = probe != nullptr && probe->released == 0 && sender == state.leader;
   if (tries_disk && !participation_.can_save(now)) return true;
   if (std::holds_alternative<TellApplied>(*message)) leadership_.on_quorum_awaited(now);
+  if (read_leases_.on_message(now, sender, *message)) return false;
   if (copies_.on_message(now, sender, *message)) return false;
   if (announcer_.on_message(sender, *message)) return false;
   if (proofs_.on_message(now, sender, *message)) return false;
@@ -401,6 +415,7 @@ void Group::describe(NodeReport& report) const {
     report.cluster->clock_ahead_ms = -clock->by.ms;
   }
   if (const auto lag = proofs_.lag(clock_now())) report.cluster->lag_ms = lag->ms;
+  report.cluster->read_lease_wait_ms = read_leases_.grantor().waited().ms;
   report.cluster->sources = leadership_.sources();
   const GroupView& view = leadership_.view();
   if (redis_.started() && !view.leading && !redis_.source().empty() &&

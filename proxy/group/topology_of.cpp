@@ -8,6 +8,7 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
+#include "health/replication/read_leases.h"
 #include "router/read_sample.h"
 
 namespace azimuth {
@@ -127,6 +128,27 @@ MemberStatus member_status(const GroupSight& sight, const NodeRecord& record,
   if (is_heeded(sight, record)) member.impairment = record.impairment;
   member.impairment.avoided = std::ranges::count(avoided, record.id) != 0;
   return member;
+}
+
+// Returns why I19 is not in force at this node, or "". A node without a readable Redis of its own
+// may come to read at any replica of its region.
+std::string why_reads_may_miss(const GroupSight& sight) {
+  const std::vector<const NodeRecord*> nodes = nodes_of(sight);
+  const auto leader = std::ranges::find(nodes, sight.view.leader, &NodeRecord::id);
+  if (leader == nodes.end()) return "no primary is known";
+  const NodeRecord& self = sight.self;
+  const auto why_exempt = [&](const NodeRecord& node) {
+    const bool votes = self.takes_part() ? sight.view.electorate.has(node.id) : node.wants_vote;
+    return why_lease_exempt(node, votes || &node == *leader, **leader, sight.view.epoch);
+  };
+  std::string why = why_exempt(self);
+  if (is_in_sync(sight, self) && answers_alike(**leader, self) && !self.hasty && !self.outdated)
+    return why;
+  for (const NodeRecord* each : nodes) {
+    if (why.empty() && each->member && each->region == self.region && is_heeded(sight, *each))
+      why = why_exempt(*each);
+  }
+  return why;
 }
 
 }  // namespace
@@ -393,6 +415,7 @@ void describe(const GroupSight& sight, NodeReport& report) {
   cluster.voters = view.electorate.voters;
   cluster.removed = view.electorate.removed;
   cluster.primary_region = view.electorate.region;
+  cluster.why_not_fresh = why_reads_may_miss(sight);
   const std::vector<std::string> avoided = avoided_members(sight);
   std::vector<std::string> unseen = view.electorate.voters;
   for (const NodeRecord* record : nodes_of(sight)) {

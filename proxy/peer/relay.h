@@ -90,7 +90,7 @@ class Relays final : public StreamHost {
   // Finds the asker for a stream that wants stamps (redis/position_stamps.h). Unset: none gets any.
   using FindAsker = std::function<std::shared_ptr<PositionAsker>(const SocketAddress& redis)>;
   void set_askers(FindAsker find) { hooks_.find_asker = std::move(find); }
-  // Answers a note on a stream of reads (proof_note.h); empty: with nothing.
+  // Answers a note on a stream of reads (proof_note.h, lease_note.h); empty: with nothing.
   using AnswerNote = std::function<std::string(std::string_view note)>;
   void set_proofs(AnswerNote answer) { hooks_.answer_proofs = std::move(answer); }
   // Tells the streams of reads of an announced offset that the local replica lacks (proof_note.h).

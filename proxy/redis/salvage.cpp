@@ -28,12 +28,12 @@ uint64_t age_ms_of(const Entry& entry, const SalvageRules& rules) {
 }
 
 // How long Redis has sent nothing although it owed a client a reply. While a command blocks, Redis
-// owes none.
+// owes none. If Redis owes a read that is known to be quick, the stall has another cause.
 uint64_t silent_ms_of(const std::vector<RequestQueue::Outstanding>& all,
                       const SalvageRules& rules) {
   for (const RequestQueue::Outstanding& each : all) {
     if (each.entry.injected || each.entry.answered()) continue;
-    if (each.entry.topic == Topic::kBlocking) break;
+    if (each.entry.topic == Topic::kBlocking || each.entry.ran_at_replica()) break;
     return std::min(age_ms_of(each.entry, rules), rules.unheard_ms);
   }
   return 0;

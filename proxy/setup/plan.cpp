@@ -45,6 +45,7 @@ std::string settings_text(const Plan& plan) {
     put("address", to_string(plan.clients),
         plan.redis.closed ? "clients; they log in as at Redis"
                           : "clients; give Redis a password before you open this");
+    if (plan.durability != Durability::kAsync) put("durability", to_string(plan.durability));
   }
   for (const Listener& each : plan.listeners) {
     table("[[listen]]");

@@ -106,6 +106,8 @@ Result<Token> token_of(const Settings& settings, const SecretKey& key,
   if (settings.admin) token.admin_password = settings.admin->password;
   token.links = *settings.peer;
   add_listeners(settings, token);
+  const auto clients = std::ranges::find(settings.listen, Protocol::kResp, &ListenSettings::protocol);
+  if (clients != settings.listen.end()) token.durability = clients->durability;
   if (settings.dns)
     token.dns = Listener{settings.dns->address, lines_of(settings, "dns", 0, {"address"})};
   return token;
@@ -134,6 +136,7 @@ std::string to_text(const Token& token) {
   }
   out.boolean(token.dns.has_value());
   if (token.dns) write_listener(out, *token.dns);
+  if (token.durability == Durability::kQuorum) out.boolean(true);
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
   std::ranges::replace(text, '+', '-');
@@ -187,6 +190,7 @@ Result<Token> parse_token(std::string_view given) {
     }
   }
   if (!in.at_end() && in.boolean()) token.dns = read_listener(in);
+  if (!in.at_end() && in.boolean()) token.durability = Durability::kQuorum;
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);
   }

@@ -49,6 +49,7 @@ struct ClusterTerms {
   std::vector<Listener> listeners;
   std::optional<Listener> dns;  // the inviting member's [dns] table
   PeerSettings links;           // only `plaintext` and the certificates' paths are used
+  Durability durability = Durability::kAsync;  // of the default client port
 };
 
 struct Token : ClusterTerms {

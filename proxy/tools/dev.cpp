@@ -221,7 +221,7 @@ class Dev {
     Result<DevZones> zones = plan_zones(options_.zones, options_.base_port, directory_);
     if (!zones.ok()) return fail(zones.error().message);
     zones_ = std::move(*zones);
-    const Outcome written = write_settings(zones_, directory_, keeps_data());
+    const Outcome written = write_settings(zones_, directory_, keeps_data(), options_.durability);
     return written.ok() || fail(written.error().message);
   }
 
@@ -246,7 +246,7 @@ class Dev {
         return fail("azimuth of " + zone->name + " " + end->text());
       }
       zone->redis_port = any_free_port(ports_of(zones_)).value_or(zone->redis_port);
-      const Outcome written = write_settings(zones_, directory_, keeps_data());
+      const Outcome written = write_settings(zones_, directory_, keeps_data(), options_.durability);
       if (!(written.ok() ? start_azimuth(*zone) : fail(written.error().message))) return false;
     }
     if (clock_now() > deadline) {

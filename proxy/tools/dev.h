@@ -13,6 +13,8 @@
 #include <cstdint>
 #include <string>
 
+#include "conf/consistency.h"
+
 namespace azimuth {
 
 inline constexpr unsigned kDevZonesMax = 9;
@@ -22,6 +24,7 @@ struct DevOptions {
   uint16_t base_port = 6380;  // clients connect to base_port, base_port + 1, ...
   std::string directory;      // if empty, a temporary directory is used and Redis saves no data
   bool verbose = false;       // the nodes log to standard error instead of their files
+  Durability durability = Durability::kAsync;  // of all listeners
 };
 
 // Returns the exit code: 0 after a signal, 1 if a process failed, or 2 if the options cannot be

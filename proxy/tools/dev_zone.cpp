@@ -79,7 +79,7 @@ Result<std::string> secret_in(const std::string& path, size_t bytes) {
 }
 
 std::string settings_text(const DevZone& zone, const std::string& seeds, size_t members,
-                          const std::string& key_file, bool keeps_data) {
+                          const std::string& key_file, bool keeps_data, Durability durability) {
   std::string text;
   const auto line = [&text](std::string_view key, const std::string& value) {
     text.append(key).append(" = ").append(value).append("\n");
@@ -94,10 +94,13 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   line("address", quoted(at(zone.redis_port)));
   line("command", R"(["redis-server", "--dir", )" + quoted(zone.directory) +
                       (keeps_data ? "]" : R"(, "--save", ""])"));
-  text += "\n[[listen]]\n";
-  line("address", quoted(at(zone.listen_port)));
-  text += "\n[[listen]]\n";
-  line("address", quoted(at(zone.rest_port)));
+  const auto listen_at = [&](uint16_t port) {
+    text += "\n[[listen]]\n";
+    line("address", quoted(at(port)));
+    if (durability != Durability::kAsync) line("durability", quoted(to_string(durability)));
+  };
+  listen_at(zone.listen_port);
+  listen_at(zone.rest_port);
   line("protocol", quoted("rest"));
   text += "\n[admin]\n";
   line("address", quoted(at(zone.admin_port)));
@@ -189,7 +192,8 @@ std::vector<uint16_t> ports_of(const DevZones& zones) {
   return ports;
 }
 
-Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data) {
+Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data,
+                       Durability durability) {
   const std::string key_file = directory + "/cluster.key";
   if (zones.size() > 1) {
     if (const Result<std::string> key = secret_in(key_file, 32); !key.ok()) return key.error();
@@ -197,8 +201,9 @@ Outcome write_settings(const DevZones& zones, const std::string& directory, bool
   const std::string seeds =
       joined(zones, ", ", [](const auto& zone) { return azimuth::quoted(at(zone->peer_port)); });
   for (const auto& zone : zones) {
-    Outcome written = write_text(zone->settings_file(),
-                                 settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
+    Outcome written =
+        write_text(zone->settings_file(),
+                   settings_text(*zone, seeds, zones.size(), key_file, keeps_data, durability));
     if (!written.ok()) return written;
   }
   return Done{};

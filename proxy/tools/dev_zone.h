@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "conf/consistency.h"
 #include "conf/instant.h"
 #include "conf/result.h"
 #include "proxy/control/system/child.h"
@@ -47,7 +48,8 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
 // Returns all ports assigned to `zones`. A port that is not chosen yet appears as 0.
 std::vector<uint16_t> ports_of(const DevZones& zones);
 // Writes each zone's settings file. For a cluster, also creates the key file if it is missing.
-Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data);
+Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data,
+                       Durability durability);
 
 // Returns the PID of the zone's redis-server, or 0 if it is not running.
 int redis_process_of(const DevZone& zone);

@@ -83,7 +83,9 @@ std::vector<GroupMessage> one_of_each() {
           AskOffset{UINT64_MAX},
           HasOffset{77, {8, UINT64_MAX}},
           NewEra{largest_electorate(), UINT32_MAX},
-          Saving{8, 300}};
+          Saving{8, 300},
+          AskReadLease{5, {8, 300}},
+          ReadLeaseAnswer{5, {8, 300}, true}};
 }
 
 }  // namespace

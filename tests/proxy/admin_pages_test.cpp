@@ -184,6 +184,7 @@ TEST_CASE("each of the workers' figures has its released names in /status, INFO 
   check(&W::scripts_reloaded, "/scripts_reloaded", "", "scripts_reloaded_total");
   check(&W::floors_lost, "/floors_lost", "", "floors_lost_total");
   check(&W::gates_closed, "/gates_closed", "", "gates_closed_total");
+  check(&W::unleased_reads, "/reads_without_lease", "", "reads_without_lease_total");
 
   // The present delay is that of the slowest worker, not a sum.
   node.first->write_delay_now_us.set(7);

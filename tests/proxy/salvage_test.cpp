@@ -205,6 +205,10 @@ TEST_CASE_METHOD(Stalling, "salvage suspects no request for its waiting alone") 
     rules.unheard_ms = 10;
     ask(CommandId::kKeys, "cmd;");
   }
+  SECTION("a replica has run it without a read lease") {
+    ask(CommandId::kKeys, "cmd;");
+    queue.back().anywhere = queue.back().confirmed = true;
+  }
   SECTION("at a replica") {
     rules.at_primary = false;
     ask(CommandId::kKeys, "cmd;");

@@ -167,6 +167,8 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(HasOffset{v.n(), v.position()});
   add(NewEra{v.electorate(), v.n()});
   add(Saving{v.n(), v.n()});
+  add(AskReadLease{v.n(), v.position()});
+  add(ReadLeaseAnswer{v.n(), v.position(), v.flag()});
   return all;
 }
 

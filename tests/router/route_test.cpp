@@ -194,6 +194,14 @@ TEST_CASE("I4: the gate") {
     SECTION("nothing shows how far behind") { replica.current.reset(); }
     expect(0, Reason::kNotReady);
   }
+  SECTION("I19: a session that needs a read lease") {
+    replica.lease = {LeaseStanding::kHeld, replica.applied};
+    expect(1, Reason::kReadLocal);
+    SECTION("Redis lacks what its node has reported") { ++replica.lease.offset; }
+    SECTION("it is refused") { replica.lease = {LeaseStanding::kRefused}; }
+    SECTION("it is awaited") { replica.lease = {LeaseStanding::kAwaited}; }
+    expect(0, Reason::kNoLease);
+  }
   SECTION("a missing right is named as the reason") {
     replica.reachable = false;
     replica.denied = true;

@@ -20,7 +20,9 @@ useGlobals:                             # empty: true, except in a release from 
 image:
 imagePullSecrets: []                    # names, or [{name: NAME}]
 
-# Further settings of azimuth, such as listen.0.durability=quorum. For a password, write env:NAME and use extraEnv.
+# quorum: no failover loses an acknowledged write, and no read misses one. Each write then waits for the replicas.
+durability: ""                          # async or quorum. Empty: async
+# Further settings of azimuth, such as listen.0.consistency=strong. For a password, write env:NAME and use extraEnv.
 settings: []
 resources:                              # azimuth's own. Redis has redis.resources
   requests: {cpu: 100m, memory: 64Mi}

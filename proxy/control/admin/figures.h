@@ -149,6 +149,8 @@ inline constexpr WorkerFigure kRows[] = {
      "Sessions that lost data in a failover."},
     {sum<&W::gates_closed>, "/gates_closed", "", "azimuth_gates_closed_total",
      "Times that reads moved to the primary, because a replica's data could not be trusted."},
+    {sum<&W::unleased_reads>, "/reads_without_lease", "", "azimuth_reads_without_lease_total",
+     "Reads that waited or went to the primary, because their replica had no read lease."},
 };
 // clang-format on
 

@@ -308,6 +308,9 @@ void append_group_facts(Text& text, const NodeReport& node) {
               !std::ranges::all_of(node.cluster->config, &config::Note::is_limit));
   text.single("azimuth_split", "Whether this side takes writes without a majority.",
               is_split_epoch(node.epoch));
+  text.single("azimuth_read_lease_wait_seconds_total",
+              "Time for which read leases have held back quorum writes.",
+              static_cast<double>(node.cluster->read_lease_wait_ms) / 1000);
   if (node.cluster->clock_ahead_ms) {
     text.single("azimuth_clock_ahead_seconds",
                 "How far this machine's clock is ahead of the primary's.",

@@ -218,6 +218,8 @@ Json cluster_json(const ClusterReport& cluster) {
   if (!cluster.placing.empty()) object["prefer"] = cluster.placing;
   if (cluster.clock_ahead_ms) object["clock_ahead_ms"] = *cluster.clock_ahead_ms;
   if (cluster.lag_ms) object["lag_ms"] = *cluster.lag_ms;
+  object["fresh_reads"] = cluster.why_not_fresh.empty();
+  object["fresh_reads_why"] = cluster.why_not_fresh;
   object["config"] = {{"differences", Json::array()}, {"limits", Json::array()}};
   for (const config::Note& note : cluster.config) {
     object["config"][note.is_limit() ? "limits" : "differences"].push_back(note.text);

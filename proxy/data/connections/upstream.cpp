@@ -51,6 +51,14 @@ void Upstream::choose_copies() {
       : queue_.set_copy_bytes_max(traits_.copy_bytes_max, traits_.copies_bytes_max);
 }
 
+// Read leases lapse when the primary fails. So any read that a replica would have taken must be
+// able to outlast that primary.
+void Upstream::keep_leased_reads(const Client& client, const Entry& entry) {
+  static_assert(kReplicaReadBytesMax <= kDistantRetainedRequestBytesMax);
+  if (entry.anywhere && !traits_.quorum && backend_.replica().leases().applies(client))
+    queue_.set_copy_bytes_max(kDistantRetainedRequestBytesMax, kDistantRetainedBytesMax);
+}
+
 uint32_t Upstream::front_age_us() {
   if (queue_.empty() || !ready() || quorum_.stalled() || winds_down()) return 0;
   return worker_.now_us() - queue_.front().start_us;
@@ -74,6 +82,7 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   if (backend_.wants_quorum(client) && !traits_.at_replica) {
     entry.strong = backend_.is_strong(client) && reads_data(client, entry);
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);
+    keep_leased_reads(client, entry);
   }
   if (entry.write && backend_.pace().on()) backend_.pace().spend(client, bytes.size());
   if (!ready()) [[unlikely]] {

@@ -219,6 +219,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   }
   bool may_use_redis();
   void choose_copies();
+  void keep_leased_reads(const Client& client, const Entry& entry);
   virtual Unfinished unfinished() { return {}; }
   // The place behind a MULTI that must pass before more is sent (redis/refused_multi.h).
   virtual uint64_t multi_limit() { return RequestQueue::kNoFence; }

@@ -54,6 +54,7 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
       pool.lend(client).taint();  // thousands of these must not stay idle at Redis
       return *client.dedicated;
     case Cause::kNotOpened:
+    case Cause::kNoReadLease:
       return pool.shared(*identity, role_for_all(requests));
     case Cause::kReplicaFailed:
       if (!from.traits().shared) return pool.login_judge();
@@ -84,6 +85,8 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
 void note_move(Entry& entry, Cause cause, uint32_t now_us) {
   if (cause == Cause::kRefused) {
     entry.refused = true;
+  } else if (cause == Cause::kNoReadLease) {
+    entry.confirmed = true;
   } else if (cause != Cause::kReplicaFailed && cause != Cause::kRedisFull &&
              cause != Cause::kNotOpened && entry.moves < kMovesMax) {
     ++entry.moves;

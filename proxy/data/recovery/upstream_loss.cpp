@@ -124,7 +124,9 @@ void Upstream::requeue(Salvaged request) {
   Entry& entry = request.entry;
   // The request was checked when it came, but a write may have been lost since.
   backend_.losses().intercept(entry, request.bytes);
-  if (worker_.client(entry.client) == nullptr) return;  // disconnected now, or at an earlier one
+  const Client* const client = worker_.client(entry.client);
+  if (client == nullptr) return;  // disconnected now, or at an earlier one
+  keep_leased_reads(*client, entry);
   // Redis would not answer a request without bytes, and later replies would go to the wrong
   // clients.
   if (!entry.answered() && request.bytes.empty() && role_ != Role::kDedicated) {

@@ -88,6 +88,7 @@ void Replica::set_topology(const Topology& topology) {
 void Replica::move(uint8_t seat, Place place) {
   places_[seat] = std::move(place);
   reported_offsets_[seat] = 0;
+  leases_.forget(seat);
   ++generation_;
   generation_ms_ = monotonic_next_ms();
   const std::vector<ReplicaUpstream*> all = connections_;  // some may close
@@ -146,6 +147,9 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
   // A read must be retained, to be repeated at the primary if the replica fails.
   sight.too_long = bytes > kReplicaReadBytesMax;
   if (!sight.too_long && sight.reachable) sight.reachable = upstream->can_retain(bytes);
+  // The lease comes first, so that its offset is not newer than `applied`.
+  if (leases_.applies(client)) [[unlikely]]
+    sight.lease = places_[seat].near ? leases_.own(epoch_) : leases_.expected(seat);
   sight.applied = applied(seat);
   if (shared.replica == places_[seat].key) sight.applied = std::max(sight.applied, shared.applied);
   if (upstream != nullptr && !upstream->vouched() && !backend_.topology().cut_off()) {
@@ -220,6 +224,10 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
                                : std::min(tightest_bound_ms_, client.session.staleness_bound);
     }
     note_reader(client);
+    if (leases_.applies(client) && !in_flight && wait_for_lease(client, pick)) [[unlikely]] {
+      client.extra().lacked_lease = true;
+      return nullptr;
+    }
     if (!goes_to_replica(pick) && !in_flight && wait_for_replica(client, pick)) return nullptr;
   }
   if (client.extra_) client.extra_->stranded_ms = 0;
@@ -237,6 +245,8 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   }
   client.waited = false;
   worker_.metrics().count_read(reason);
+  const bool lacked_lease = client.extra_ && std::exchange(client.extra_->lacked_lease, false);
+  if (lacked_lease || reason == Reason::kNoLease) worker_.metrics().unleased_reads.add();
   if (!goes_to_replica(pick)) {
     if (row.place == azimuth::Place::kAnywhere && reason != Reason::kPrimaryOnly) {
       last_detour_ = reason;
@@ -288,7 +298,8 @@ void Replica::require(Client& client, ReplicaUpstream& upstream, const Pick& pic
   } else if (!any) {
     offset = std::max(minds_floor(level) ? floor.offset : 0, *pick.seen.current);
   }
-  upstream.require(offset, any, backend_.topology().cut_off());
+  upstream.require(std::max(offset, pick.seen.lease.offset), any, backend_.topology().cut_off());
+  if (leases_.applies(client) && !places_[pick.seat].near) upstream.require_lease();
 }
 
 // A proof that was asked for after something was shown lies beyond it, as the primary's next
@@ -333,6 +344,7 @@ bool Replica::prepare_or_wait(Client& client) {
   complete_floor(client);
   const SessionView view = backend_.floors().view_of(client, {});
   const Pick pick = this->pick(client, &command_row(CommandId::kGet), view, {});
+  if (leases_.applies(client) && wait_for_lease(client, pick)) return true;
   return pick.route.reason == Reason::kNotReady && wait_for_replica(client, pick);
 }
 
@@ -341,6 +353,15 @@ void Replica::note_reader(const Client& client) {
   last_read_ms_ = worker_.now_ms();
   last_reader_ = client.identity;
   start_timer();
+  if (leases_.applies(client)) want_lease(client);
+}
+
+void Replica::want_lease(const Client& client) {
+  if (next_door()) return leases_.want_own();
+  for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
+    ReplicaUpstream* const upstream = there(seat) ? connection(client, seat) : nullptr;
+    if (upstream != nullptr) leases_.poll(*upstream);
+  }
 }
 
 void Replica::count_followers(const Client& client, const Upstream& primary, uint32_t reads) {
@@ -352,6 +373,8 @@ void Replica::count_followers(const Client& client, const Upstream& primary, uin
   if (backend_.is_strong(client)) reason = Reason::kPrimaryOnly;
   if (topology.members.size() == 1) reason = Reason::kOnlyNode;
   if (topology.vacant()) reason = Reason::kVacant;
+  if (reason == Reason::kNoLease && !leases_.applies(client)) reason = Reason::kNotReady;
+  if (reason == Reason::kNoLease) worker_.metrics().unleased_reads.add(reads);
   worker_.metrics().count_read(reason, reads);
 }
 
@@ -455,6 +478,15 @@ bool Replica::wait_for_replica(Client& client, const Pick& pick) {
   return true;
 }
 
+// A primary that is not heard would not answer either, and a read that is under way there may be
+// blamed for the failover. True: the client waits.
+bool Replica::wait_for_lease(Client& client, const Pick& pick) {
+  if (pick.route.reason != Reason::kNoLease && !goes_to_replica(pick)) return false;
+  const std::optional<uint64_t> until_ms = leases_.wait_until_ms(pick.seen.lease.standing);
+  if (until_ms) waiters_.push_back({park(client, Wait::kReplica), {}, *until_ms, pick.seat, true});
+  return until_ms.has_value();
+}
+
 // Makes the client wait until a replica has reached its floor, or its time is up.
 void Replica::wait(Client& client, const Position& floor) {
   const uint8_t bound = client.scope != nullptr ? kNoSeat : client.seat;
@@ -469,6 +501,7 @@ void Replica::wait(Client& client, const Position& floor) {
 // The tap pushes the offset of the replica next door. Another is asked: at `first`, and again when
 // its offset has moved or the timer has fired.
 void Replica::watch(const Client& client, const Waiter& waiter, bool first) {
+  if (waiter.for_news && leases_.applies(client)) want_lease(client);
   if (waiter.floor.epoch != epoch_) return;
   for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
     if (!there(seat) || (waiter.seat != kNoSeat && seat != waiter.seat)) continue;

@@ -40,6 +40,7 @@
 #include "conf/instant.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/data/clients/parking.h"
+#include "proxy/data/replicas/lease_check.h"
 #include "proxy/net/socket.h"
 #include "router/read_sample.h"
 #include "router/route.h"
@@ -114,6 +115,7 @@ class Replica {
   Pick pick(const Client& client, const CommandRow* row, const SessionView& view,
             const Scope::Sight& shared, bool blocks = false, std::size_t bytes = 0) const;
 
+  LeaseCheck& leases() { return leases_; }
   Freshness& freshness() { return freshness_; }
   const Freshness& freshness() const { return freshness_; }
   // Takes a proof that this member's control thread has obtained
@@ -128,7 +130,7 @@ class Replica {
   void on_earlier_read(std::uint64_t read_by_ms) {
     generation_ms_ = std::max(generation_ms_, read_by_ms);
   }
-  // Resumes the clients that wait for a connection to a replica, or for its first answer.
+  // Resumes the clients that wait for a connection to a replica, its first answer or its lease.
   void on_news();
   // The replica has reported its offset.
   void on_offset(std::uint8_t seat, std::uint64_t offset);
@@ -157,6 +159,8 @@ class Replica {
   void require(Client& client, ReplicaUpstream& upstream, const Pick& pick, const Position& floor);
   bool complete_floor(Client& client);
   bool wait_for_replica(Client& client, const Pick& pick);
+  bool wait_for_lease(Client& client, const Pick& pick);
+  void want_lease(const Client& client);
   bool has_reached(std::uint8_t seat, const Position& floor) const;
   struct Waiter;
   void wait(Client& client, const Position& floor);
@@ -184,6 +188,7 @@ class Replica {
   bool choose_anew_ = false;
   Reason last_detour_ = Reason::kNotReady;  // why a read last went to the primary
   Freshness freshness_;
+  LeaseCheck leases_{worker_};
   ReadSample sample_;
   std::uint64_t ticked_ms_ = 0;
   std::uint64_t last_read_ms_ = 0;       // of a read that a replica could have answered

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/defects.h"
 #include "proxy/base/log.h"
 #include "proxy/data/connections/change_upstream.h"
 #include "proxy/data/worker.h"
@@ -104,6 +105,7 @@ void ReplicaUpstream::ask_state() {
 }
 
 void ReplicaUpstream::on_stream_note(std::string_view note) {
+  if (lease_questions_.on_note(note)) return;
   if (const std::optional<Position> floor = decode_floor(note))
     return worker_.process().floor.raise(*floor);
   const std::optional<PassedProofs> passed = decode_proofs(note, worker_.now_ms());
@@ -128,6 +130,8 @@ void ReplicaUpstream::require(uint64_t offset, bool any, bool detached) {
 }
 
 void ReplicaUpstream::flush() {
+  if (std::exchange(batch_needs_lease_, false) && io_.stream() != nullptr)
+    io_.stream()->note(lease_questions_.ask(place_.epoch, gates_.owed(), vouched()));
   gates_.end_batch();
   ungated_end_ = std::min(ungated_end_, queue_.end());
   if (queue_.has_stand_in()) sample_reads();
@@ -153,6 +157,8 @@ std::optional<uint64_t> ReplicaUpstream::check_gate(std::string_view role) {
       queue_.followed() ? gates_.check(role, place_.replid) : gates_.check(role, place_.port);
   if (verdict.applied && !retired()) backend_.replica().on_offset(seat_, *verdict.applied);
   if (verdict.open) {
+    if (const std::optional<ReadLease> lease = lease_questions_.on_gate())
+      check_lease(*lease, verdict.applied.value_or(0));
     sample_reads();
     if (std::exchange(state_owed_, false)) backend_.replica().on_news();
     return verdict.applied;
@@ -163,6 +169,18 @@ std::optional<uint64_t> ReplicaUpstream::check_gate(std::string_view role) {
   lost("its gate is closed", denied);
   failed_ = !denied;
   return std::nullopt;
+}
+
+// Without the lease, only the clients that need one are moved to the primary. The connection stays.
+void ReplicaUpstream::check_lease(ReadLease lease, uint64_t applied) {
+  if (defective(Defect::kRemoteLeaseIgnored)) return;
+  LeaseCheck& leases = backend_.replica().leases();
+  if (!retired() && leases.on_checked(seat_, lease.standing)) backend_.replica().on_news();
+  if (lease.admits(applied)) return;
+  give_away(Cause::kNoReadLease, [&](const Client& client, const Entry&) {
+    worker_.metrics().unleased_reads.add(leases.applies(client));
+    return leases.applies(client);
+  });
 }
 
 // Takes the reply to the ROLE after a batch. Its offset is the most that the readers can have seen.
@@ -330,8 +348,9 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
   connector_.back_off(worker_.now_ms(), worker_.random());
   comparison_.reset();
   gates_.clear();
+  lease_questions_.clear();
   doubt();
-  denied_ = state_owed_ = load_denied_ = false;
+  denied_ = state_owed_ = load_denied_ = batch_needs_lease_ = false;
   failed_ = true;
   state_asked_ms_ = 0;
   sampled_end_ = ungated_end_ = gated_series_ = 0;

@@ -15,6 +15,7 @@
 
 #include "proxy/data/connections/upstream.h"
 #include "proxy/data/replicas/replica.h"
+#include "proxy/peer/lease_note.h"
 #include "proxy/redis/position_tags.h"
 
 namespace azimuth {
@@ -27,6 +28,8 @@ class ReplicaUpstream final : public Upstream {
   const ReadGates& gates() const { return gates_; }
   // See ReadGates::require.
   void require(uint64_t offset, bool any, bool detached = false);
+  // Call after require() at a remote replica: the batch's gate also checks that member's read lease.
+  void require_lease() { batch_needs_lease_ = true; }
   // Asks for the replica's offset. A remote replica's node is also asked for the primary's offsets
   // at known times, which show how stale the replica is (peer/proof_note.h).
   void ask_state();
@@ -69,6 +72,7 @@ class ReplicaUpstream final : public Upstream {
   // Checks a gate's reply. Returns the replica's offset if the replica follows the expected
   // primary.
   std::optional<uint64_t> check_gate(std::string_view role);
+  void check_lease(ReadLease lease, uint64_t applied);
   bool needs_gate();
   void vouch(uint64_t applied, uint32_t asked_us);
   void doubt();
@@ -82,6 +86,8 @@ class ReplicaUpstream final : public Upstream {
   // been chosen since.
   Replica::Place place_;
   ReadGates gates_{queue_};
+  LeaseQuestions lease_questions_;
+  bool batch_needs_lease_ = false;
   std::shared_ptr<void> comparison_;  // a pending Judge::compare_rights()
   bool denied_ = false;
   bool failed_ = false;           // the last connection, or attempt to connect, has failed

@@ -127,7 +127,9 @@ void Group::follow_leave() {
   if (primary && !lease_.any_process()) lease_.set_process(Lease::kAnyProcess);
   if (primary && lease_.safe.of(plan.epoch) != kEveryOffset) {
     lease_.quorum.set(plan.epoch, 0, {});
-    lease_.safe.set({plan.epoch, kEveryOffset});
+    // A member that has not heard of the leave may still use its read lease.
+    if (clock_now() >= read_leases_.grantor().all_ended())
+      lease_.safe.set({plan.epoch, kEveryOffset});
     lease_.set(plan.epoch, kNever);
   }
   if (!redis_.started()) return;

@@ -2,6 +2,7 @@
 
 #include <variant>
 
+#include "conf/defects.h"
 #include "conf/limits.h"
 #include "proxy/base/log.h"
 
@@ -37,8 +38,9 @@ void Proofs::on_tick(Instant now) {
 
 bool Proofs::on_message(Instant now, const std::string& from, const GroupMessage& message) {
   if (const auto* question = std::get_if<AskOffset>(&message)) {
-    if (waiting_.size() < kMembersMax) waiting_[from] = question->asked_ms;
-    ask_redis();
+    with_offset(from, message, [this, from, asked_ms = question->asked_ms](Position written) {
+      messenger_.send(from, HasOffset{asked_ms, written});
+    });
     return true;
   }
   const auto* told = std::get_if<HasOffset>(&message);
@@ -66,8 +68,15 @@ std::optional<Duration> Proofs::lag(Instant now) const {
 
 // --- as the primary's node -----------------------------------------------------------------------
 
+void Proofs::with_offset(const std::string& node, const GroupMessage& question, Then then) {
+  if (waiting_.size() < kMembersMax + kVotersMax)
+    waiting_[{node, question.index()}] = std::move(then);
+  ask_redis();
+}
+
 void Proofs::ask_redis() {
-  if (!view_.leading || !view_.leader_ready) waiting_.clear();
+  const bool leads = view_.leading && view_.leader_ready;
+  if (!leads && !defective(Defect::kGrantsWithoutLease)) waiting_.clear();
   if (waiting_.empty() || !asked_.empty()) return;
   asked_.swap(waiting_);
   redis_.control().ask_offset(
@@ -76,10 +85,8 @@ void Proofs::ask_redis() {
 
 void Proofs::answer(std::uint64_t epoch, std::optional<std::uint64_t> offset) {
   const auto asked = std::exchange(asked_, {});
-  if (!offset || !lease_.holds(epoch)) return;
-  for (const auto& [node, asked_ms] : asked) {
-    messenger_.send(node, HasOffset{asked_ms, {epoch, *offset}});
-  }
+  if (!offset || (!lease_.holds(epoch) && !defective(Defect::kGrantsWithoutLease))) return;
+  for (const auto& [question, then] : asked) then({epoch, *offset});
   ask_redis();
 }
 

@@ -56,6 +56,10 @@ class Proofs {
   Instant next_wakeup() const { return asks() ? ask_at_ : kNever; }
   // Returns true if the message was handled here, and the caller need not process it.
   bool on_message(Instant now, const std::string& from, const GroupMessage& message);
+  // On the leader: calls `then` with the primary's position, under the invariants above. It is
+  // never called if they cannot be met, or if a later `question` of that kind and node replaces it.
+  using Then = std::function<void(Position written)>;
+  void with_offset(const std::string& node, const GroupMessage& question, Then then);
   // Returns an upper bound on the local replica's staleness. Returns nothing on the primary, or if
   // the replica has not reached any proof's offset yet.
   std::optional<Duration> lag(Instant now) const;
@@ -82,10 +86,10 @@ class Proofs {
   // because `freshness_` may drop that proof.
   std::optional<Instant> reached_;
 
-  // These two fields are used on the primary's node. Both map the id of an asking node to the
-  // timestamp (`asked_ms`) in its latest question (AskOffset). The ROLE command in flight will
-  // answer the questions in `asked_`, and the next ROLE those in `waiting_`.
-  std::map<std::string, std::uint64_t> waiting_, asked_;
+  // These two fields are used on the primary's node. Their keys are an asking node and the kind of
+  // its question. The ROLE command in flight will answer the questions in `asked_`, and the next
+  // ROLE those in `waiting_`.
+  std::map<std::pair<std::string, std::size_t>, Then> waiting_, asked_;
 };
 
 // Sends the primary's offset to the members of its region, independently of the replication stream.

@@ -5,6 +5,9 @@
 {{- $maxmemory := int64 $plan.maxmemory }}
 {{- $buffers := div (include "azimuth.bytes" ((.Values.resources).limits).memory) 2 }}
 {{- include "azimuth.listener" (list . 0 6380) }}
+{{- with .Values.durability }}
+- listen.0.durability={{ . }}
+{{- end }}
 - redis.address=127.0.0.1:6379
 {{- if $plan.logins }}
 - redis.password_file=/run/users/default.password

@@ -1,0 +1,173 @@
+#include "health/replication/read_leases.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "conf/defects.h"
+#include "conf/limits.h"
+#include "conf/split_epoch.h"
+
+namespace azimuth {
+namespace {
+
+// A report is late if it trails the quorum by more than this.
+constexpr Duration kReportLateAfter = milliseconds(10);
+// A late member is barred for this long. Once it is punctual again, the bar shrinks to a multiple
+// of its delay, so that one hiccup sends few reads to the primary.
+constexpr Duration kLateBarredFor = seconds(1);
+constexpr std::int64_t kBarredPerDelay = 10;
+// This ends before the lease does, so that no read is sent to a leader that has fallen silent.
+constexpr Duration kGrantorHeardFor = kReadLeaseRenewal + kReadLeaseRenewal;
+static_assert(kGrantorHeardFor + kReadLeaseRenewal < kReadLeaseLasts);
+static_assert(kReadLeaseRemembered < kLateBarredFor, "an asker is forgotten after its leases");
+
+Instant remembered_until(Instant from) {
+  return from + (defective(Defect::kReadLeaseNoMargin) ? kReadLeaseLasts : kReadLeaseRemembered);
+}
+
+}  // namespace
+
+std::string why_lease_exempt(const NodeRecord& node, bool votes, const NodeRecord& leader,
+                             std::uint64_t epoch) {
+  if (leader.has_left) return "the cluster was dissolved";
+  if (is_split_epoch(epoch)) return "this side of a split has no majority";
+  if (!leader.leases_reads) return leader.id + " runs an older release";
+  if (!node.leases_reads) return node.id + " runs an older release";
+  if (node.region != leader.region) return node.id + " is outside the primary's region";
+  if (node.member && !votes) return node.id + " is a non-voting replica";
+  return {};
+}
+
+// --- the leader ----------------------------------------------------------------------------------
+
+void LeaseGrantor::lead(Instant now, std::uint64_t epoch) {
+  if (std::exchange(epoch_, epoch) == epoch) return;
+  askers_.clear();
+  safe_ = 0;
+  all_ended_ = remembered_until(now);
+  inherited_until_ = defective(Defect::kNewLeaderDoesNotWait) ? now : all_ended_;
+}
+
+// The voters report for twice as long, so a report that is owed in this time is also sent.
+void LeaseGrantor::on_writes_waiting(Instant now) {
+  writes_wait_until_ = now + milliseconds(kTellCopiesMs / 2);
+  if (wakeup_ != kNever) held_back_since_ = earlier_of(held_back_since_, now);
+}
+
+void LeaseGrantor::on_question(Instant now, const std::string& node, Position applied) {
+  if (applied.epoch != epoch_) return;
+  askers_[node].asked = now;
+  on_report(now, node, applied);
+}
+
+void LeaseGrantor::on_report(Instant now, std::string_view node, Position applied) {
+  const auto found = askers_.find(node);
+  if (found == askers_.end() || applied.epoch != epoch_) return;
+  Asker& asker = found->second;
+  asker.reported = std::max(asker.reported, applied.offset);
+  if (asker.owed_since == kNever || asker.reported < asker.owed) return;
+  const Duration delay = now - std::exchange(asker.owed_since, kNever);
+  if (delay <= kReportLateAfter) {
+    asker.barred_until = asker.pardoned_at;
+    return;
+  }
+  asker.barred_until = now + kLateBarredFor;
+  const Duration penalty = milliseconds(delay.ms * kBarredPerDelay);
+  asker.pardoned_at = earlier_of(later_of(asker.pardoned_at, now) + penalty, asker.barred_until);
+}
+
+std::optional<std::uint64_t> LeaseGrantor::grant(Instant now, std::string_view node,
+                                                 Instant arrived, Position written) {
+  const auto found = askers_.find(node);
+  if (found == askers_.end() || written.epoch != epoch_) return std::nullopt;
+  Asker& asker = found->second;
+  if (now < asker.barred_until || now > asker.owed_since + kReportLateAfter) return std::nullopt;
+  // Further writes may have been acknowledged since Redis has answered.
+  const std::uint64_t floor = std::max(written.offset, safe_);
+  if (defective(Defect::kOnlyNewestReadLease)) asker.leases.clear();
+  asker.leases.push_back({floor, remembered_until(arrived)});
+  all_ended_ = later_of(all_ended_, asker.leases.back().until);
+  return floor;
+}
+
+Position LeaseGrantor::limit(Instant now, Position copied) {
+  if (held_back_since_ != kNever) waited_ = waited_ + (now - held_back_since_);
+  wakeup_ = held_back_since_ = kNever;
+  std::erase_if(askers_, [&](auto& each) { return each.second.asked + kLateBarredFor < now; });
+  const std::uint64_t offset = copied.epoch == epoch_ ? copied.offset : 0;
+  Position safe = copied;
+  for (auto& [node, asker] : askers_)
+    safe.offset = std::min(safe.offset, allowed_by(asker, now, offset));
+  if (copied.epoch != epoch_) return {};
+  if (now < inherited_until_) {
+    safe = {};
+    wakeup_ = inherited_until_;
+  }
+  if (safe != copied && now < writes_wait_until_) held_back_since_ = now;
+  safe_ = std::max(safe_, safe.offset);
+  return safe;
+}
+
+// Returns the highest safe offset that one member's leases allow. Also starts to time its report.
+std::uint64_t LeaseGrantor::allowed_by(Asker& asker, Instant now, std::uint64_t copied) {
+  while (!asker.leases.empty() && asker.leases.front().until <= now) asker.leases.pop_front();
+  if (asker.reported >= copied) return copied;
+  if (asker.owed_since == kNever && now < writes_wait_until_) {
+    asker.owed = copied;
+    asker.owed_since = now;
+  }
+  if (asker.leases.empty() || asker.leases.front().floor >= copied) return copied;
+  wakeup_ = earlier_of(wakeup_, asker.leases.front().until);
+  return std::max(asker.leases.front().floor, asker.reported);
+}
+
+// --- the holder ----------------------------------------------------------------------------------
+
+ReadLease HeldLease::at(Instant now, std::uint64_t read_epoch) const {
+  if (read_epoch != epoch) return {LeaseStanding::kAwaited};
+  if (exempt) return {LeaseStanding::kExempt};
+  if (now < until) return {LeaseStanding::kHeld, offset};
+  return {now < heard_until ? LeaseStanding::kRefused : LeaseStanding::kAwaited};
+}
+
+void LeaseHolder::follow(std::uint64_t epoch, bool exempt) {
+  if (epoch != held_.epoch) {
+    held_ = {epoch};
+    pending_.clear();
+    first_asked_ = kNever;
+  }
+  held_.exempt = exempt;
+}
+
+Position LeaseHolder::ask(Instant now) {
+  first_asked_ = earlier_of(first_asked_, now);
+  return {held_.epoch, held_.offset};
+}
+
+void LeaseHolder::on_answer(Instant now, Instant asked, Position floor, bool granted) {
+  // An earlier process of this node may have reported more than its lease's floor, so that lease
+  // is of no use here.
+  if (floor.epoch != held_.epoch || asked < first_asked_ || asked > now) return;
+  held_.heard_until = now + kGrantorHeardFor;
+  pending_.erase(pending_.begin(), pending_.upper_bound(now));
+  if (!granted) return;
+  pending_[(defective(Defect::kReadLeaseFromGrant) ? now : asked) + kReadLeaseLasts] = floor.offset;
+  take_reached();
+}
+
+// The offset does not fall when Redis restarts with older data, since the leader relies on it.
+void LeaseHolder::on_applied(Position applied) {
+  if (applied.epoch != held_.epoch) return;
+  held_.offset = std::max(held_.offset, applied.offset);
+  take_reached();
+}
+
+// A lease takes effect only once its floor is applied. Until then, reads use the previous lease.
+void LeaseHolder::take_reached() {
+  while (!pending_.empty() && pending_.begin()->second <= held_.offset) {
+    held_.until = later_of(held_.until, pending_.begin()->first);
+    pending_.erase(pending_.begin());
+  }
+}
+
+}  // namespace azimuth

@@ -1,0 +1,65 @@
+#include "proxy/data/replicas/lease_check.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/data/replicas/replica_upstream.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+namespace {
+
+constexpr uint64_t kLeasePollMs = 4;
+// A waiting read is routed anew this often, because the replica may become unfit in other ways.
+constexpr uint64_t kLeaseLookAgainMs = 100;
+
+}  // namespace
+
+bool LeaseCheck::in_cluster() const { return worker_.process().want_read_lease != nullptr; }
+
+// The loop's cached time will not do, because it may be from before the read arrived.
+ReadLease LeaseCheck::own(uint64_t epoch) const {
+  const Instant now = clock_now();
+  return worker_.process().lease.reads.get().at(now, epoch);
+}
+
+void LeaseCheck::want_own() {
+  const Instant now = clock_now();
+  if (now < wanted_at_ + milliseconds(kReadLeaseWantedFor.ms / 8) || !in_cluster()) return;
+  wanted_at_ = now;
+  worker_.process().want_read_lease();
+}
+
+bool LeaseCheck::on_checked(uint8_t seat, LeaseStanding standing) {
+  return std::exchange(seats_[seat].standing, standing) == LeaseStanding::kAwaited &&
+         standing != LeaseStanding::kAwaited;
+}
+
+void LeaseCheck::poll(ReplicaUpstream& upstream) {
+  uint64_t& polled_ms = seats_[upstream.seat()].polled_ms;
+  if (expected(upstream.seat()).admits(0) || worker_.now_ms() < polled_ms + kLeasePollMs) return;
+  if (!upstream.ready() || upstream.retired()) return;
+  polled_ms = worker_.now_ms();
+  upstream.require(0, true);
+  upstream.require_lease();
+}
+
+// All reads share one deadline. So if only the leases fail, reads pause once and then go to the
+// primary.
+std::optional<uint64_t> LeaseCheck::wait_until_ms(LeaseStanding standing) {
+  if (standing != LeaseStanding::kAwaited) {
+    silence_.reset();
+    return std::nullopt;
+  }
+  const uint64_t now_ms = worker_.now_ms();
+  constexpr auto kMostMs = static_cast<uint64_t>(kReadLeaseAwaitedMax.ms);
+  if (!silence_ || now_ms > silence_->last_ms + kMostMs) silence_ = Silence{now_ms, now_ms};
+  silence_->last_ms = now_ms;
+  const uint64_t end_ms =
+      silence_->first_ms + std::min<uint64_t>(kMostMs, worker_.settings().hold.timeout_ms);
+  if (now_ms >= end_ms) return std::nullopt;
+  return std::min(end_ms, now_ms + kLeaseLookAgainMs);
+}
+
+}  // namespace azimuth
