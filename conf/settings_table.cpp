@@ -309,7 +309,8 @@ constexpr SettingRow kRows[] = {
     {.name = "listen.durability",
      .field = field<&Settings::listen, &ListenSettings::durability>,
      .doc = "When a write is acknowledged. async: when the primary has it, as Redis does. quorum: "
-            "when every later election must find it. No difference in front of a single Redis."},
+            "when every later election must find it; in a cluster's primary region, causal reads "
+            "then see all such writes. No difference in front of a single Redis."},
     {.name = "listen.on_loss",
      .field = field<&Settings::listen, &ListenSettings::on_loss>,
      .doc = "What a client sees when Redis is lost before it has answered, or stays away. "

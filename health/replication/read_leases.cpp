@@ -19,7 +19,7 @@ constexpr std::int64_t kBarredPerDelay = 10;
 // This ends before the lease does, so that no read is sent to a leader that has fallen silent.
 constexpr Duration kGrantorHeardFor = kReadLeaseRenewal + kReadLeaseRenewal;
 static_assert(kGrantorHeardFor + kReadLeaseRenewal < kReadLeaseLasts);
-static_assert(kReadLeaseRemembered < kLateBarredFor, "an asker is forgotten after its leases");
+static_assert(kReadLeaseRemembered < kLateBarredFor, "a member is forgotten after its leases");
 
 Instant remembered_until(Instant from) {
   return from + (defective(Defect::kReadLeaseNoMargin) ? kReadLeaseLasts : kReadLeaseRemembered);
@@ -42,7 +42,7 @@ std::string why_lease_exempt(const NodeRecord& node, bool votes, const NodeRecor
 
 void LeaseGrantor::lead(Instant now, std::uint64_t epoch) {
   if (std::exchange(epoch_, epoch) == epoch) return;
-  askers_.clear();
+  applicants_.clear();
   safe_ = 0;
   all_ended_ = remembered_until(now);
   inherited_until_ = defective(Defect::kNewLeaderDoesNotWait) ? now : all_ended_;
@@ -56,48 +56,48 @@ void LeaseGrantor::on_writes_waiting(Instant now) {
 
 void LeaseGrantor::on_question(Instant now, const std::string& node, Position applied) {
   if (applied.epoch != epoch_) return;
-  askers_[node].asked = now;
+  applicants_[node].asked = now;
   on_report(now, node, applied);
 }
 
 void LeaseGrantor::on_report(Instant now, std::string_view node, Position applied) {
-  const auto found = askers_.find(node);
-  if (found == askers_.end() || applied.epoch != epoch_) return;
-  Asker& asker = found->second;
-  asker.reported = std::max(asker.reported, applied.offset);
-  if (asker.owed_since == kNever || asker.reported < asker.owed) return;
-  const Duration delay = now - std::exchange(asker.owed_since, kNever);
+  const auto found = applicants_.find(node);
+  if (found == applicants_.end() || applied.epoch != epoch_) return;
+  Applicant& member = found->second;
+  member.reported = std::max(member.reported, applied.offset);
+  if (member.owed_since == kNever || member.reported < member.owed) return;
+  const Duration delay = now - std::exchange(member.owed_since, kNever);
   if (delay <= kReportLateAfter) {
-    asker.barred_until = asker.pardoned_at;
+    member.barred_until = member.pardoned_at;
     return;
   }
-  asker.barred_until = now + kLateBarredFor;
+  member.barred_until = now + kLateBarredFor;
   const Duration penalty = milliseconds(delay.ms * kBarredPerDelay);
-  asker.pardoned_at = earlier_of(later_of(asker.pardoned_at, now) + penalty, asker.barred_until);
+  member.pardoned_at = earlier_of(later_of(member.pardoned_at, now) + penalty, member.barred_until);
 }
 
 std::optional<std::uint64_t> LeaseGrantor::grant(Instant now, std::string_view node,
                                                  Instant arrived, Position written) {
-  const auto found = askers_.find(node);
-  if (found == askers_.end() || written.epoch != epoch_) return std::nullopt;
-  Asker& asker = found->second;
-  if (now < asker.barred_until || now > asker.owed_since + kReportLateAfter) return std::nullopt;
+  const auto found = applicants_.find(node);
+  if (found == applicants_.end() || written.epoch != epoch_) return std::nullopt;
+  Applicant& member = found->second;
+  if (now < member.barred_until || now > member.owed_since + kReportLateAfter) return std::nullopt;
   // Further writes may have been acknowledged since Redis has answered.
   const std::uint64_t floor = std::max(written.offset, safe_);
-  if (defective(Defect::kOnlyNewestReadLease)) asker.leases.clear();
-  asker.leases.push_back({floor, remembered_until(arrived)});
-  all_ended_ = later_of(all_ended_, asker.leases.back().until);
+  if (defective(Defect::kOnlyNewestReadLease)) member.leases.clear();
+  member.leases.push_back({floor, remembered_until(arrived)});
+  all_ended_ = later_of(all_ended_, member.leases.back().until);
   return floor;
 }
 
 Position LeaseGrantor::limit(Instant now, Position copied) {
   if (held_back_since_ != kNever) waited_ = waited_ + (now - held_back_since_);
   wakeup_ = held_back_since_ = kNever;
-  std::erase_if(askers_, [&](auto& each) { return each.second.asked + kLateBarredFor < now; });
+  std::erase_if(applicants_, [&](auto& each) { return each.second.asked + kLateBarredFor < now; });
   const std::uint64_t offset = copied.epoch == epoch_ ? copied.offset : 0;
   Position safe = copied;
-  for (auto& [node, asker] : askers_)
-    safe.offset = std::min(safe.offset, allowed_by(asker, now, offset));
+  for (auto& [node, member] : applicants_)
+    safe.offset = std::min(safe.offset, allowed_by(member, now, offset));
   if (copied.epoch != epoch_) return {};
   if (now < inherited_until_) {
     safe = {};
@@ -109,16 +109,16 @@ Position LeaseGrantor::limit(Instant now, Position copied) {
 }
 
 // Returns the highest safe offset that one member's leases allow. Also starts to time its report.
-std::uint64_t LeaseGrantor::allowed_by(Asker& asker, Instant now, std::uint64_t copied) {
-  while (!asker.leases.empty() && asker.leases.front().until <= now) asker.leases.pop_front();
-  if (asker.reported >= copied) return copied;
-  if (asker.owed_since == kNever && now < writes_wait_until_) {
-    asker.owed = copied;
-    asker.owed_since = now;
+std::uint64_t LeaseGrantor::allowed_by(Applicant& member, Instant now, std::uint64_t copied) {
+  while (!member.leases.empty() && member.leases.front().until <= now) member.leases.pop_front();
+  if (member.reported >= copied) return copied;
+  if (member.owed_since == kNever && now < writes_wait_until_) {
+    member.owed = copied;
+    member.owed_since = now;
   }
-  if (asker.leases.empty() || asker.leases.front().floor >= copied) return copied;
-  wakeup_ = earlier_of(wakeup_, asker.leases.front().until);
-  return std::max(asker.leases.front().floor, asker.reported);
+  if (member.leases.empty() || member.leases.front().floor >= copied) return copied;
+  wakeup_ = earlier_of(wakeup_, member.leases.front().until);
+  return std::max(member.leases.front().floor, member.reported);
 }
 
 // --- the holder ----------------------------------------------------------------------------------

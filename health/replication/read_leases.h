@@ -76,7 +76,7 @@ class LeaseGrantor {
     std::uint64_t floor = 0;
     Instant until;
   };
-  struct Asker {
+  struct Applicant {
     std::deque<Granted> leases;  // the oldest first; floors and ends only grow
     Instant asked;
     std::uint64_t reported = 0;
@@ -88,10 +88,10 @@ class LeaseGrantor {
     Instant barred_until, pardoned_at;
   };
 
-  std::uint64_t allowed_by(Asker& asker, Instant now, std::uint64_t copied);
+  std::uint64_t allowed_by(Applicant& member, Instant now, std::uint64_t copied);
 
   std::uint64_t epoch_ = 0;
-  std::map<std::string, Asker, std::less<>> askers_;
+  std::map<std::string, Applicant, std::less<>> applicants_;
   std::uint64_t safe_ = 0;  // the highest offset that limit() has returned in this epoch
   Instant inherited_until_, all_ended_, writes_wait_until_;
   Instant wakeup_ = kNever, held_back_since_ = kNever;

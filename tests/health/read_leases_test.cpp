@@ -1,7 +1,7 @@
 // Tests the rules of read leases (I19), at the leader and at a holder.
 #include "health/replication/read_leases.h"
 
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 namespace azimuth::read_leases_test {
 

@@ -56,6 +56,13 @@ TEST_CASE("a token carries the key, the login, the addresses and the cluster's s
   CHECK(next.cluster->bootstrap_expect == 0);
 }
 
+TEST_CASE("a member that joins gets the durability of the inviting member") {
+  Plan first = sample_plan(), next = sample_plan();
+  first.durability = GENERATE(Durability::kAsync, Durability::kQuorum);
+  static_cast<ClusterTerms&>(next) = *parse_token(to_text(*token_of(settings_of(first), first.key)));
+  CHECK(settings_of(next).listen.front().durability == first.durability);
+}
+
 TEST_CASE("a token that is cut anywhere, or has a wrong character, is refused") {
   const Plan plan = sample_plan();
   const std::string text = to_text(*token_of(settings_of(plan), plan.key));

@@ -1,7 +1,7 @@
 // Tests how a node matches another member's read lease with its batches of reads (I19).
 #include "proxy/peer/lease_note.h"
 
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 namespace azimuth::lease_note_test {
 
