@@ -485,6 +485,24 @@ TEST_CASE("I4: the port that a replica follows through is told of this epoch, an
   CHECK(topology.members[2].replica_port == 0);
 }
 
+TEST_CASE("I19: the status says whether a node may read at a replica without a lease") {
+  Scene scene;
+  for (NodeRecord* each : {&scene.a1, &scene.b1, &scene.s1}) each->leases_reads = true;
+  const auto at_sidecar = [&] {
+    NodeReport report;
+    describe({scene.s1, {&scene.a1, &scene.b1, &scene.c1}, scene.view, {}, scene.forks}, report);
+    return report.cluster->why_not_fresh;
+  };
+  CHECK(scene.report().cluster->why_not_fresh.empty());
+  CHECK(at_sidecar() == "c1 runs an older release");
+  scene.c1.leases_reads = true;
+  CHECK(at_sidecar().empty());
+  scene.c1.wants_vote = false;
+  CHECK(at_sidecar() == "c1 is a non-voting replica");
+  scene.c1.region = "r2";
+  CHECK(at_sidecar().empty());
+}
+
 TEST_CASE("a sidecar is no member, and has none of its own") {
   Scene scene;
   const GroupSight sight{scene.s1, {&scene.a1, &scene.b1}, scene.view, {}, scene.forks};

@@ -273,9 +273,9 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   for (const std::string& each : texts_of(cluster, "bypass")) add("bypass", each);
   add("writes", slowness_of(member(cluster, "back_pressure")));
   if (cluster.contains("fresh_reads")) {
-    add("fresh reads", is_true(cluster, "fresh_reads")
-                           ? "in force for quorum connections"
-                           : "not in force: " + text_of(cluster, "fresh_reads_why"));
+    add("reads", is_true(cluster, "fresh_reads")
+                           ? "fresh on quorum connections"
+                           : "may be stale even with quorum: " + text_of(cluster, "fresh_reads_why"));
   }
   add("replicates", chains_of(status));
   add("catches up", live::in_plain_words(sync_line(member(cluster, "sync"))));
