@@ -16,7 +16,7 @@ constexpr Duration kReportLateAfter = milliseconds(10);
 // of its delay, so that one hiccup sends few reads to the primary.
 constexpr Duration kLateBarredFor = seconds(1);
 constexpr std::int64_t kBarredPerDelay = 10;
-// This ends before the lease does, so that no read is sent to a leader that has fallen silent.
+// On a healthy line this ends before the lease does, so reads wait when the leader falls silent.
 constexpr Duration kGrantorHeardFor = kReadLeaseRenewal + kReadLeaseRenewal;
 static_assert(kGrantorHeardFor + kReadLeaseRenewal < kReadLeaseLasts);
 static_assert(kReadLeaseRemembered < kLateBarredFor, "a member is forgotten after its leases");
@@ -29,7 +29,6 @@ Instant remembered_until(Instant from) {
 
 std::string why_lease_exempt(const NodeRecord& node, bool votes, const NodeRecord& leader,
                              std::uint64_t epoch) {
-  if (leader.has_left) return "the cluster was dissolved";
   if (is_split_epoch(epoch)) return "this side of a split has no majority";
   if (!leader.leases_reads) return leader.id + " runs an older release";
   if (!node.leases_reads) return node.id + " runs an older release";

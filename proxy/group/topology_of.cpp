@@ -136,9 +136,10 @@ std::string why_reads_may_miss(const GroupSight& sight) {
   const std::vector<const NodeRecord*> nodes = nodes_of(sight);
   const auto leader = std::ranges::find(nodes, sight.view.leader, &NodeRecord::id);
   if (leader == nodes.end()) return "no primary is known";
+  if ((*leader)->has_left) return "the cluster was dissolved";
   const NodeRecord& self = sight.self;
   const auto why_exempt = [&](const NodeRecord& node) {
-    const bool votes = self.takes_part() ? sight.view.electorate.has(node.id) : node.wants_vote;
+    const bool votes = has_or_gets_vote(node, sight.view.electorate);
     return why_lease_exempt(node, votes || &node == *leader, **leader, sight.view.epoch);
   };
   std::string why = why_exempt(self);
@@ -166,6 +167,10 @@ std::vector<std::string> avoided_members(const GroupSight& sight) {
     if (each->zone == worst->zone) ids.push_back(each->id);
   }
   return ids;
+}
+
+bool has_or_gets_vote(const NodeRecord& node, const Electorate& electorate) {
+  return electorate.has(node.id) || (node.wants_vote && electorate.voters.size() < kVotersMax);
 }
 
 Findings health_findings(const GroupSight& sight) {

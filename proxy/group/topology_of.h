@@ -34,6 +34,8 @@ struct GroupSight {
 // bad probes, or the first name among equals. Avoiding several zones could overload the remaining
 // ones.
 std::vector<std::string> avoided_members(const GroupSight& sight);
+// Whether `node` votes, or is about to. A sidecar's `electorate` is empty.
+bool has_or_gets_vote(const NodeRecord& node, const Electorate& electorate);
 // The warnings about impaired members and slow disks, this node included.
 Findings health_findings(const GroupSight& sight);
 Topology topology_of(const GroupSight& sight);

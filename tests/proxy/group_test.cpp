@@ -488,6 +488,7 @@ TEST_CASE("I4: the port that a replica follows through is told of this epoch, an
 TEST_CASE("I19: the status says whether a node may read at a replica without a lease") {
   Scene scene;
   for (NodeRecord* each : {&scene.a1, &scene.b1, &scene.s1}) each->leases_reads = true;
+  scene.view.electorate = {};
   const auto at_sidecar = [&] {
     NodeReport report;
     describe({scene.s1, {&scene.a1, &scene.b1, &scene.c1}, scene.view, {}, scene.forks}, report);

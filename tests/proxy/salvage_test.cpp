@@ -198,16 +198,22 @@ TEST_CASE_METHOD(Stalling, "salvage repeats a read once if it only may have stal
   CHECK(fail_over() == "UNCERTAIN;");
 }
 
+TEST_CASE_METHOD(Stalling, "salvage repeats a pipeline once if it lacked a read lease") {
+  ask(CommandId::kHgetall, "first;");
+  ask(CommandId::kHgetall, "next;");
+  queue.front().anywhere = queue.back().anywhere = true;
+  queue.back().client = queue.front().client;
+  queue.front().set_lacked_lease();
+  CHECK(fail_over() == "first;next;");
+  CHECK(fail_over() == "UNCERTAIN;UNCERTAIN;");
+}
+
 TEST_CASE_METHOD(Stalling, "salvage suspects no request for its waiting alone") {
   SECTION("it blocks") { ask(CommandId::kXread, "cmd;", 0, Topic::kBlocking); }
   SECTION("it reads nothing") { ask(CommandId::kSubscribe, "cmd;", 0, Topic::kSubscribe); }
   SECTION("earlier replies kept coming") {
     rules.unheard_ms = 10;
     ask(CommandId::kKeys, "cmd;");
-  }
-  SECTION("a replica has run it without a read lease") {
-    ask(CommandId::kKeys, "cmd;");
-    queue.back().anywhere = queue.back().confirmed = true;
   }
   SECTION("at a replica") {
     rules.at_primary = false;

@@ -55,7 +55,8 @@ void Upstream::choose_copies() {
 // able to outlast that primary.
 void Upstream::keep_leased_reads(const Client& client, const Entry& entry) {
   static_assert(kReplicaReadBytesMax <= kDistantRetainedRequestBytesMax);
-  if (entry.anywhere && !traits_.quorum && backend_.replica().leases().applies(client))
+  const bool follows_write = traits_.quorum && !entry.runs_script();
+  if (entry.anywhere && !follows_write && backend_.replica().leases().applies(client))
     queue_.set_copy_bytes_max(kDistantRetainedRequestBytesMax, kDistantRetainedBytesMax);
 }
 
@@ -82,6 +83,7 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   if (backend_.wants_quorum(client) && !traits_.at_replica) {
     entry.strong = backend_.is_strong(client) && reads_data(client, entry);
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);
+    if (client.extra_ && std::exchange(client.extra_->lacked_lease, false)) entry.set_lacked_lease();
     keep_leased_reads(client, entry);
   }
   if (entry.write && backend_.pace().on()) backend_.pace().spend(client, bytes.size());

@@ -86,7 +86,7 @@ void note_move(Entry& entry, Cause cause, uint32_t now_us) {
   if (cause == Cause::kRefused) {
     entry.refused = true;
   } else if (cause == Cause::kNoReadLease) {
-    entry.confirmed = true;
+    entry.set_lacked_lease();
   } else if (cause != Cause::kReplicaFailed && cause != Cause::kRedisFull &&
              cause != Cause::kNotOpened && entry.moves < kMovesMax) {
     ++entry.moves;

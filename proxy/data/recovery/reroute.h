@@ -25,7 +25,7 @@ enum class Cause : uint8_t {
   kNotOpened,      // that connection, or a bulk one, cannot be opened; they go to a shared one
   kRefused,        // Redis has refused them for now; they go to a connection of the same kind
   kReplicaFailed,  // a replica cannot answer them; they go to the primary
-  kNoReadLease,    // a replica has run them without its read lease; they go to the primary
+  kNoReadLease,    // their replica has no read lease; they go to the primary
   kSlowReader,     // a client that does not read blocks them; they go to another connection
   kReadStranded,   // the node is cut off; a client's reads go to a replica if it may answer all
   kLoginStranded,  // the node is cut off; logins go to a replica that may check them

@@ -1,7 +1,6 @@
 #include "proxy/data/replicas/lease_check.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "proxy/base/clock.h"
 #include "proxy/data/replicas/replica_upstream.h"
@@ -31,9 +30,20 @@ void LeaseCheck::want_own() {
   worker_.process().want_read_lease();
 }
 
+// A member stops renewing a lease that nobody asks about.
+ReadLease LeaseCheck::expected(uint8_t seat) const {
+  const LeaseStanding last = seats_[seat].standing;
+  const int64_t lasts_ms =
+      last == LeaseStanding::kHeld ? kReadLeaseWantedFor.ms * 3 / 4 : kReadLeaseLasts.ms;
+  const bool recent = worker_.now_ms() < seats_[seat].checked_ms + static_cast<uint64_t>(lasts_ms);
+  return {recent || last == LeaseStanding::kExempt ? last : LeaseStanding::kAwaited};
+}
+
 bool LeaseCheck::on_checked(uint8_t seat, LeaseStanding standing) {
-  return std::exchange(seats_[seat].standing, standing) == LeaseStanding::kAwaited &&
-         standing != LeaseStanding::kAwaited;
+  const bool awaited = expected(seat).standing == LeaseStanding::kAwaited;
+  seats_[seat].standing = standing;
+  seats_[seat].checked_ms = worker_.now_ms();
+  return awaited && standing != LeaseStanding::kAwaited;
 }
 
 void LeaseCheck::poll(ReplicaUpstream& upstream) {
@@ -45,19 +55,20 @@ void LeaseCheck::poll(ReplicaUpstream& upstream) {
   upstream.require_lease();
 }
 
-// All reads share one deadline. So if only the leases fail, reads pause once and then go to the
+// A replica's reads share one deadline. So if only the leases fail, reads pause once and then go to the
 // primary.
-std::optional<uint64_t> LeaseCheck::wait_until_ms(LeaseStanding standing) {
+std::optional<uint64_t> LeaseCheck::wait_until_ms(uint8_t seat, LeaseStanding standing) {
+  std::optional<Silence>& silence = seats_[seat].silence;
   if (standing != LeaseStanding::kAwaited) {
-    silence_.reset();
+    silence.reset();
     return std::nullopt;
   }
   const uint64_t now_ms = worker_.now_ms();
   constexpr auto kMostMs = static_cast<uint64_t>(kReadLeaseAwaitedMax.ms);
-  if (!silence_ || now_ms > silence_->last_ms + kMostMs) silence_ = Silence{now_ms, now_ms};
-  silence_->last_ms = now_ms;
+  if (!silence || now_ms > silence->last_ms + kMostMs) silence = Silence{now_ms, now_ms};
+  silence->last_ms = now_ms;
   const uint64_t end_ms =
-      silence_->first_ms + std::min<uint64_t>(kMostMs, worker_.settings().hold.timeout_ms);
+      silence->first_ms + std::min<uint64_t>(kMostMs, worker_.settings().hold.timeout_ms);
   if (now_ms >= end_ms) return std::nullopt;
   return std::min(end_ms, now_ms + kLeaseLookAgainMs);
 }

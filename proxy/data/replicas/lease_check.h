@@ -36,7 +36,8 @@ class LeaseCheck {
   void want_own();
 
   // --- another member's replica
-  ReadLease expected(std::uint8_t seat) const { return {seats_[seat].standing}; }
+  // Returns the last gate's result, or LeaseStanding::kAwaited if that is outdated.
+  ReadLease expected(std::uint8_t seat) const;
   // Records a gate's result. Returns true if the reads that wait for this lease can go on.
   bool on_checked(std::uint8_t seat, LeaseStanding standing);
   // Call when another replica takes the seat.
@@ -47,23 +48,23 @@ class LeaseCheck {
   // --- waiting
   // Returns the time, on the worker's clock, until which a read that has found `standing` waits
   // before it is routed anew. Returns nothing if the read goes on now.
-  std::optional<std::uint64_t> wait_until_ms(LeaseStanding standing);
+  std::optional<std::uint64_t> wait_until_ms(std::uint8_t seat, LeaseStanding standing);
 
  private:
   bool in_cluster() const;
 
   Worker& worker_;
   Instant wanted_at_;
-  struct Seat {
-    LeaseStanding standing = LeaseStanding::kHeld;
-    std::uint64_t polled_ms = 0;
-  };
-  std::array<Seat, kReplicasReadMax> seats_{};
   // When reads have first and last found the lease awaited, without any other result in between.
   struct Silence {
-    std::uint64_t first_ms = 0, last_ms = 0;
+    std::uint64_t first_ms, last_ms;
   };
-  std::optional<Silence> silence_;
+  struct Seat {
+    LeaseStanding standing = LeaseStanding::kAwaited;
+    std::uint64_t checked_ms = 0, polled_ms = 0;
+    std::optional<Silence> silence;
+  };
+  std::array<Seat, kReplicasReadMax> seats_;
 };
 
 }  // namespace azimuth

@@ -245,8 +245,10 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   }
   client.waited = false;
   worker_.metrics().count_read(reason);
-  const bool lacked_lease = client.extra_ && std::exchange(client.extra_->lacked_lease, false);
-  if (lacked_lease || reason == Reason::kNoLease) worker_.metrics().unleased_reads.add();
+  if (reason == Reason::kNoLease || (client.extra_ && client.extra_->lacked_lease)) [[unlikely]] {
+    worker_.metrics().unleased_reads.add();
+    client.extra().lacked_lease = !goes_to_replica(pick);  // the read's entry takes this over
+  }
   if (!goes_to_replica(pick)) {
     if (row.place == azimuth::Place::kAnywhere && reason != Reason::kPrimaryOnly) {
       last_detour_ = reason;
@@ -478,11 +480,11 @@ bool Replica::wait_for_replica(Client& client, const Pick& pick) {
   return true;
 }
 
-// A primary that is not heard would not answer either, and a read that is under way there may be
-// blamed for the failover. True: the client waits.
+// A primary that is not heard would not answer either, and after a short stall the read can stay
+// in its zone. True: the client waits.
 bool Replica::wait_for_lease(Client& client, const Pick& pick) {
   if (pick.route.reason != Reason::kNoLease && !goes_to_replica(pick)) return false;
-  const std::optional<uint64_t> until_ms = leases_.wait_until_ms(pick.seen.lease.standing);
+  const auto until_ms = leases_.wait_until_ms(pick.seat, pick.seen.lease.standing);
   if (until_ms) waiters_.push_back({park(client, Wait::kReplica), {}, *until_ms, pick.seat, true});
   return until_ms.has_value();
 }

@@ -5,6 +5,7 @@
 
 #include "health/base/lookup.h"
 #include "proxy/base/clock.h"
+#include "proxy/group/topology_of.h"
 
 namespace azimuth {
 
@@ -69,9 +70,10 @@ Position ReadLeaseKeeper::limit(Position copied) {
 // Other nodes may still read here while no leader is known, so the last verdict then stays.
 void ReadLeaseKeeper::on_view() {
   const NodeRecord& self = gossip_.self();
+  const bool votes = has_or_gets_vote(self, view_.electorate);
   bool exempt = holder_.held().exempt && holder_.held().epoch == view_.epoch;
   if (const NodeRecord* const leader = gossip_.find(view_.leader))
-    exempt = !why_lease_exempt(self, view_.electorate.has(self.id), *leader, view_.epoch).empty();
+    exempt = !why_lease_exempt(self, votes, *leader, view_.epoch).empty();
   holder_.follow(view_.epoch, exempt);
   publish();
   if (!renewal_timer_.running()) renew();
