@@ -106,7 +106,8 @@ Result<Token> token_of(const Settings& settings, const SecretKey& key,
   if (settings.admin) token.admin_password = settings.admin->password;
   token.links = *settings.peer;
   add_listeners(settings, token);
-  const auto clients = std::ranges::find(settings.listen, Protocol::kResp, &ListenSettings::protocol);
+  const auto clients =
+      std::ranges::find(settings.listen, Protocol::kResp, &ListenSettings::protocol);
   if (clients != settings.listen.end()) token.durability = clients->durability;
   if (settings.dns)
     token.dns = Listener{settings.dns->address, lines_of(settings, "dns", 0, {"address"})};

@@ -59,7 +59,8 @@ TEST_CASE("a token carries the key, the login, the addresses and the cluster's s
 TEST_CASE("a member that joins gets the durability of the inviting member") {
   Plan first = sample_plan(), next = sample_plan();
   first.durability = GENERATE(Durability::kAsync, Durability::kQuorum);
-  static_cast<ClusterTerms&>(next) = *parse_token(to_text(*token_of(settings_of(first), first.key)));
+  static_cast<ClusterTerms&>(next) =
+      *parse_token(to_text(*token_of(settings_of(first), first.key)));
   CHECK(settings_of(next).listen.front().durability == first.durability);
 }
 

@@ -274,8 +274,8 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   add("writes", slowness_of(member(cluster, "back_pressure")));
   if (cluster.contains("fresh_reads")) {
     add("reads", is_true(cluster, "fresh_reads")
-                           ? "fresh on quorum connections"
-                           : "may be stale even with quorum: " + text_of(cluster, "fresh_reads_why"));
+                     ? "fresh on quorum connections"
+                     : "may be stale even with quorum: " + text_of(cluster, "fresh_reads_why"));
   }
   add("replicates", chains_of(status));
   add("catches up", live::in_plain_words(sync_line(member(cluster, "sync"))));

@@ -55,8 +55,8 @@ void LeaseCheck::poll(ReplicaUpstream& upstream) {
   upstream.require_lease();
 }
 
-// A replica's reads share one deadline. So if only the leases fail, reads pause once and then go to the
-// primary.
+// A replica's reads share one deadline. So if only the leases fail, reads pause once and then go to
+// the primary.
 std::optional<uint64_t> LeaseCheck::wait_until_ms(uint8_t seat, LeaseStanding standing) {
   std::optional<Silence>& silence = seats_[seat].silence;
   if (standing != LeaseStanding::kAwaited) {

@@ -28,7 +28,8 @@ class ReplicaUpstream final : public Upstream {
   const ReadGates& gates() const { return gates_; }
   // See ReadGates::require.
   void require(uint64_t offset, bool any, bool detached = false);
-  // Call after require() at a remote replica: the batch's gate also checks that member's read lease.
+  // Call after require() at a remote replica: the batch's gate also checks that member's read
+  // lease.
   void require_lease() { batch_needs_lease_ = true; }
   // Asks for the replica's offset. A remote replica's node is also asked for the primary's offsets
   // at known times, which show how stale the replica is (peer/proof_note.h).

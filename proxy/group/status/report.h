@@ -180,7 +180,7 @@ struct ClusterReport {
   // Why a `quorum` read at this node may miss an acknowledged write (I19). Empty if it cannot.
   std::string why_not_fresh;
   int64_t read_lease_wait_ms = 0;  // see LeaseGrantor::waited()
-  uint32_t write_delay_us = 0;  // on the primary: the delay of each write due to back-pressure
+  uint32_t write_delay_us = 0;     // on the primary: the delay of each write due to back-pressure
   // Pairs of a member and the node that it replicates from. The primary's report lists all members.
   // A replica's report lists only that replica.
   std::vector<std::pair<std::string, std::string>> sources;
