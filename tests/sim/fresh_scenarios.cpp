@@ -187,7 +187,8 @@ void holder_delays_writes_once(Stage& stage) {
     stage.pass(kLeasedAgainAfter);
     begin_fault();
     Time added = 0;
-    for (const Time end = stage.now() + kFaultLasts - ms(100); stage.going() && stage.now() < end;) {
+    for (const Time end = stage.now() + kFaultLasts - ms(100);
+         stage.going() && stage.now() < end;) {
       const Time sent = stage.now();
       expect_staged(world, writer.ask({ScriptedWrite(world).set()}) == "+OK\r\n", "writes succeed");
       added += std::max<Time>(stage.now() - sent - kUsualMax, 0);
@@ -228,7 +229,8 @@ void reads_wait_out_a_failover(Stage& stage) {
   }
   for (QuorumClient& client : fresh) {
     const std::string replies = client.receive();
-    expect_staged(world, replies.starts_with('*') && replies.ends_with(resp::bulk(value_of(write.id))),
+    expect_staged(world,
+                  replies.starts_with('*') && replies.ends_with(resp::bulk(value_of(write.id))),
                   "no read fails: " + replies.substr(0, 100));
   }
   stage.set_writing(true);
