@@ -23,13 +23,13 @@ sys.path += [os.path.join(HERE, "..", "faults"), os.path.join(HERE, "..", "e2e")
 import harness  # noqa: E402
 import regions  # noqa: E402
 from clients import build  # noqa: E402
-from fairness import ROUND_TRIP_MS, print_head, print_row  # noqa: E402
 from load import Loops, Repeater  # noqa: E402
 from player import VALUE, Script, keys, play, step  # noqa: E402
+from report import markdown_table  # noqa: E402
 from resp import Client, RespError  # noqa: E402
 from routes import MEMBER, MEMBERS, PRIMARY, SIDECAR, USER, Route, start_servers, through_cluster  # noqa: E402
 
-LATE_MS = 15
+ROUND_TRIP_MS, LATE_MS = 1, 15
 THIRD = MEMBERS[2]
 QUORUM, STRONG = ("AZIMUTH", "DURABILITY", "quorum"), ("AZIMUTH", "CONSISTENCY", "strong")
 NUMBERS = itertools.count(1)
@@ -173,9 +173,8 @@ def fresh_reads(stage: harness.Stage) -> None:
         for column in columns.values():
             column.writes.lines.shape_way(PRIMARY, MEMBER, ROUND_TRIP_MS / 2 + LATE_MS)
             column.chase("late", 50)
-        print_head("times in ms: median / p99", *columns)
-        for title, name, text_of in ROWS:
-            print_row(title, *(text_of(column.samples[name]) for column in columns.values()))
+        rows = [[title, *(text_of(each.samples[name]) for each in columns.values())] for title, name, text_of in ROWS]
+        print(markdown_table([["times in ms: median / p99", *columns], *rows]))
         stage.close(False)  # Stop the servers while the simulated links still exist.
 
 
