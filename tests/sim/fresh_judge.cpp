@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "conf/limits.h"
 #include "conf/split_epoch.h"
 #include "health/leadership/era.h"
 #include "tests/sim/world.h"
@@ -13,7 +14,8 @@ void FreshJudge::on_turn(std::size_t machine) {
   const NodeSetup& self = world_.node(machine).setup();
   const GroupView& view = world_.node(machine).view();
   if (view.leader.empty()) return;
-  const bool is_exempt = !view.electorate.has(self.id) ||
+  const bool gets_vote = self.votes && view.electorate.voters.size() < kVotersMax;
+  const bool is_exempt = (!gets_vote && !view.electorate.has(self.id)) ||
                          world_.node(world_.index_of(view.leader)).setup().region != self.region;
   Time& until = exempt_until_[machine];
   until = is_exempt ? std::numeric_limits<Time>::max() : std::min(until, world_.scheduler.now());
