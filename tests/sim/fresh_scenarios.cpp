@@ -51,9 +51,9 @@ bool put_primary_first(Stage& stage) {
   return stage.going();
 }
 
-std::uint64_t cut_off_together(Stage& stage, const std::set<std::size_t>& machines) {
+void cut_off_together(Stage& stage, const std::set<std::size_t>& machines) {
   for (const std::size_t each : machines) stage.world.trace(each, "is cut off");
-  return stage.world.network.sicken({.inside = machines, .cut_for = 1, .cut_every = 1});
+  stage.world.network.sicken({.inside = machines, .cut_for = 1, .cut_every = 1});
 }
 
 void write_densely(Stage& stage, std::size_t origin, Time how_long) {
@@ -98,21 +98,21 @@ void holder_falls_behind(Stage& stage) {
   }
 }
 
-// The holder still has the old leader's lease when the successor takes its first writes.
-void holder_misses_a_switchover(Stage& stage) {
-  if (!put_primary_first(stage)) return;
+// The holder is cut off with a lease that the next leader does not know of. That leader is either a
+// new process of the same node, or the successor in a switchover.
+void holder_misses_new_leader(Stage& stage) {
   World& world = stage.world;
   world.start_chasers(1);
-  std::size_t leader = kGrantorMachine, successor = 2;
-  for (int round = 0; round < 4 && stage.going(); ++round) {
+  for (int round = 0; round < 3 && put_primary_first(stage); ++round) {
     stage.pass(kLeasedAgainAfter);
-    (void)world.node(leader).switch_over(world.name_of(successor));
-    stage.wait_for(
-        seconds_of(1), [&] { return world.leader() != leader; }, us(20));
     cut_off_together(stage, stage.faults.zone_of(kHolderMachine));
-    write_densely(stage, successor, ms(150));
+    if (round < 2) {
+      stage.faults.crash_node(kGrantorMachine, us(100));
+    } else {
+      (void)world.node(kGrantorMachine).switch_over(world.name_of(kHolderMachine + 1));
+    }
+    write_densely(stage, kGrantorMachine, ms(400));
     world.network.heal();
-    std::swap(leader, successor);
   }
 }
 
@@ -241,7 +241,7 @@ void reads_wait_out_a_failover(Stage& stage) {
 std::vector<Scenario> fresh_scenarios() {
   return {
       {"holder_falls_behind", 4, holders_with_slow_clocks, holder_falls_behind},
-      {"holder_misses_a_switchover", 4, holders_and_a_sidecar, holder_misses_a_switchover},
+      {"holder_misses_new_leader", 4, holders_and_a_sidecar, holder_misses_new_leader},
       {"holder_stays_with_old_leader", 6, holders_and_a_sidecar, holder_stays_with_old_leader},
       {"holders_in_sick_zones", 4, holders_and_a_sidecar, holders_in_sick_zones},
       {"leases_come_on_demand", 4, holders_and_a_sidecar, leases_come_on_demand},

@@ -173,10 +173,9 @@ std::optional<uint64_t> ReplicaUpstream::check_gate(std::string_view role) {
 
 // Without the lease, only the clients that need one are moved to the primary. The connection stays.
 void ReplicaUpstream::check_lease(ReadLease lease, uint64_t applied) {
-  if (defective(Defect::kRemoteLeaseIgnored)) return;
   LeaseCheck& leases = backend_.replica().leases();
   if (!retired() && leases.on_checked(seat_, lease.standing)) backend_.replica().on_news();
-  if (lease.admits(applied)) return;
+  if (lease.admits(applied) || defective(Defect::kRemoteLeaseIgnored)) return;
   give_away(Cause::kNoReadLease, [&](const Client& client, const Entry&) {
     worker_.metrics().unleased_reads.add(leases.applies(client));
     return leases.applies(client);
