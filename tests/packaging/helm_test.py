@@ -212,6 +212,13 @@ def the_values_of_the_former_chart_mean_the_same(stage: Any) -> None:
 
 
 @test
+def one_value_turns_quorum_on(stage: Any) -> None:
+    objects = render({"durability": "quorum"})
+    check_settings(stage, objects)
+    assert "--set=listen.0.durability=quorum" in containers(objects)[1]["args"]
+
+
+@test
 def the_number_of_replicas_is_not_in_the_pods(stage: Any) -> None:
     one, five = render({"replicas": 1}), render({"replicas": 5})
     check_settings(stage, one)
