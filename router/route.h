@@ -89,7 +89,7 @@ struct ReplicaSight {
   std::optional<std::uint64_t> current;  // the offset without which it is not nearly current
   // bounded-staleness: the offset that the session's bound asks for; none: nothing shows it.
   std::optional<std::uint64_t> bound;
-  bool denied = false;  // it is not `reachable` for want of a right
+  bool denied = false;   // it is not `reachable` for want of a right
   ReadLease lease = {};  // exempt if the session needs none
 };
 
