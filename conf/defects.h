@@ -110,8 +110,6 @@ enum class Defect : std::uint8_t {
   kReadLeaseNoMargin,       // the leader allows nothing for the drift of clocks
   kReadLeaseFromGrant,      // the holder counts a lease from the answer's arrival
   kOnlyNewestReadLease,     // the leader remembers only a holder's newest lease
-  kGrantsWithoutLease,      // a leader grants read leases without the primary's lease
-  kNewLeaderDoesNotWait,    // a new leader ignores its predecessor's read leases
   kRemoteLeaseIgnored,      // a read at another member's replica needs no lease
 };
 

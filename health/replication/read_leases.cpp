@@ -44,7 +44,7 @@ void LeaseGrantor::lead(Instant now, std::uint64_t epoch) {
   applicants_.clear();
   safe_ = 0;
   all_ended_ = remembered_until(now);
-  inherited_until_ = defective(Defect::kNewLeaderDoesNotWait) ? now : all_ended_;
+  inherited_until_ = all_ended_;
 }
 
 // The voters report for twice as long, so a report that is owed in this time is also sent.

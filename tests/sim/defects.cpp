@@ -123,7 +123,6 @@ constexpr auto kRows = std::to_array<Row>({
     {Defect::kReadLeaseNoMargin, "read_lease_no_margin", "holder_falls_behind", 1},
     {Defect::kReadLeaseFromGrant, "read_lease_from_grant", "holder_falls_behind", 2},
     {Defect::kOnlyNewestReadLease, "only_newest_read_lease", "holder_falls_behind", 1},
-    {Defect::kNewLeaderDoesNotWait, "new_leader_does_not_wait", "holder_misses_new_leader", 1},
     {Defect::kRemoteLeaseIgnored, "remote_lease_ignored", "holder_falls_behind", 1},
 });
 

@@ -2,7 +2,6 @@
 
 #include <variant>
 
-#include "conf/defects.h"
 #include "conf/limits.h"
 #include "proxy/base/log.h"
 
@@ -75,8 +74,7 @@ void Proofs::with_offset(const std::string& node, const GroupMessage& question, 
 }
 
 void Proofs::ask_redis() {
-  const bool leads = view_.leading && view_.leader_ready;
-  if (!leads && !defective(Defect::kGrantsWithoutLease)) waiting_.clear();
+  if (!view_.leading || !view_.leader_ready) waiting_.clear();
   if (waiting_.empty() || !asked_.empty()) return;
   asked_.swap(waiting_);
   redis_.control().ask_offset(
@@ -85,7 +83,7 @@ void Proofs::ask_redis() {
 
 void Proofs::answer(std::uint64_t epoch, std::optional<std::uint64_t> offset) {
   const auto asked = std::exchange(asked_, {});
-  if (!offset || (!lease_.holds(epoch) && !defective(Defect::kGrantsWithoutLease))) return;
+  if (!offset || !lease_.holds(epoch)) return;
   for (const auto& [question, then] : asked) then({epoch, *offset});
   ask_redis();
 }
