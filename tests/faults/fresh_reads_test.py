@@ -3,7 +3,7 @@
 Three members and a sidecar each have a writer and a reader, and two more readers use REST. Meanwhile the primary is
 switched over, and first a replica and then the primary is cut off, frozen and killed.
 """
-# load: 25 s, 30 % of a core
+# load: 30 s, 35 % of a core
 # full: release --rounds 10
 import argparse
 import contextlib
