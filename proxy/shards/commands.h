@@ -1,4 +1,4 @@
-// Turns a command into calls. examples/manual/commands.md describes the resulting behaviour for
+// Turns a command into calls. examples/manual/reference/commands.md describes the resulting behaviour for
 // users. Called on the thread that owns the client.
 #pragma once
 

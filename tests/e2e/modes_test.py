@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Runs the scenarios (scenario.py) of other test programs in the modes cluster, follow and Redis Cluster.
 
-It also checks the table of differences in examples/manual/commands.md in all four modes. Tests are named MODE_SCENARIO.
+It also checks the table of differences in examples/manual/reference/commands.md in all four modes. Tests are named MODE_SCENARIO.
 The tests of a mode share its processes, which are reset between tests.
 """
 # load: 125 s, 40 % of a core
@@ -25,7 +25,7 @@ from scenario import SCENARIOS, Site, compare, play
 PROGRAMS = ("blocking", "client_command", "connections", "pubsub", "users")
 # These scenarios are slow, because they take a round trip for each command. They run only with --long.
 LONG = ("long_pipelines", "a_connection_of_ones_own", "selects_of_many")
-PAGE = pathlib.Path(__file__).parents[2] / "examples/manual/commands.md"
+PAGE = pathlib.Path(__file__).parents[2] / "examples/manual/reference/commands.md"
 MODE_BY_WORD = dict(zip(("standalone", "cluster", "follow", "Redis Cluster"), MODES, strict=True))
 
 

@@ -20,7 +20,7 @@ class Site:
     """A redis-server, what clients talk to in front of it, and the notes of a conversation."""
 
     def __init__(self, redis, front, seed, differences=frozenset()):
-        """`differences`: the names of those in examples/manual/commands.md that the conversation must avoid."""
+        """`differences`: the names of those in examples/manual/reference/commands.md that the conversation must avoid."""
         self.differences = differences
         self.redis = redis
         self.front = front

@@ -29,7 +29,7 @@ void check_is_plain(std::string text) {
 // equal to the code's.
 std::map<std::string, bool> events_in_manual() {
   std::map<std::string, bool> events;
-  std::ifstream page(in_source_tree("examples/manual/metrics.md"));
+  std::ifstream page(in_source_tree("examples/manual/reference/metrics.md"));
   bool in_events = false;
   for (std::string line; std::getline(page, line);) {
     if (line.starts_with("## ")) in_events = line == "## Events";

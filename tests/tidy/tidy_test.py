@@ -336,7 +336,7 @@ def check_reference_of_defaults(azimuth):
         for key in set(listed([row])) & set(rows):
             in_words = not code and (".sample = " in rows[key] or (told, printed.get(key)) == ("none", "[]"))
             if not in_words and told != printed.get(key):
-                find("examples/manual/settings.md", f"the default of {key} is {printed.get(key)}, not {row[1]}")
+                find("examples/manual/reference/settings.md", f"the default of {key} is {printed.get(key)}, not {row[1]}")
 
 
 def output_of(*command):
