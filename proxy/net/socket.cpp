@@ -1,6 +1,7 @@
 #include "proxy/net/socket.h"
 
 #include <arpa/inet.h>
+#include <linux/sockios.h>
 #include <netinet/tcp.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
@@ -283,6 +284,11 @@ void turn_away(int fd, std::string_view last_words) {
 std::size_t unacknowledged_bytes(int fd) {
   int bytes = 0;
   return ::ioctl(fd, TIOCOUTQ, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
+}
+
+std::size_t unsent_socket_bytes(int fd) {
+  int bytes = 0;
+  return ::ioctl(fd, SIOCOUTQNSD, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
 }
 
 void bound_unsent_bytes(int fd) {

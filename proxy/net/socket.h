@@ -99,6 +99,8 @@ void turn_away(int fd, std::string_view last_words);
 // Returns how many bytes were written to a TCP socket but not yet acknowledged by its peer, or 0 if
 // that is unknown.
 std::size_t unacknowledged_bytes(int fd);
+// Returns how many of those bytes the kernel has not sent yet, or 0 if that is unknown.
+std::size_t unsent_socket_bytes(int fd);
 
 // Sets TCP_NODELAY and, unless `keepalive_s` is 0, TCP keep-alive. Does nothing to a UNIX socket.
 void tune(int fd, unsigned keepalive_s);

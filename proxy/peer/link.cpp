@@ -2,11 +2,9 @@
 // link_streams.cpp.
 #include "proxy/peer/link.h"
 
-#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/crypto.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <cerrno>
@@ -34,9 +32,7 @@ void set_unsent_mark(int fd, const TurnShare& share) {
 // Whether the kernel holds a whole turn that it has not sent. A stream can use up its window before
 // the socket refuses a write, so only this shows that the line is full.
 bool has_unsent_turn(int fd, const TurnShare& share) {
-  int bytes = 0;
-  return share.is_busy() && ::ioctl(fd, SIOCOUTQNSD, &bytes) == 0 &&
-         std::cmp_greater_equal(bytes, share.bytes());
+  return share.is_busy() && unsent_socket_bytes(fd) >= share.bytes();
 }
 
 std::string key_proof(std::string_view psk, bool of_opener, const SecureChannel& channel) {
