@@ -227,6 +227,13 @@ def a_heavy_client_needs_no_new_connection(mode: Mode) -> None:
             assert client.pipeline(*[["SET", "import", "v" * 4000]] * 50) == ["OK"] * 50
 
 
+def a_heavy_client_leaves_the_last_connections_free(mode: Mode) -> None:
+    with mode.connect() as light, mode.connect() as heavy:
+        assert heavy.cmd("SETRANGE", "download", 70_000, "v") == len(heavy.cmd("GET", "download"))
+        wait_until(lambda: carriers(mode.servers, heavy, ["GET", "download"]) == carriers(mode.servers, light, ["GET", "k"]),
+                   30, "both clients use the same connection")
+
+
 def add(name: str, check: Callable[[Mode], None], *redis_options: str, last: bool = False) -> None:
     def body(stage: Stage) -> None:
         with in_mode(name, stage, *redis_options, last=last) as mode:
@@ -237,6 +244,7 @@ def add(name: str, check: Callable[[Mode], None], *redis_options: str, last: boo
 add("single", a_long_login_outlasts_a_busy_redis)
 add("single", heavy_clients_share_a_few_connections)
 add("single", a_heavy_client_needs_no_new_connection)
+add("single", a_heavy_client_leaves_the_last_connections_free, "--maxclients", "16")
 for each_mode in MODES:
     add(each_mode, a_heavy_client_steps_aside)
     add(each_mode, whole_transactions_share_connections)

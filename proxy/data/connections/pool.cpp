@@ -28,6 +28,9 @@ constexpr uint64_t kTouchDeniedMs = 60'000;
 
 // The most bulk connections beside one shared connection. Further heavy clients share them.
 constexpr size_t kBulkConnectionsMax = 4;
+// A bulk connection opens only while Redis's maxclients allows so many more. They close below half
+// of that, so that other programs can still connect to Redis.
+constexpr uint32_t kBulkFreeConnectionsMin = 32;
 
 // Whether the offsets by which reads are routed hold for the process behind this connection.
 bool is_vouched_for(const Upstream& upstream) {
@@ -321,7 +324,7 @@ Upstream* Pool::choose_bulk(const Upstream& usual) {
   Identity& identity = *usual.identity();
   Upstream* best = nullptr;
   size_t count = 0;
-  bool may_open = !redis_full() && !backend_.holding() && !worker_.draining();
+  bool may_open = has_free(kBulkFreeConnectionsMin) && !backend_.holding() && !worker_.draining();
   for (Upstream* each : identity.bulk) {
     if (each->role() != usual.role() || each->seat() != usual.seat() || each->retired()) continue;
     ++count;
@@ -356,6 +359,12 @@ Upstream& Pool::login_judge() {
 }
 
 bool Pool::redis_full() const { return worker_.now_ms() < full_until_ms_; }
+
+bool Pool::keeps_bulk() const { return has_free(kBulkFreeConnectionsMin / 2); }
+
+bool Pool::has_free(uint32_t connections) const {
+  return !redis_full() && worker_.process().free_connections >= connections;
+}
 
 // Whether the connection failed because Redis has no connections left. With TLS, Redis closes a new
 // connection without saying why. So the limit is also assumed if an additional login connection has

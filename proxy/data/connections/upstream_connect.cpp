@@ -126,7 +126,7 @@ bool Upstream::opens_soon() const {
 
 // A failed connection is kept for a while, because the pool dials no other as long as it exists.
 void Upstream::tend_bulk() {
-  if (ready() && !traits_.at_replica && backend_.pool().redis_full()) return retire();
+  if (ready() && !traits_.at_replica && !backend_.pool().keeps_bulk()) return retire();
   if (!queue_.empty() || opens_soon()) return;
   if (!waiting_.empty()) resume_waiting();
   if (connector_.idle() && worker_.now_ms() - bulk_since_ms_ > kSurplusIdleMsMax) close();
