@@ -72,7 +72,8 @@ bool may_follow(const Upstream& current, Role role) {
 
 // Chooses the connection for a stateless command of `size` bytes. Returns null if the client must
 // wait.
-Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t size, bool more) {
+[[gnu::always_inline]] inline Upstream* pick(Worker& worker, Client& client, const CommandRow* row,
+                                             size_t size, bool more) {
   Backend& backend = worker.backend();
   Role role = row != nullptr ? backend.plain_role(*row) : Role::kWrites;
   const bool reads = role == Role::kReads;
@@ -291,21 +292,6 @@ Step ask_redis(Worker& worker, Client& client, const CommandRow* row, std::strin
   worker.record_command(row, CommandRoute::kLocal);
   await_reply(client, *upstream, entry_for(client, row), bytes, std::move(then), topic);
   return Step::kDone;
-}
-
-Entry entry_for(Client& client, const CommandRow* row, EntryKind kind, Topic topic) {
-  Entry entry;
-  entry.kind = kind;
-  entry.topic = topic;
-  entry.client = client.self;
-  entry.command = row != nullptr ? row->id : kExtraCommandId;
-  entry.repeatable = row != nullptr && repeatable(*row);
-  entry.write = row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0;
-  entry.silent = !reply_wanted(client.session);
-  entry.bound = client.transaction.open();
-  if (entry.bound && is_slowed(row)) client.transaction.on_queued_write();
-  entry.anywhere = row != nullptr && row->place == Place::kAnywhere;
-  return entry;
 }
 
 Entry entry_on_behalf(Client& client, Topic topic) {

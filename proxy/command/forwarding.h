@@ -69,8 +69,22 @@ inline void weigh_request(Client& client, const Request& request, bool writes) {
       total(Total::kBytesIn) - static_cast<uint32_t>(arrived) + total(Total::kBytesOut);
   client.load.on_request({total(Total::kCommands), bytes, arrived, client.owed.count(), writes});
 }
-Entry entry_for(Client& client, const CommandRow* row, EntryKind kind = EntryKind::kReply,
-                Topic topic = Topic::kNone);
+[[gnu::always_inline]] inline Entry entry_for(Client& client, const CommandRow* row,
+                                              EntryKind kind = EntryKind::kReply,
+                                              Topic topic = Topic::kNone) {
+  Entry entry;
+  entry.kind = kind;
+  entry.topic = topic;
+  entry.client = client.self;
+  entry.command = row != nullptr ? row->id : kExtraCommandId;
+  entry.repeatable = row != nullptr && repeatable(*row);
+  entry.write = row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0;
+  entry.silent = !reply_wanted(client.session);
+  entry.bound = client.transaction.open();
+  if (entry.bound && is_slowed(row)) client.transaction.on_queued_write();
+  entry.anywhere = row != nullptr && row->place == Place::kAnywhere;
+  return entry;
+}
 // Returns the queue entry for a request that azimuth sends on the client's behalf, and that writes
 // nothing. With a `topic`, azimuth reads the reply itself. Without one, the reply is relayed to the
 // client.

@@ -109,16 +109,20 @@ void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::str
   const bool streams = bytes.empty();
   const bool accompanied = entry.runs_evalsha() || entry.topic != Topic::kNone || socket_.may_load;
   if (accompanied && !streams) [[unlikely]] {
-    if (entry.topic == Topic::kTransaction) socket_.exec_check.on_queued();
-    send_preamble(entry, bytes);
-    entry.topic == Topic::kScan ? send_scan(entry, block, bytes) : send(entry, block, bytes);
-    if (entry.dry_run) send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
-    if (entry.uncounted()) send(own_entry(), {}, kOwnPing);  // its reply ends the confirmations
+    send_accompanied(entry, block, bytes);
   } else {
     send(entry, block, bytes);
   }
   // On a client's own connection the tag follows at once, because the next request may be MULTI.
   if (!traits_.shared && !streams) ask_tag();
+}
+
+void Upstream::send_accompanied(const Entry& entry, const BlockRef& block, std::string_view bytes) {
+  if (entry.topic == Topic::kTransaction) socket_.exec_check.on_queued();
+  send_preamble(entry, bytes);
+  entry.topic == Topic::kScan ? send_scan(entry, block, bytes) : send(entry, block, bytes);
+  if (entry.dry_run) send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
+  if (entry.uncounted()) send(own_entry(), {}, kOwnPing);  // its reply ends the confirmations
 }
 
 // While a connection is idle, its followed primary can be demoted and take a full copy of other

@@ -226,6 +226,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   // Queues a client's request with azimuth's commands in front of it and behind it. These follow
   // from the entry alone, so a request that is repeated or moved gets them anew.
   void send_exchange(const Entry& entry, const BlockRef& block, std::string_view bytes);
+  [[gnu::noinline]] void send_accompanied(const Entry& entry, const BlockRef& block,
+                                          std::string_view bytes);
   virtual void send_preamble(const Entry& entry, std::string_view request);
   void ask_role_after_pause();
   // Enters a client's request into the batch that is to get a position.
