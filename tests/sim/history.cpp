@@ -64,6 +64,8 @@ void History::forgive_loss(std::size_t key, WriteId value) {
 void History::on_served(std::size_t server, WriteId value, bool by_replica) {
   replica_reads_ += by_replica ? 1 : 0;
   version(value).served[server] = {world_.scheduler.now(), by_replica};
+  if (world_.has_sides())
+    version(value).served_in[world_.epoch_at(server)] = world_.scheduler.now();
 }
 
 bool History::has_replica_served(std::size_t server, WriteId value, Time since) {
@@ -158,9 +160,14 @@ void History::on_bounded_read(std::size_t machine, std::size_t key, WriteId valu
     });
     return newest == versions.rend() || at_least(value, newest->second) ? nullptr : &*newest;
   };
-  // If the node has changed sides since the request, either side may have answered it.
-  const auto* const due = missed_in(world_.epoch_at(machine));
-  if (due == nullptr || missed_in(epoch) == nullptr) return;
+  const std::uint64_t side = world_.epoch_at(machine);
+  const auto* const due = missed_in(side);
+  if (due == nullptr) return;
+  // If the node has changed sides since the request, a server of its former side may have answered.
+  const bool served_elsewhere = std::ranges::any_of(
+      version(value).served_in,
+      [&](const auto& each) { return each.first != side && each.second >= invoked; });
+  if (served_elsewhere && missed_in(epoch) == nullptr) return;
   world_.fail(machine, "I4",
               "a read with a bound of " + std::to_string(bound / 1000) + " ms shows " +
                   std::to_string(value) + " at key " + std::to_string(key) + ", which was " +

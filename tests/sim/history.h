@@ -94,6 +94,7 @@ class History {
     std::optional<std::size_t> acked_by;  // the machine
     Time acked_at = 0;
     std::map<std::size_t, Served> served;  // by server: the last read that it answered with this
+    std::map<std::uint64_t, Time> served_in;  // the same by the server's epoch, if there are sides
   };
   struct Known {    // by key: this, or something newer
     Values owed{};  // unless the session is told of its loss
