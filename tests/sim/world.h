@@ -104,7 +104,9 @@ class World final : public Simulation {
 
   std::string name_of(std::size_t machine) const override;
   WriteId new_write() override { return checker.new_write(); }
-  std::uint64_t epoch_at(std::size_t machine) const override { return node(machine).view().epoch; }
+  std::uint64_t epoch_at(std::size_t machine) const override {
+    return machine == source() ? 0 : node(machine).view().epoch;
+  }
   std::uint64_t writable_epoch(std::size_t machine) const override;
   std::optional<std::size_t> open_primary() const override;
   bool shares_users() const override { return true; }
