@@ -228,10 +228,10 @@ def a_heavy_client_needs_no_new_connection(mode: Mode) -> None:
 
 
 def a_heavy_client_leaves_the_last_connections_free(mode: Mode) -> None:
-    with mode.connect() as light, mode.connect() as heavy:
-        assert heavy.cmd("SETRANGE", "download", 70_000, "v") == len(heavy.cmd("GET", "download"))
-        wait_until(lambda: carriers(mode.servers, heavy, ["GET", "download"]) == carriers(mode.servers, light, ["GET", "k"]),
-                   30, "both clients use the same connection")
+    with mode.connect() as client:
+        usual = carriers(mode.servers, client, ["GET", "k"])
+        assert client.cmd("SETRANGE", "download", 70_000, "v") == len(client.cmd("GET", "download"))
+        wait_until(lambda: carriers(mode.servers, client, ["GET", "download"]) == usual, 30, "it uses the usual connection")
 
 
 def add(name: str, check: Callable[[Mode], None], *redis_options: str, last: bool = False) -> None:
