@@ -163,8 +163,9 @@ class Parser {
     if (runs_redis(settings_) && !origins_.given("redis", 0, "address")) {
       settings_.redis->address = unix_endpoint(redis_directory(settings_) + "/redis.sock");
     }
-    if (settings_.shards && !origins_.given("cluster", 0, "hold_timeout_ms")) {
-      settings_.hold.timeout_ms = ShardSettings::kHoldTimeoutMs;
+    if (!origins_.given("cluster", 0, "hold_timeout_ms")) {
+      if (settings_.shards) settings_.hold.timeout_ms = ShardSettings::kHoldTimeoutMs;
+      settings_.hold.suits_sentinels = settings_.follow && !settings_.follow->sentinels.empty();
     }
     if (origins_.given("limits", 0, "client_output_bytes_max") &&
         !origins_.given("limits", 0, "pipeline_bytes_max")) {

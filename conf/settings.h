@@ -230,6 +230,8 @@ struct ClusterSettings {
 struct HoldSettings {
   std::uint32_t timeout_ms = 5000;
   std::uint64_t bytes_max = 64 * kMiB;
+  // Whether the running node takes `timeout_ms` from the followed Sentinels: the user wrote none.
+  bool suits_sentinels = false;
 
   friend bool operator==(const HoldSettings&, const HoldSettings&) = default;
 };

@@ -698,10 +698,12 @@ constexpr SettingRow kRows[] = {
      .range = {100, 86'400'000}},
     {.name = "cluster.hold_timeout_ms",
      .field = field<&Settings::hold, &HoldSettings::timeout_ms>,
-     .doc = "How long a command waits for a Redis or a primary that is away before its client is "
-            "disconnected (listen.on_loss), and a quorum write for its copies before it answers "
-            "UNCERTAIN. In force without a cluster too. 0: at once. With [shards] the default is "
-            "30000.",
+     .doc = "How long a command waits while Redis is unreachable or there is no primary, before its "
+            "client is disconnected (listen.on_loss). A quorum write waits as long for replicas "
+            "before it answers UNCERTAIN. It applies in every mode, and 0 means no wait. With "
+            "follow.sentinels, the default is their down-after-milliseconds plus 5000. With "
+            "[shards], it is 30000. In a cluster, a change of users or settings waits at least "
+            "2.5 s, to outlast a switchover.",
      .range = {0, 600'000}},
     {.name = "cluster.hold_bytes_max",
      .field = field<&Settings::hold, &HoldSettings::bytes_max>,

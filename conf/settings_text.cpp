@@ -269,6 +269,7 @@ std::vector<SettingChange> diff(const Settings& before, const Settings& after) {
 
 Settings without_restart(const Settings& running, const Settings& wanted) {
   Settings applied = running;
+  applied.hold.suits_sentinels = wanted.hold.suits_sentinels;
   Settings source = wanted;  // the table hands out pointers that may be written through
   for (const SettingRow& row : setting_rows()) {
     if (row.needs_restart) continue;

@@ -10,56 +10,8 @@
 namespace azimuth {
 namespace {
 
-// The settings of one listener. Their keys lack the prefix "listen.N.".
-using ListenerKeys = std::vector<StandIn::Setting>;
-
 bool is_yes(const RedisConf& conf, std::string_view name, bool otherwise = false) {
   return lower_case(value_in(conf, name, otherwise ? "yes" : "no")) == "yes";
-}
-
-// Returns the hosts of the `bind` directive. In Redis, a leading "-" makes an address optional.
-// Azimuth skips an optional address unless it comes first.
-std::vector<std::string> bound_hosts(const RedisConf& conf, const std::string& otherwise) {
-  std::vector<std::string> words = {otherwise};
-  for (const Directive& line : conf) {
-    if (line[0] == "bind") words.assign(line.begin() + 1, line.end());
-  }
-  std::vector<std::string> hosts;
-  for (std::string host : words) {
-    if (host.starts_with('-') && !hosts.empty()) continue;
-    if (host.starts_with('-')) host.erase(0, 1);
-    if (host == "*") host = "0.0.0.0";
-    if (host == "::*") host = "::";
-    if (!host.empty()) hosts.push_back(host);
-  }
-  return hosts;
-}
-
-Result<ListenerKeys> tls_keys_of(const RedisConf& conf) {
-  for (const std::string name : {"tls-auth-clients-user", "tls-ciphers", "tls-ciphersuites"}) {
-    if (const std::string value = lower_case(value_in(conf, name));
-        !value.empty() && value != "off") {
-      return system_fault(name + ": azimuth's listeners choose their own ciphers, and take no " +
-                          "certificate for a login. Remove it if you can do without");
-    }
-  }
-  if (lower_case(value_in(conf, "tls-protocols", "TLSv1.2")).find("tlsv1.2") == std::string::npos) {
-    return system_fault("tls-protocols: azimuth's listeners take TLSv1.2 and TLSv1.3, not fewer");
-  }
-  ListenerKeys keys;
-  std::vector<std::pair<const char*, const char*>> files = {{"tls-cert-file", "tls_cert_file"},
-                                                            {"tls-key-file", "tls_key_file"}};
-  if (const std::string auth = lower_case(value_in(conf, "tls-auth-clients")); auth != "no") {
-    files.emplace_back("tls-ca-cert-file", "tls_ca_file");
-    keys.push_back(
-        {"tls-auth-clients", "tls_client_auth", auth == "optional" ? "optional" : "required"});
-  }
-  for (const auto& [directive, key] : files) {
-    const std::string path = value_in(conf, directive);
-    if (path.empty()) return system_fault(std::string("tls-port needs ") + directive);
-    keys.push_back({directive, key, azimuth::quoted(path)});
-  }
-  return keys;
 }
 
 // Returns the settings of one listener for each address on which the server would listen. Plain TCP
@@ -93,6 +45,51 @@ Result<std::vector<ListenerKeys>> ports_of(const RedisConf& conf,
 }
 
 }  // namespace
+
+std::vector<std::string> bound_hosts(const RedisConf& conf, const std::string& otherwise,
+                                     const std::vector<std::string>& needed) {
+  std::vector<std::string> words = {otherwise};
+  for (const Directive& line : conf) {
+    if (line[0] == "bind") words.assign(line.begin() + 1, line.end());
+  }
+  std::vector<std::string> hosts;
+  for (std::string host : words) {
+    const bool is_optional = host.starts_with('-');
+    if (is_optional) host.erase(0, 1);
+    if (host == "*") host = "0.0.0.0";
+    if (host == "::*") host = "::";
+    if (is_optional && !hosts.empty() && std::ranges::count(needed, host) == 0) continue;
+    if (!host.empty()) hosts.push_back(host);
+  }
+  return hosts;
+}
+
+Result<ListenerKeys> tls_keys_of(const RedisConf& conf) {
+  for (const std::string name : {"tls-auth-clients-user", "tls-ciphers", "tls-ciphersuites"}) {
+    if (const std::string value = lower_case(value_in(conf, name));
+        !value.empty() && value != "off") {
+      return system_fault(name + ": azimuth's listeners choose their own ciphers, and take no " +
+                          "certificate for a login. Remove it if you can do without");
+    }
+  }
+  if (lower_case(value_in(conf, "tls-protocols", "TLSv1.2")).find("tlsv1.2") == std::string::npos) {
+    return system_fault("tls-protocols: azimuth's listeners take TLSv1.2 and TLSv1.3, not fewer");
+  }
+  ListenerKeys keys;
+  std::vector<std::pair<const char*, const char*>> files = {{"tls-cert-file", "tls_cert_file"},
+                                                            {"tls-key-file", "tls_key_file"}};
+  if (const std::string auth = lower_case(value_in(conf, "tls-auth-clients")); auth != "no") {
+    files.emplace_back("tls-ca-cert-file", "tls_ca_file");
+    keys.push_back({"tls-auth-clients", "tls_client_auth",
+                    azimuth::quoted(auth == "optional" ? "optional" : "required")});
+  }
+  for (const auto& [directive, key] : files) {
+    const std::string path = value_in(conf, directive);
+    if (path.empty()) return system_fault(std::string("tls-port needs ") + directive);
+    keys.push_back({directive, key, azimuth::quoted(path)});
+  }
+  return keys;
+}
 
 Result<StandIn> stand_in_for(const RedisConf& conf, const Settings& given) {
   if (is_yes(conf, "cluster-enabled")) {

@@ -30,4 +30,15 @@ struct StandIn {
 // for a directive that cannot work behind azimuth.
 Result<StandIn> stand_in_for(const RedisConf& conf, const Settings& given);
 
+// Returns the hosts of the `bind` directive, or `otherwise` if there is none. In Redis, a leading
+// "-" makes an address optional. Such an address is skipped, unless it comes first or is `needed`.
+std::vector<std::string> bound_hosts(const RedisConf& conf, const std::string& otherwise,
+                                     const std::vector<std::string>& needed = {});
+
+// The settings of one listener. Their keys lack the prefix "listen.N.".
+using ListenerKeys = std::vector<StandIn::Setting>;
+// Returns the settings for the server's `tls-port`, with their values in TOML. Returns an error if
+// a file is not named, or a listener cannot obey a directive.
+Result<ListenerKeys> tls_keys_of(const RedisConf& conf);
+
 }  // namespace azimuth

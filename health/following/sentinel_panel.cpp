@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/settings.h"
 #include "health/base/announced_address.h"
 #include "health/base/lookup.h"
 #include "health/base/numbers.h"
@@ -324,6 +325,17 @@ bool SentinelPanel::is_ours(const SentinelReport& word) const {
 
 bool SentinelPanel::is_foreign(const Seat& seat) const {
   return verdict_ && seat.answers() && !is_ours(seat.word);
+}
+
+std::uint32_t SentinelPanel::suitable_hold_ms() const {
+  // The usual hold covers the election and the promotion, which follow down-after-milliseconds.
+  constexpr std::uint32_t kUsualMs = HoldSettings().timeout_ms;
+  constexpr std::uint64_t kDownAfterMsMax = 600'000 - kUsualMs;  // the setting's range ends there
+  std::uint64_t down_after_ms = 0;
+  for (const Seat& seat : seats_) {
+    if (seat.heard_at) down_after_ms = std::max(down_after_ms, seat.word.down_after_ms);
+  }
+  return static_cast<std::uint32_t>(std::min(down_after_ms, kDownAfterMsMax)) + kUsualMs;
 }
 
 std::string SentinelPanel::why_no_verdict() const {

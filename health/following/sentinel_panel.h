@@ -105,6 +105,9 @@ class SentinelPanel {
   // Whether at least half of the voting Sentinels confirm the verdict, and none reports its primary
   // as down or failing over.
   bool calm() const { return calm_; }
+  // Returns how long commands should wait for a primary, so that they outlast a failover. The
+  // slowest Sentinel of the group decides, since the quorum may need it.
+  std::uint32_t suitable_hold_ms() const;
   // Whether the Sentinel answers, but watches a different group of servers.
   bool is_foreign(const Seat& seat) const;
 

@@ -15,6 +15,7 @@
 #include "conf/settings_table.h"
 #include "conf/url.h"
 #include "health/config/change.h"
+#include "health/config/redis_conf.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/peer/cluster_key.h"
@@ -43,6 +44,32 @@ bool read_text(const std::string& name, std::string& text) {
     std::fprintf(stderr, "azimuth: %s\n", file.error().message.c_str());
   }
   return file.ok();
+}
+
+// Says what to do with `file` if its `text` is a redis.conf or a sentinel.conf. Otherwise returns
+// "".
+std::string advice_for_redis_file(const std::string& file, std::string_view text) {
+  static constexpr std::string_view kCommonDirectives[] = {
+      "appendonly",     "bind",       "daemonize",   "dir",
+      "include",        "loadmodule", "maxmemory",   "port",
+      "protected-mode", "replicaof",  "requirepass", "save",
+      "tls-port",       "unixsocket", "user"};
+  bool of_redis = false, of_sentinel = false;
+  for (const Directive& line : parse_conf(text, file).value_or({})) {
+    const bool is_toml = line[0].find_first_of("[=") != std::string::npos ||
+                         (line.size() > 1 && line[1].starts_with('='));
+    if (is_toml) return "";
+    of_redis |= std::ranges::count(kCommonDirectives, line[0]) != 0;
+    of_sentinel |= line[0] == "sentinel";
+  }
+  if (of_sentinel) {
+    return "this is a sentinel.conf, not azimuth's settings. To replace that Sentinel: "
+           "sudo azimuth init --sentinel-conf " +
+           shell_word(file);
+  }
+  if (!of_redis) return "";
+  return "this is a redis.conf, not azimuth's settings. Leave it with Redis, and run `sudo azimuth "
+         "init` beside that Redis for a cluster, or `azimuth run --redis HOST:PORT` for a proxy";
 }
 
 // Returns the KEY=VALUE overrides from the environment and the command line. Replaces the "+" in a
@@ -160,6 +187,8 @@ int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOpti
   options.config_file = arguments.config_file;
   std::string text;
   if (!read_text(options.config_file, text)) return kExitMistake;
+  if (const std::string advice = advice_for_redis_file(options.config_file, text); !advice.empty())
+    return complain({{printable(options.config_file), advice}}, kExitMistake);
   SettingsArguments typed = arguments;
   options.overrides = overrides_of(typed, text);
   SettingsResult result =

@@ -11,6 +11,21 @@
 namespace azimuth::cli {
 namespace {
 
+void add_sentinel_options(Command& command, setup::SentinelOptions& options) {
+  command
+      .text("--sentinel-conf", "FILE", "Take the place of the Sentinel with this file",
+            options.file)
+      .not_empty();
+  command.text("--sentinel-user", "NAME",
+               "The applications' user at that Sentinel, if it has several", options.user);
+  command.text("--sentinel-password-file", "FILE",
+               "That user's password, if the Sentinel's file lacks it", options.password_file);
+  command.text("--tls-server-name", "NAME", "With --sentinel-conf: a name in Redis's certificate",
+               options.tls_server_name);
+  command.flag("--no-password", "With --sentinel-conf: serve though Redis has no password",
+               options.no_password);
+}
+
 void add_new_node_options(Command& command, setup::Options& options) {
   command.text("--redis", "ADDR", "A running Redis on this machine", options.redis.address)
       .not_empty();
@@ -25,9 +40,11 @@ void add_new_node_options(Command& command, setup::Options& options) {
   command.number("--base-port", "PORT", "For clients (6380); +1000 nodes, +3000 admin",
                  options.base_port, 1, 65535 - 3000);
   command.text("--dir", "DIR", "Keep the settings and the data there", options.folder).not_empty();
-  command.flag("--force", "Go on though Redis lacks a module, databases or a rename",
+  command.flag("--force",
+               "Go on though Redis lacks a module, databases or a rename, or Sentinels seem to run",
                options.force);
   command.flag("--no-start", "Only write the files", options.no_start);
+  add_sentinel_options(command, options.move);
   command.notes =
       "A Redis at 127.0.0.1:6379 is used if it has data, clients or a password. Otherwise azimuth\n"
       "runs its own. For root the files go to /etc/azimuth, and the node runs as azimuth.service.\n"
@@ -54,10 +71,11 @@ int run_setup(const Command& command, const setup::Options& options,
 void add_setup_commands(Commands& commands) {
   Command& init =
       commands.add("init", "Create a cluster, and print the command for other machines to join");
-  init.examples = {"init", "init --redis 127.0.0.1:6379  # with the data of a running Redis"};
+  init.examples = {"init", "init --redis 127.0.0.1:6379  # with the data of a running Redis",
+                   "init --sentinel-conf /etc/redis/sentinel.conf  # in the place of Sentinel"};
   auto& first = init.keep<setup::Options>();
   init.text("--cluster", "NAME", "The cluster's name; without it, main", first.cluster).not_empty();
-  init.text("--sentinel", "NAME[:PORT]", "Answer as the Sentinels of this master name",
+  init.text("--sentinel", "NAME[:PORT]", "Also answer as a Sentinel, for this master name",
             first.sentinel)
       .not_empty();
   init.text("--from", "URL", "Copy from a Redis on another machine, until takeover", first.from)

@@ -131,6 +131,8 @@ void Control::on_tick() {
   if (wiring_) wiring_->on_tick();
   if (wiring_ && watch_) wiring_->on_probe(watch_->probe());
   if (addresses_) addresses_->update();
+  if (!shutdown_.begun() && hold_ms_for(*settings_) != settings_->hold.timeout_ms)
+    put_in_force(*settings_);
   watch_open_files(*settings_);
   if (!shutdown_.begun()) watch_secrets();
   if (!shutdown_.begun()) gather_findings();

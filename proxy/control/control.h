@@ -111,7 +111,9 @@ class Control {
   // settings have changed, and how many need a restart.
   std::pair<size_t, size_t> apply(const Settings& wanted);
   // The same for settings that have the password to use, which the cluster may have changed.
-  std::pair<size_t, size_t> put_in_force(const Settings& wanted);
+  std::pair<size_t, size_t> put_in_force(Settings wanted);
+  // Returns the hold timeout that `settings` ask for, which may depend on the followed Sentinels.
+  uint32_t hold_ms_for(const Settings& settings) const;
   void set_certificates(std::shared_ptr<const LinkCertificates> certificates);
   void watch_secrets();
   // These two return why the files are refused; empty: they are in use.

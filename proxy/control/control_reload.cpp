@@ -91,7 +91,13 @@ std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
   return put_in_force(with_login);
 }
 
-std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
+uint32_t Control::hold_ms_for(const Settings& settings) const {
+  const HoldSettings& hold = settings.hold;
+  return following_ && hold.suits_sentinels ? following_->suitable_hold_ms() : hold.timeout_ms;
+}
+
+std::pair<size_t, size_t> Control::put_in_force(Settings wanted) {
+  wanted.hold.timeout_ms = hold_ms_for(wanted);
   const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
   const std::vector<SettingChange> changed = diff(*settings_, *applied);
   std::vector<SettingChange> left = diff(*applied, wanted);

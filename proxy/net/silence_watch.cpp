@@ -18,10 +18,10 @@ namespace {
 // The smallest silence limit. It must span several keep-alive probes, which are at least a second
 // apart.
 constexpr uint32_t kSilenceMsLeast = 3000;
-// The largest silence limit in Redis Cluster mode. The limit normally equals hold.timeout_ms, which
-// is how long requests wait for an unreachable Redis. For a Redis Cluster that timeout must outlast
-// a failover, which is too long to keep a dead connection.
-constexpr uint32_t kShardSilenceMsMax = 5000;
+// The silence limit normally equals hold.timeout_ms, which is how long requests wait for an
+// unreachable Redis. Where that timeout is made to outlast a failover by Redis Cluster or Sentinel,
+// it is too long to keep a dead connection, and this limit applies.
+constexpr uint32_t kFailoverSilenceMsMax = 5000;
 // An idle connection is probed after at most this many seconds, because some NATs forget a
 // connection that has been idle for 30 s.
 constexpr uint32_t kProbeIdleSMax = 15;
@@ -70,7 +70,8 @@ Hearing hearing_of(int fd) {
 
 SilenceRule SilenceRule::of(const Settings& settings) {
   const uint32_t hold_ms = std::max(settings.hold.timeout_ms, kSilenceMsLeast);
-  return {settings.shards ? std::min(hold_ms, kShardSilenceMsMax) : hold_ms};
+  const bool outlasts_failover = settings.shards || settings.hold.suits_sentinels;
+  return {outlasts_failover ? std::min(hold_ms, kFailoverSilenceMsMax) : hold_ms};
 }
 
 uint32_t SilenceRule::idle_s() const { return std::min(limit_ms / 2500, kProbeIdleSMax); }

@@ -32,8 +32,8 @@ bool has_service(const Home& home) {
          succeeds({"systemctl", "cat", "azimuth.service"}, false);
 }
 
-Launch::Launch(const Home& home) {
-  if (has_service(home)) {
+Launch::Launch(const Home& home) : is_service_(has_service(home)) {
+  if (is_service_) {
     // Use `restart` rather than `start`, because the unit may already be in a restart loop with the
     // sample settings that azimuth's package installs.
     if (succeeds({"systemctl", "--quiet", "enable", "azimuth.service"}, true) &&
@@ -43,7 +43,6 @@ Launch::Launch(const Home& home) {
     stop();
     throw Refusal("azimuth.service does not start: `journalctl -u azimuth` says why");
   }
-  signals_.emplace();
   const Account owner = home.owner.value_or(Account());
   const std::string program = std::filesystem::read_symlink(kOwnProgram);
   const Child::Options options{.at_parent_death = SIGTERM,
@@ -54,9 +53,9 @@ Launch::Launch(const Home& home) {
 }
 
 std::optional<int> Launch::wait() {
-  if (is_service()) ::usleep(kMomentMs * 1000);
-  if (!signals_ || exit_code_) return exit_code_;
-  if (const int signal = signals_->take(kMomentMs); signal != 0) child_.signal(signal);
+  if (is_service_ && signals_.take(kMomentMs) != 0) interrupted_ = true;
+  if (is_service_ || exit_code_) return exit_code_;
+  if (const int signal = signals_.take(kMomentMs); signal != 0) child_.signal(signal);
   reap_orphans(child_.pid());
   if (const auto end = child_.take_end()) exit_code_ = end->signal != 0 ? 1 : end->exit_code;
   return exit_code_;

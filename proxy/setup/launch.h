@@ -22,14 +22,18 @@ class Launch {
   // Throws a Refusal if the service does not start.
   explicit Launch(const Home& home);
 
-  bool is_service() const { return !signals_; }
+  bool is_service() const { return is_service_; }
+  // Whether wait() has seen a signal that asks to end the setup while the node runs as a service.
+  bool interrupted() const { return interrupted_; }
   // Waits for up to 50 ms. Returns the exit code if the child has exited, and otherwise nullopt.
   std::optional<int> wait();
   // Stops the node and waits for it to exit. Also disables the service, if the node runs as one.
   void stop();
 
  private:
-  std::optional<HeldSignals> signals_;  // set only if the node runs as a child process
+  HeldSignals signals_;  // so that Ctrl-C or a lost terminal leaves no half-made node
+  const bool is_service_;
+  bool interrupted_ = false;
   Child child_;
   std::optional<int> exit_code_;
 };

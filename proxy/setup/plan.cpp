@@ -25,6 +25,11 @@ std::string settings_text(const Plan& plan) {
   const auto put = [&](std::string_view key, std::string_view value, std::string_view note = {}) {
     if (!value.empty()) raw(key, azimuth::quoted(value), note);
   };
+  const auto put_certificates = [&](const auto& tls) {
+    put("tls_cert_file", tls.tls_cert_file);
+    put("tls_key_file", tls.tls_key_file);
+    put("tls_ca_file", tls.tls_ca_file);
+  };
   table("[node]");
   put("id", plan.id);
   put("zone", plan.zone);
@@ -40,6 +45,9 @@ std::string settings_text(const Plan& plan) {
   }
   put("username", plan.redis.login.username);
   if (!plan.redis.login.password.empty()) put("password_file", plan.paths.password());
+  if (plan.redis.link.tls) raw("tls", "true");
+  put("tls_server_name", plan.redis.link.tls_server_name);
+  put_certificates(plan.redis.link);
   if (plan.listeners.empty()) {
     table("[[listen]]");
     put("address", to_string(plan.clients),
@@ -49,7 +57,7 @@ std::string settings_text(const Plan& plan) {
   }
   for (const Listener& each : plan.listeners) {
     table("[[listen]]");
-    put("address", to_string(each.address), "as at the member that printed the token");
+    put("address", to_string(each.address));
     text += each.lines;
   }
   if (plan.sentinel.port != 0) {
@@ -60,6 +68,8 @@ std::string settings_text(const Plan& plan) {
   }
   if (!plan.sentinel.name.empty()) table("[sentinel]");
   put("name", plan.sentinel.name);
+  put("username", plan.sentinel_login.username);
+  put("password", plan.sentinel_login.password);
   if (plan.dns) {
     table("[dns]");
     put("address", to_string(plan.dns->address), "as at the member that printed the token");
@@ -74,9 +84,7 @@ std::string settings_text(const Plan& plan) {
   put("address", to_string(plan.peer), "other nodes, by TCP and UDP");
   put("advertise", to_string(plan.advertise), "where they reach this machine");
   if (plan.links.plaintext) raw("plaintext", "true");
-  put("tls_cert_file", plan.links.tls_cert_file);
-  put("tls_key_file", plan.links.tls_key_file);
-  put("tls_ca_file", plan.links.tls_ca_file);
+  put_certificates(plan.links);
   if (const std::optional<Url>& source = plan.source) {
     table("[source]");
     put("address", to_string(source->addresses.front()), "copied from until `azimuth takeover`");

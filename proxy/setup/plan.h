@@ -9,7 +9,9 @@
 
 #include "conf/endpoint.h"
 #include "conf/url.h"
+#include "health/config/redis_conf.h"
 #include "health/config/startup.h"
+#include "health/operations/direct_clients.h"
 #include "proxy/setup/token.h"
 
 namespace azimuth::setup {
@@ -33,6 +35,10 @@ struct RedisChoice {
   std::vector<std::string> lines = {};  // extra redis.conf lines to pass to `program`
   // Those of kLazyFreeSettings that are `no` at an existing Redis.
   std::vector<std::string> lazy_free_off = {};
+  RedisSettings link = {};  // only the TLS settings are used
+  // An existing Redis's directives `bind`, `dir` and `tls-*`, which say how clients can reach it.
+  RedisConf access = {};
+  DirectClients::ByHost sentinel_connections = {};
 };
 
 // Describes the Redis from which the new member will replicate. The new member's own Redis must
@@ -47,6 +53,7 @@ struct Plan : ClusterTerms {
   std::string id, zone, region;
   RedisChoice redis;
   Model model;
+  Login sentinel_login;  // what clients must give at a Sentinel listener
   Endpoint clients, peer, advertise, admin;
   // `advertise` with its host resolved to an IP address. It is unset if the name does not resolve.
   std::optional<Endpoint> announced;
@@ -57,8 +64,9 @@ struct Plan : ClusterTerms {
   std::optional<Url> source;  // the external Redis from which the new cluster copies (--from)
 };
 
-// Returns the settings file for `plan`, as TOML. The admin password is written inline. The cluster
-// key and Redis's passwords are referred to by their files in `plan.paths`.
+// Returns the settings file for `plan`, as TOML. The passwords of the admin port and of Sentinel
+// listeners are written inline. The cluster key and Redis's passwords are referred to by their
+// files in `plan.paths`.
 std::string settings_text(const Plan& plan);
 
 }  // namespace azimuth::setup

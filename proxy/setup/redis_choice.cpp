@@ -10,6 +10,7 @@
 #include "conf/outside_values.h"
 #include "conf/quoted.h"
 #include "conf/url.h"
+#include "health/config/change.h"
 #include "health/redis/lazy_free.h"
 #include "health/redis/server_release.h"
 #include "proxy/base/base64.h"
@@ -36,7 +37,12 @@ struct Found {
   merge::Info info;
   Findings rights;
   std::vector<std::string> lazy_free_off;
+  RedisConf access;
+  DirectClients clients;
 
+  RedisChoice choice(const RedisOptions& options) const {
+    return {address, {}, login, closed, {}, lazy_free_off, options.link, access, clients.sentinels};
+  }
   std::string name() const { return "the Redis at " + to_string(address); }
   bool is_replica() const { return info.text("role") != "master"; }
   bool is_unused() const {
@@ -77,10 +83,9 @@ Found wanted_by(const RedisOptions& options) {
                   "`azimuth init --from`");
   }
   if (!options.user.empty()) wanted.login.username = options.user;
-  if (!options.password_file.empty()) {
-    wanted.login.password = must(password_in_file(must(read_settings_file(options.password_file))),
-                                 printable(options.password_file) + ": ");
-  }
+  if (!options.password_file.empty()) wanted.login.password = password_from(options.password_file);
+  if (wanted.login.username.empty() && wanted.login.password.empty())
+    wanted.login = options.usual_login;
   return wanted;
 }
 
@@ -114,13 +119,29 @@ void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
                 " password: name the right one with --password-file FILE, or in REDISCLI_AUTH");
 }
 
+// Returns RedisChoice::access. Directives without a value are left out.
+RedisConf access_directives(merge::Redis& redis) {
+  RedisConf conf;
+  for (const char* pattern : {"bind", "dir", "tls-*"}) {
+    const merge::Reply reply = redis.reply_to({"CONFIG", "GET", pattern});
+    for (std::size_t i = 0; i + 1 < reply.elements.size(); i += 2) {
+      const std::string name = reply.elements[i].text.value_or("");
+      const std::string value = reply.elements[i + 1].text.value_or("");
+      if (value.empty()) continue;
+      conf.push_back(name == "bind" ? config::split("bind " + value, ' ') : Directive{name, value});
+    }
+  }
+  return conf;
+}
+
 // Connects to Redis and fills in `found`. Returns nullopt if --redis was not given and nothing
 // listens at the default address. Throws on other failures.
 std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
                                    const Login& clusters) {
   std::string why;
   const SocketAddress address = must(address_to_dial(found.address), found.name() + ": ");
-  const auto open = [&](RedisSocket& socket) { return socket.open(address); };
+  const TlsTarget tls = tls_towards(found.address, options.link);
+  const auto open = [&](RedisSocket& socket) { return socket.open(address, tls); };
   bool absent = false;
   try {
     merge::Redis redis(blocking_server(found.name(), {}, open, seconds(5)));
@@ -135,9 +156,14 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
       if (reply.elements.size() == 2 && reply.elements[1].text == "no")
         found.lazy_free_off.emplace_back(name);
     }
+    found.access = access_directives(redis);
+    found.clients =
+        read_direct_clients(redis.reply_to({"CLIENT", "LIST"}).text.value_or(""), {}, false);
     return found;
   } catch (const ConnectionFailure& failure) {
     why = failure.what();
+    if (failure.error == RedisSocket::kUntrusted)
+      throw Refusal(why + ".\nTo verify another name, add --tls-server-name NAME");
     absent = failure.error == -ECONNREFUSED;
   } catch (const merge::Failure& failure) {
     why = failure.what();
@@ -196,6 +222,19 @@ RedisChoice own_redis(const Login& login) {
 
 }  // namespace
 
+std::string password_from(const std::string& file) {
+  return must(password_in_file(must(read_settings_file(file))), printable(file) + ": ");
+}
+
+TlsTarget tls_towards(const Endpoint& address, const RedisSettings& link) {
+  SettingsResult read;
+  read.settings.redis = link;
+  std::vector<SettingsError> errors;
+  const TlsContexts contexts = read_tls_contexts(read, errors);
+  if (!errors.empty()) throw Refusal(errors.front().message);
+  return contexts.target(address);
+}
+
 RedisChoice choose_first_redis(const RedisOptions& options) {
   const Found wanted = wanted_by(options);
   const std::optional<Found> found = existing_redis(options, wanted, {});
@@ -211,7 +250,7 @@ RedisChoice choose_first_redis(const RedisOptions& options) {
     throw Refusal(found->name() + " is a replica of " + printable(found->info.text("master_host")) +
                   ": run `azimuth init` beside its primary, and then `azimuth join` here");
   }
-  return {found->address, {}, found->login, found->closed, {}, found->lazy_free_off};
+  return found->choice(options);
 }
 
 Url source_named(const std::string& from, const RedisOptions& options) {
@@ -251,7 +290,7 @@ RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
     throw Refusal(found->name() + " has no password, and the cluster has one: set the same " +
                   "requirepass there" + std::string(kOrOwn));
   }
-  return {found->address, {}, found->login, found->closed, {}, found->lazy_free_off};
+  return found->choice(options);
 }
 
 }  // namespace azimuth::setup

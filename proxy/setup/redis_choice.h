@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "proxy/net/tls_context.h"
 #include "proxy/setup/plan.h"
 #include "proxy/setup/survey.h"
 
@@ -19,7 +20,14 @@ struct RedisOptions {
   std::string address;  // --redis, as an address or URL; if empty, 127.0.0.1:6379 is tried
   bool own = false;     // --own-redis: start a new Redis even if one is running
   std::string user, password_file;
+  Login usual_login;   // used if the operator gives neither a user nor a password
+  RedisSettings link;  // only the TLS settings are used
 };
+
+// Returns the password that `file` holds.
+std::string password_from(const std::string& file);
+// Reads the certificates that `link` names, for a connection to the Redis at `address`.
+TlsTarget tls_towards(const Endpoint& address, const RedisSettings& link);
 
 // Chooses the Redis of a cluster's first member. If azimuth starts that Redis, the Redis gets the
 // password that the operator gave, or else a random password.

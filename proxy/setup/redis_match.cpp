@@ -12,6 +12,7 @@
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/redis.h"
 #include "proxy/net/host_addresses.h"
+#include "proxy/setup/redis_choice.h"
 #include "proxy/setup/refusal.h"
 #include "session/own_command.h"
 
@@ -96,8 +97,9 @@ void make_alike(Plan& plan, bool force, bool warns_later) {
   using Weight = config::Difference::Weight;
   RedisChoice& redis = plan.redis;
   const config::Startup& model = plan.model.startup;
-  const config::Startup own =
-      redis.address ? startup_at(*redis.address, redis.login) : config::without_file(model);
+  const config::Startup own = redis.address ? startup_at(*redis.address, redis.login,
+                                                         tls_towards(*redis.address, redis.link))
+                                            : config::without_file(model);
   config::Differences left;
   std::string lacks;
   for (const config::Difference& each : config::differences(own, model, plan.model.name)) {

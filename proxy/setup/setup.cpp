@@ -32,6 +32,7 @@
 #include "proxy/setup/prompt.h"
 #include "proxy/setup/redis_match.h"
 #include "proxy/setup/refusal.h"
+#include "proxy/setup/sentinel_move.h"
 #include "proxy/setup/survey.h"
 #include "proxy/tools/progress_bar.h"
 #include "proxy/tools/status_client.h"
@@ -108,9 +109,9 @@ Plan plan_for(const Options& options, const Home& home, const std::string& host)
 }
 
 SentinelPort sentinel_in(const std::string& option) {
-  constexpr std::uint16_t kUsualPort = 26379;
   const std::size_t colon = option.rfind(':');
-  if (colon == std::string::npos) return {option, option.empty() ? std::uint16_t{0} : kUsualPort};
+  if (colon == std::string::npos)
+    return {option, option.empty() ? std::uint16_t{0} : kUsualSentinelPort};
   const Endpoint at =
       must<Mistake>(parse_endpoint("0.0.0.0" + option.substr(colon)), "--sentinel ");
   return {option.substr(0, colon), at.port};
@@ -123,7 +124,7 @@ void keep_clients_local(Plan& plan) {
 // Adapts the listeners copied from the inviter (the member that printed the token) to this
 // machine's addresses. With --base-port, also shifts their ports.
 void move_listeners(Plan& plan, const Token& token, int shift) {
-  for (Listener& each : plan.listeners) {
+  for (Listener& each : std::exchange(plan.listeners, {})) {
     Endpoint& address = each.address;
     // A plaintext listener moves to this machine's advertised address only if the inviter's
     // listener is on the inviter's advertised address. Otherwise use loopback, because the
@@ -134,6 +135,9 @@ void move_listeners(Plan& plan, const Token& token, int shift) {
       address.host = may_move ? plan.advertise.host : "127.0.0.1";
     address.port = static_cast<std::uint16_t>(address.port + shift);
     check_free(address, false);
+    // Several of the inviter's addresses may have become loopback.
+    if (find_by(plan.listeners, &Listener::address, address) == nullptr)
+      plan.listeners.push_back(each);
   }
 }
 
@@ -166,8 +170,7 @@ void check_family(const Plan& plan, const Endpoint& other) {
 Settings complete(Plan& plan) {
   if (!plan.redis.closed) keep_clients_local(plan);
   if (plan.sentinel.port != 0) {
-    check_free(tcp_endpoint(plan.clients.host, plan.sentinel.port), false,
-               "stop this machine's Sentinel, whose place azimuth takes");
+    check_free(tcp_endpoint(plan.clients.host, plan.sentinel.port), false, kStopSentinel);
   }
   const std::string& password = plan.redis.login.password;
   if (!password.empty() && password_in_file(password + "\n").value_or("") != password) {
@@ -179,6 +182,7 @@ Settings complete(Plan& plan) {
   if (!plan.listeners.empty()) {
     std::vector<SettingsError> errors;
     (void)read_tls_contexts(result, errors);
+    if (plan.founds && !errors.empty()) throw Refusal(errors.front().message);
     check_certificates(errors);
   }
   result.settings.redis->password = password;
@@ -244,6 +248,7 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
   Instant gives_up = kNever;  // an earlier deadline, set while a known problem persists
   while (clock_now() < earlier_of(deadline, gives_up)) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
+    if (node.interrupted()) return system_fault("interrupted before " + plan.id + " was ready");
     const Json status = fetch_status(plan.admin, 1000).value_or(Json());
     if (status.is_null()) continue;
     compared = compared || warn_of_differences(plan, redis);
@@ -275,7 +280,8 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
 std::string how_to_connect(const Plan& plan, const Home& home) {
   const std::string port = std::to_string(plan.clients.port);
   if (!plan.listeners.empty()) {
-    return "Clients connect as at the other members: " +
+    return (plan.seeds.empty() ? "Clients connect to "
+                               : "Clients connect as at the other members: ") +
            joined(plan.listeners, ", ",
                   [](const Listener& each) { return to_string(each.address); });
   }
@@ -317,6 +323,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   const std::string file = printable(plan.paths.settings());
   const std::string by_hand = std::string(home.owner ? "runuser -u azimuth -- " : "") +
                               "azimuth run --config " + shell_word(plan.paths.settings());
+  const std::string start = has_service(home) ? "sudo systemctl enable --now azimuth" : by_hand;
   say(plan.redis.address ? "Using the Redis at " + to_string(*plan.redis.address) + "."
                          : "Azimuth runs its own " + plan.redis.program + ", with the data in " +
                                printable(plan.paths.data_dir) + ".");
@@ -324,8 +331,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
     say("To be like " + plan.model.name + ", it gets the lines in redis.command of " + file + ".");
   if (options.no_start) {
     files.keep();
-    say("Wrote " + file + ". Start the node with:\n\n    " +
-        (has_service(home) ? "sudo systemctl enable --now azimuth" : by_hand) + "\n");
+    say("Wrote " + file + ". Start the node with:\n\n    " + start + "\n");
     done(nullptr);
     return 0;
   }
@@ -336,10 +342,11 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   offer_password(kAdminPasswordVariable, plan.admin_password,
                  {plan.paths.settings(), plan.paths.data_dir});
   const Result<Json> status = await_member(plan, redis, node);
-  if (!status.ok() && !is_in_cluster(plan.paths)) {
-    node.stop();
-    if (is_in_cluster(plan.paths)) files.keep();  // the node joined just before it stopped
-    throw Refusal(status.error().message);
+  const bool stops = !status.ok() && !is_in_cluster(plan.paths);
+  if (stops) node.stop();
+  if (stops && !is_in_cluster(plan.paths)) {
+    throw Refusal(status.error().message +
+                  "\nThe node is stopped and its files are removed, so you can run this again.");
   }
   files.keep();
   // Rewrite the settings so that the node never creates a cluster again. Otherwise, after losing
@@ -349,6 +356,11 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   plan.founds = false;
   forget_removed(plan, status.value_or(Json()));
   files.revise(plan);
+  if (stops) {
+    throw Refusal(
+        status.error().message +
+        "\nThe node joined just as it was stopped, so its files stay. Start it: " + start);
+  }
   if (status.ok()) {
     done(*status);
     say(how_to_connect(plan, home) + "\n");
@@ -404,13 +416,26 @@ void check_unique(const Plan& plan, const NodeRecord& other, bool named) {
   }
 }
 
+std::optional<SentinelMove> sentinel_move_for(const Options& options, bool founds) {
+  const SentinelOptions& given = options.move;
+  if (!given.file.empty()) return SentinelMove(options, founds);
+  if (given.no_password || !(given.user + given.password_file + given.tls_server_name).empty()) {
+    throw Mistake(
+        "--sentinel-user, --sentinel-password-file, --tls-server-name and --no-password need "
+        "--sentinel-conf FILE");
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 // --- the commands --------------------------------------------------------------------------------
 
-int run_init(const Options& options) {
-  const Home home = find_home(options.folder);
+int run_init(const Options& given) {
+  const Home home = find_home(given.folder);
   check_vacant(home);
+  const std::optional<SentinelMove> move = sentinel_move_for(given, true);
+  const Options& options = move ? move->options() : given;
   Plan plan = plan_for(options, home, likely_address());
   plan.cluster = options.cluster;
   plan.founds = true;
@@ -423,9 +448,11 @@ int run_init(const Options& options) {
   if (plan.sentinel.port != 0 && !plan.redis.closed) {
     throw Refusal(
         "Redis has no password, so azimuth would serve only this machine's clients, and not the "
-        "Sentinels' other ones: give Redis a password, or write the settings by hand");
+        "Sentinels' other ones: give Redis a password, or use --sentinel-conf FILE");
   }
+  if (move) move->adapt(plan);
   const Settings settings = complete(plan);
+  if (move) move->check(plan, settings, home);
   const Token token = must(token_of(settings, plan.key));
   if (plan.source) plan.model = source_model(*plan.source, settings);
   return carry_out(options, home, plan, [&](const Json& status) {
@@ -439,14 +466,17 @@ int run_init(const Options& options) {
     }
     say("Other machines must reach it at " + to_string(plan.advertise) +
         ", by TCP and UDP. On each of them, run:\n\n    " + join_line(token, home.is_system) +
+        (move ? move->join_options() : "") +
         "\n\nKeep that line secret. `azimuth token` prints one that names the later members too.");
   });
 }
 
-int run_join(const Options& options) {
-  const Token token = given_token(options.token);
-  const Home home = find_home(options.folder);
+int run_join(const Options& given) {
+  const Token token = given_token(given.token);
+  const Home home = find_home(given.folder);
   check_vacant(home);
+  const std::optional<SentinelMove> move = sentinel_move_for(given, false);
+  const Options& options = move ? move->options() : given;
   const Survey survey = survey_cluster(token);
   const Endpoint contact = parse_endpoint(survey.nodes.front().address).value_or(survey.answered);
   Plan plan = plan_for(options, home, address_towards(contact));
@@ -454,7 +484,7 @@ int run_join(const Options& options) {
   static_cast<ClusterTerms&>(plan) = token;
   const int shift =
       options.base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
-  move_listeners(plan, token, shift);
+  if (!move) move_listeners(plan, token, shift);
   const std::string no_dns = plan.dns ? move_dns(plan.dns->address, plan, token, shift) : "";
   if (!no_dns.empty()) {
     plan.dns.reset();
@@ -474,6 +504,10 @@ int run_join(const Options& options) {
   plan.redis = choose_next_redis(options.redis, token, replids);
   if (!token.open) keep_clients_local(plan);
   plan.model = primary_model(survey, plan.redis.login, options.force);
+  if (move) {
+    move->adapt(plan);
+    move->check(plan, complete(plan), home);
+  }
   return carry_out(options, home, plan, [&](const Json& status) {
     if (status.is_null()) return;
     const Json& cluster = member(status, "cluster");

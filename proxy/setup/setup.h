@@ -15,6 +15,18 @@
 namespace azimuth::setup {
 
 inline constexpr std::uint16_t kUsualBasePort = 6380;
+inline constexpr std::uint16_t kUsualSentinelPort = 26379;
+// The advice for a Sentinel port that is in use.
+inline constexpr const char* kStopSentinel =
+    "stop this machine's Sentinel, whose place azimuth takes";
+
+// The options for taking the place of this machine's Sentinel.
+struct SentinelOptions {
+  std::string file;                 // its sentinel.conf; all other options need this one
+  std::string user, password_file;  // the applications' login at the Sentinel
+  std::string tls_server_name;      // a name in Redis's certificate
+  bool no_password = false;         // serve other machines although Redis has no password
+};
 
 // The command-line options. An empty string means that the value is detected or has a default.
 struct Options {
@@ -24,6 +36,7 @@ struct Options {
   // base_port + 3000.
   std::uint16_t base_port = kUsualBasePort;
   RedisOptions redis;
+  SentinelOptions move;
   bool no_start = false;
   bool force = false;            // go on even if the local Redis lacks something, such as a module
   std::string cluster = "main";  // for `init`: the cluster's name
@@ -40,8 +53,8 @@ struct Options {
 
 // Each returns the exit code, or throws a Refusal. Without systemd, `init` and `join` run the node
 // in the foreground, and return only after it has exited.
-int run_init(const Options& options);
-int run_join(const Options& options);
+int run_init(const Options& given);
+int run_join(const Options& given);
 int run_token(const Options& options);
 
 }  // namespace azimuth::setup

@@ -51,7 +51,7 @@ void add_listeners(const Settings& settings, Token& token) {
   // `token.sentinel` has no field for a password. So a Sentinel listener with a password goes into
   // `token.listeners` instead.
   const bool guards_sentinel = !settings.sentinel.password.empty();
-  if (guards_sentinel) token.shared += "\n[sentinel]\n" + lines_of(settings, "sentinel", 0, {});
+  if (guards_sentinel) token.shared += kSentinelTable + lines_of(settings, "sentinel", 0, {});
   for (std::size_t i = 0; i < settings.listen.size(); ++i) {
     const ListenSettings& each = settings.listen[i];
     const bool is_open_sentinel = each.protocol == Protocol::kSentinel && !guards_sentinel;

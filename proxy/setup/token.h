@@ -21,6 +21,9 @@
 
 namespace azimuth::setup {
 
+// If ClusterTerms::shared has a [sentinel] table, it is the last, and begins with this text.
+inline constexpr const char* kSentinelTable = "\n[sentinel]\n";
+
 struct Login {
   std::string username, password;  // both are empty if no login is needed
 };

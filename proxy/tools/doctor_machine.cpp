@@ -66,22 +66,6 @@ std::string output_of(const std::string& command) {
   return {text.data(), pipe ? std::fread(text.data(), 1, text.size(), pipe.get()) : 0};
 }
 
-// Looks up `user`, which is a name or a uid, with all its groups. `groups` adds more group names,
-// separated by spaces. Returns nullopt for root or an unknown user.
-std::optional<Account> account_of(const std::string& user, const std::string& groups) {
-  std::optional<Account> account = find_account(
-      [&](const Account& each) { return user == each.name || user == std::to_string(each.user); });
-  if (!account || account->user == 0) return std::nullopt;
-  const std::string named = " " + groups + " ";
-  const StdioFile all_groups(std::fopen("/etc/group", "re"), std::fclose);
-  while (const group* const each = all_groups ? ::fgetgrent(all_groups.get()) : nullptr) {
-    bool belongs = named.find(" " + std::string(each->gr_name) + " ") != std::string::npos;
-    for (char** name = each->gr_mem; *name != nullptr; ++name) belongs |= account->name == *name;
-    if (belongs) account->groups.push_back(each->gr_gid);
-  }
-  return account;
-}
-
 // Resolves all symlinks in `path`. Returns an empty path if it does not exist.
 fs::path without_links(const fs::path& path) {
   std::error_code error;
@@ -132,6 +116,24 @@ std::optional<Account> find_account(const std::function<bool(const Account&)>& w
     if (Account each{entry->pw_name, entry->pw_uid, {entry->pw_gid}}; wanted(each)) return each;
   }
   return std::nullopt;
+}
+
+std::optional<Account> account_of(const std::string& user, const std::string& groups) {
+  std::optional<Account> account = find_account(
+      [&](const Account& each) { return user == each.name || user == std::to_string(each.user); });
+  if (!account || account->user == 0) return std::nullopt;
+  const std::string named = " " + groups + " ";
+  const StdioFile all_groups(std::fopen("/etc/group", "re"), std::fclose);
+  while (const group* const each = all_groups ? ::fgetgrent(all_groups.get()) : nullptr) {
+    bool belongs = named.find(" " + std::string(each->gr_name) + " ") != std::string::npos;
+    for (char** name = each->gr_mem; *name != nullptr; ++name) belongs |= account->name == *name;
+    if (belongs) account->groups.push_back(each->gr_gid);
+  }
+  return account;
+}
+
+bool is_readable_by(const Account& account, const std::string& path) {
+  return !ActingAs(account).is_denied(path, R_OK);
 }
 
 Installation find_installation(const std::string& file, const Settings& settings) {

@@ -27,6 +27,11 @@ struct Account {
 // Returns the first user in /etc/passwd for which `wanted` is true. `groups` holds only the primary
 // group.
 std::optional<Account> find_account(const std::function<bool(const Account&)>& wanted);
+// Looks up `user`, which is a name or a uid, with all its groups. `groups` adds more group names,
+// separated by spaces. Returns nullopt for root or an unknown user.
+std::optional<Account> account_of(const std::string& user, const std::string& groups);
+// Whether `account` may read the file at `path`. Also true if there is no such file.
+bool is_readable_by(const Account& account, const std::string& path);
 
 struct Installation {
   RunSight sight;  // the state of azimuth.service according to systemd

@@ -68,7 +68,7 @@ def sentinels_with_passwords_are_followed_through_a_failover(stage):
     app = node.session("app", "theirs")
     assert app.cmd("SET", "k", "v") == "OK" and app.cmd("GET", "k") == b"v"
     reads_at(app, b)
-    assert node.events("follow_hold_short")
+    assert not node.events("follow_hold_short")
 
     discovered = f'azimuth_sentinel_up{{sentinel="{sentinels[1].endpoint}"}} 1'
     wait_until(lambda: discovered in node.get("/metrics")[1], what="the Sentinel that is not listed")
@@ -79,6 +79,31 @@ def sentinels_with_passwords_are_followed_through_a_failover(stage):
     table = subprocess.run([stage.binary, "status", "--addr", f"127.0.0.1:{node.admin_port()}"],
                            capture_output=True, text=True, timeout=60).stdout
     assert f"{b.endpoint}, epoch 2" in table and sentinels[1].endpoint in table, table
+
+
+@only_azimuth
+def the_wait_for_a_primary_suits_the_sentinels_unless_it_is_set(stage: harness.Stage) -> None:
+    def waits():
+        lines = [line for line in node.events("setting_changed") if "cluster.hold_timeout_ms" in line]
+        return [int(line.split("after=")[1]) for line in lines]
+
+    def reload_with(text):
+        count = len(node.events("reloaded"))
+        node.write(f'[follow]\nname = "{NAME}"\nsentinels = ["{sentinel.endpoint}"]\n{text}')
+        harness.hang_up(node.process, lambda: len(node.events("reloaded")) > count, "the reload")
+
+    sentinel = stage._keep(Sentinel())
+    sentinel.watch(stage.redis(), [sentinel], 30000).start()
+    node = Follower(stage, sentinels=[sentinel])
+    wait_until(lambda: waits() == [35000], what="a wait that outlasts the failover")
+    assert ask(sentinel, "SENTINEL", "SET", NAME, "down-after-milliseconds", 40000) == "OK"
+    wait_until(lambda: waits() == [35000, 45000], what="the Sentinel's new setting")
+    reload_with("")
+    reload_with("[cluster]\nhold_timeout_ms = 5000")
+    wait_until(lambda: node.events("follow_hold_short"), what="a warning")
+    assert waits() == [35000, 45000, 5000]
+    reload_with("")
+    assert waits() == [35000, 45000, 5000, 45000]
 
 
 @only_azimuth

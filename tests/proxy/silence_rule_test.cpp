@@ -27,6 +27,9 @@ TEST_CASE("the limit of silence follows the hold, and idle connections are probe
   settings.hold.timeout_ms = 600'000;
   CHECK(SilenceRule::of(settings).limit_ms == 600'000);
   CHECK(SilenceRule::of(settings).idle_s() == 15);
+  settings.hold.suits_sentinels = true;
+  CHECK(SilenceRule::of(settings).limit_ms == 5000);
+  settings.hold.suits_sentinels = false;
   settings.shards = ShardSettings();
   CHECK(SilenceRule::of(settings).limit_ms == 5000);
 }

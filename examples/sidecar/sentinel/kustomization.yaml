@@ -9,7 +9,5 @@ configMapGenerator:
         [follow]
         sentinels = ["redis:26379"]     # one Service is enough: azimuth finds all Sentinels and servers
         name = "mymaster"
-        [cluster]
-        hold_timeout_ms = 35000         # longer than down-after-milliseconds
         # [redis]
         # password_file = "/run/azimuth/password"    # from the Secret orders-auth

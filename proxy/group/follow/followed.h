@@ -33,6 +33,8 @@ class Followed {
 
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
   virtual void describe(NodeReport& node) const = 0;
+  // The value for HoldSettings::timeout_ms while HoldSettings::suits_sentinels is set.
+  virtual std::uint32_t suitable_hold_ms() const { return HoldSettings().timeout_ms; }
 
  protected:
   Followed(uv_loop_t* loop, OnTopology on_topology)

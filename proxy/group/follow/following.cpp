@@ -94,7 +94,7 @@ void Following::set_settings(const Settings& settings) {
   sentinel_access_ = {follow.sentinel_username, follow.sentinel_password,
                       [this](const Endpoint& each) { return tls_.sentinel_target(each); }, timeout};
   interval_ = milliseconds(follow.poll_interval_ms);
-  hold_timeout_ms_ = settings.hold.timeout_ms;
+  hold_ = settings.hold;
 }
 
 void Following::start(const TlsContexts& tls) {
@@ -250,13 +250,15 @@ void Following::log_troubles() {
   }
 
   const std::optional<SentinelReport>& verdict = panel.verdict();
-  if (!verdict || verdict->down_after_ms + kSentinelFailoverMs <= hold_timeout_ms_) return;
+  if (!verdict || hold_.suits_sentinels) return;
+  if (verdict->down_after_ms + kSentinelFailoverMs <= hold_.timeout_ms) return;
   if (std::exchange(warned_of_hold_, true)) return;
-  log_warning("follow_hold_short",
-              {{"hold_timeout_ms", hold_timeout_ms_},
-               {"down_after_ms", verdict->down_after_ms},
-               {"effect", "clients are disconnected before Sentinel replaces a dead primary"},
-               {"advice", "raise cluster.hold_timeout_ms, or lower down-after-milliseconds"}});
+  log_warning(
+      "follow_hold_short",
+      {{"hold_timeout_ms", hold_.timeout_ms},
+       {"down_after_ms", verdict->down_after_ms},
+       {"effect", "clients are disconnected before Sentinel replaces a dead primary"},
+       {"advice", "remove or raise cluster.hold_timeout_ms, or lower down-after-milliseconds"}});
 }
 
 void Following::describe(NodeReport& node) const {

@@ -31,6 +31,9 @@ class Following final : public Followed {
   void await_copies();
 
   void describe(NodeReport& node) const override;
+  std::uint32_t suitable_hold_ms() const override {
+    return follower_.sentinels().suitable_hold_ms();
+  }
 
  private:
   using Polls = std::list<PolledServer>;
@@ -50,7 +53,7 @@ class Following final : public Followed {
   const std::string name_;  // the master name in the Sentinels' configuration
   Follower follower_;
   std::set<std::pair<std::string, std::string>> troubles_;  // logged problems: (address, reason)
-  std::uint32_t hold_timeout_ms_ = 0;
+  HoldSettings hold_;
   bool warned_of_hold_ = false;
 
   PolledServer::Access server_access_, sentinel_access_;

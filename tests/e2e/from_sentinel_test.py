@@ -1,0 +1,246 @@
+"""Follows the manual's move from real Sentinels, while a plain and a Sentinel-aware client write."""
+# load: 30 s, 30 % of a core
+import dataclasses
+import os
+import shutil
+import signal
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any
+
+import redis.sentinel  # type: ignore[import]
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
+
+import netns  # noqa: E402
+import pki  # noqa: E402
+from harness import Stage, directory, only_azimuth, wait_until  # noqa: E402
+from join_test import refuses  # noqa: E402
+from machines import ORDINARY_USER, Machine, child_of  # noqa: E402
+from manual_test import ALL_IN_SYNC, PATIENCE_SECONDS, Reader, reader_at, steps_of  # noqa: E402
+
+PAGE, CONF = "sentinel.md", "/etc/redis/sentinel.conf"
+INIT = ("init", "--sentinel-conf", CONF)
+# Adds the Sentinel's unit. Starting azimuth does nothing if /run/skip exists, and returns once /run/gate does not.
+SYSTEMCTL = """#!/bin/sh
+case "$*" in
+  "disable --now redis-sentinel")
+    [ -f /run/sentinel.pid ] || exit 0
+    pid=$(cat /run/sentinel.pid)
+    kill "$pid" && while grep -qs '^State:.[^Z]' "/proc/$pid/status"; do sleep 0.05; done
+    exit ;;
+  "restart azimuth.service")
+    [ -f /run/skip ] || systemctl.azimuth "$@"
+    echo started >> /run/starts
+    while [ -f /run/gate ]; do sleep 0.05; done
+    exit ;;
+esac
+exec systemctl.azimuth "$@"
+"""
+
+
+class Writer(threading.Thread):
+    """Appends 1, 2, 3, ... to the list `key`, and ends at the first error. Setting `connect` restarts the client."""
+
+    def __init__(self, machine: Machine, key: str, connect: Callable[[], Any]) -> None:
+        super().__init__(daemon=True)
+        self.machine, self.key, self.connect = machine, key, connect
+        self.written = 0
+        self.ends = threading.Event()
+        self.start()
+        self.goes_on()
+
+    def run(self) -> None:
+        with self.machine.place.net.inside():
+            while not self.ends.is_set():
+                connect = self.connect
+                client = connect()
+                while connect is self.connect and not self.ends.wait(0.02):
+                    client.rpush(self.key, self.written + 1)
+                    self.written += 1
+                client.connection_pool.disconnect()
+
+    def goes_on(self) -> None:
+        goal = self.written + 3
+        wait_until(lambda: self.written >= goal or not self.is_alive(), PATIENCE_SECONDS, "more writes")
+        assert self.is_alive(), f"a write of the {self.key} client has failed"
+
+
+class Site:
+    """Redis and Sentinel on the machines a, b and c, with the primary on a. Applications run on d."""
+
+    def __init__(self, reader: Reader, at_redis: dict[str, Any], at_sentinel: dict[str, Any]) -> None:
+        self.reader, self.at_redis, self.at_sentinel = reader, at_redis, at_sentinel
+        *self.servers, self.applications = reader.machines.values()
+        self.primary = self.servers[0]
+        for machine in self.servers:
+            (machine.root / "etc/redis").mkdir()
+            # Like systemd, give the service its user's supplementary groups.
+            usual = (machine.root / "run/bin/systemctl").read_text()
+            machine.script("systemctl.azimuth", usual.replace("--clear-groups", "--init-groups"))
+            machine.script("systemctl", SYSTEMCTL)
+
+    def start(self, redis_lines: str, sentinel_lines: str) -> None:
+        """Starts the servers. In both texts, {address} stands for the machine's address."""
+        for machine in self.servers:
+            follows = "" if machine is self.primary else f"replicaof {self.primary.address} 6379\n"
+            (machine.root / "etc/redis/redis.conf").write_text(
+                f"dir /var/lib\nrepl-diskless-sync-delay 0\n{follows}{redis_lines.format(address=machine.address)}")
+            machine.start("redis-server", "/etc/redis/redis.conf").says(
+                "Finished with success" if follows else "Ready to accept")
+        for machine in self.servers:
+            (machine.root / CONF[1:]).write_text(
+                f"pidfile /run/sentinel.pid\nsentinel monitor shop {self.primary.address} 6379 2\n{sentinel_lines}")
+            machine.start("redis-server", CONF, "--sentinel")
+
+        def know_each_other() -> bool:
+            return all((each.root / CONF[1:]).read_text().count("sentinel known-") == 4 for each in self.servers)
+        wait_until(know_each_other, PATIENCE_SECONDS, "each Sentinel has saved two replicas and two Sentinels")
+
+    def plain(self, port: int) -> Callable[[], Any]:
+        return lambda: redis.Redis(self.primary.address, port, **self.at_redis)
+
+    def by_sentinel(self) -> Callable[[], Any]:
+        listed = [(each.address, 26379) for each in self.servers]
+        return lambda: redis.sentinel.Sentinel(listed, sentinel_kwargs=self.at_sentinel).master_for(
+            "shop", **self.at_redis)
+
+    def admits(self, machine: Machine, port: int, login: dict[str, Any]) -> bool:
+        with self.applications.place.net.inside(), redis.Redis(machine.address, port, **login) as client:
+            try:
+                return bool(client.ping())
+            except redis.RedisError:
+                return False
+
+    def follow(self, heading: str, changes: dict[str, str]) -> None:
+        for step in steps_of(PAGE, heading):
+            command = step.command
+            for old, new in changes.items():
+                command = command.replace(old, new)
+            self.reader.take(dataclasses.replace(step, command=command))
+
+    def move(self, changes: dict[str, str]) -> None:
+        """Follows the page, with `changes` to its commands. Then checks that a new primary has every write."""
+        plain = Writer(self.applications, "plain", self.plain(6379))
+        aware = Writer(self.applications, "aware", self.by_sentinel())
+        self.follow("Replace the Sentinels", changes)
+        self.follow("Move the applications", changes)
+        plain.connect, aware.connect = self.plain(6380), self.by_sentinel()
+        wait_until(lambda: self.primary.status().get("cluster", {}).get("bypass") == [], PATIENCE_SECONDS,
+                   "no client bypasses azimuth")
+        for writer in (plain, aware):
+            writer.goes_on()
+            writer.ends.set()
+            writer.join()
+        self.reader.take(ALL_IN_SYNC)
+        self.primary.switch_over("b")
+        with self.applications.place.net.inside(), redis.Redis(self.servers[1].address, **self.at_redis) as client:
+            for writer in (plain, aware):
+                assert list(map(int, client.lrange(writer.key, 0, -1))) == list(range(1, writer.written + 1))
+        for machine in self.servers:
+            assert self.admits(machine, 26379, self.at_sentinel) and self.admits(machine, 6380, self.at_redis)
+
+
+def interrupt_init(machine: Machine, when: Callable[[], Any]) -> str:
+    """Sends SIGINT to `init` while it waits for systemctl, once `when` holds. Returns what `init` has printed."""
+    gate, starts = machine.root / "run/gate", machine.root / "run/starts"
+    gate.touch()
+    starts.unlink(missing_ok=True)
+    program = machine.start("azimuth", *INIT)
+    wait_until(lambda: starts.exists() and when(), PATIENCE_SECONDS, "the moment to interrupt")
+    os.kill(child_of(program.process.pid), signal.SIGINT)
+    gate.unlink()
+    assert program.exit_code() == 1 and "interrupted" in program.output(), program.output()
+    return program.output()
+
+
+@only_azimuth
+def sentinels_with_a_password(stage: Stage) -> None:
+    with reader_at(stage, "abcd") as reader:
+        site = Site(reader, {"password": "s3cret"}, {"password": "watch"})
+        site.start("requirepass s3cret\nmasterauth s3cret\n", "requirepass watch\nsentinel auth-pass shop s3cret\n")
+        a, b, c = site.servers
+        refuses(a, "check", CONF, saying=rf"\A[^\n]*is a sentinel.conf[^\n]*--sentinel-conf {CONF}\n\Z", code=2)
+        refuses(a, "check", "/etc/redis/redis.conf", saying=r"\A[^\n]*is a redis.conf[^\n]*\n\Z", code=2)
+        refuses(a, *INIT, saying="refuses that password", REDISCLI_AUTH="wrong")
+        refuses(b, *INIT, saying=f"primary is {a.address}:6379: run `azimuth init` on that machine")
+        refuses(a, *INIT, saying=f"Sentinels still run at.*{c.address}.*at most 1 running")
+        refuses(a, *INIT, "--force", saying="stop this machine's Sentinel")
+        site.move({})
+        assert not any(site.admits(machine, 26379, {}) for machine in site.servers)
+
+
+@only_azimuth
+def sentinels_with_users_and_tls(stage: Stage) -> None:
+    identity = pki.Authority(directory()).issue(hosts="DNS:redis.test")
+    tls = {"ssl": True, "ssl_ca_certs": identity.ca, "ssl_check_hostname": False}
+    known = {**tls, "ssl_certfile": identity.cert, "ssl_keyfile": identity.key}
+    installed = pki.Identity("/etc/redis/tls.crt", "/etc/redis/tls.key", "/etc/redis/ca.crt")
+    lines = (f"port 0\ntls-replication yes\ntls-cert-file {installed.cert}\ntls-key-file {installed.key}\n"
+             f"tls-ca-cert-file {installed.ca}\n")
+    with reader_at(stage, "abcd") as reader:
+        site = Site(reader, {**known, "password": "s3cret"}, {**tls, "username": "app", "password": "watch"})
+        for machine in site.servers:
+            for source, path in zip(identity, installed):
+                copy = shutil.copy(source, machine.root / path[1:])
+                os.chown(copy, 0, ORDINARY_USER)
+                os.chmod(copy, 0o640)
+        site.start(f"{lines}tls-port 6379\nrequirepass s3cret\nmasterauth s3cret\n",
+                   f"{lines}tls-port 26379\ntls-auth-clients no\nsentinel auth-pass shop s3cret\nuser default off\n"
+                   "user app on >watch +@all\nuser peer on >peers &* +@all\n"
+                   "sentinel sentinel-user peer\nsentinel sentinel-pass peers\n")
+        (site.primary.root / "run/password").write_text("watch\n")
+        options = "--tls-server-name redis.test --sentinel-user app --sentinel-password-file /run/password"
+        refuses(site.primary, *INIT, saying="not for the host name.*--tls-server-name")
+        refuses(site.primary, *INIT, *options.split(), saying="may not read /etc/redis/tls.*usermod")
+        for machine in site.servers:
+            with open(machine.root / "etc/group", "a") as groups:
+                groups.write(f"redis:x:{ORDINARY_USER}:azimuth\n")
+        site.move({"init": f"init {options}", "join": "join --tls-server-name redis.test",
+                   "redis-cli": " ".join(["redis-cli", *installed.cli_options()])})
+        for machine in site.servers:
+            assert not site.admits(machine, 26379, tls)
+            assert not site.admits(machine, 6380, {**tls, "password": "s3cret"})
+
+
+@only_azimuth
+def a_redis_without_a_password_and_a_sentinel_that_is_down(stage: Stage) -> None:
+    with reader_at(stage, "abcd") as reader:
+        site = Site(reader, {}, {})
+        site.start("bind {address} 127.0.0.1\nprotected-mode no\n", "protected-mode no\n")
+        site.servers[1].run("systemctl", "disable", "--now", "redis-sentinel")
+        refuses(site.primary, *INIT, saying=f"reaches {site.primary.address}:6380.*--no-password")
+        site.move({CONF: f"{CONF} --no-password", "REDISCLI_AUTH=$(sudo cat /etc/azimuth/redis.password)": "UNUSED=1"})
+        assert all(machine.ask("PING", host="127.0.0.2") is None for machine in site.servers)
+
+
+@only_azimuth
+def an_interrupted_init_leaves_no_node_or_a_whole_one(stage: Stage) -> None:
+    with reader_at(stage, "ab") as reader:
+        site = Site(reader, {"password": "s3cret"}, {})
+        a = site.primary
+        a.redis("--requirepass", "s3cret")
+        (a.root / CONF[1:]).write_text(f"sentinel monitor shop {a.address} 6379 2\nsentinel auth-pass shop s3cret\n")
+        before = a.files()
+        (a.root / "run/skip").touch()
+        assert "files are removed" in interrupt_init(a, lambda: True)
+        assert a.files() == before
+        (a.root / "run/skip").unlink()
+        assert "files stay" in interrupt_init(a, lambda: a.ask("SET", "k", 1, password="s3cret") == "OK")
+        assert "bootstrap_expect = 0" in a.settings.read_text() and site.admits(a, 26379, {})
+        assert "azimuth join" in a.run("azimuth", "token")
+        a.run("systemctl", "disable", "--now", "azimuth.service")
+        assert a.ask("INCR", "k", port=6379, password="s3cret") == 2
+
+
+@only_azimuth
+def the_guide_for_machines_has_the_same_commands(_: Stage) -> None:
+    played, other = ([(step.machine, step.command) for step in steps_of(*section) if "sentinel" in step.command]
+                     for section in ((PAGE, "Replace the Sentinels"), ("machines.md", "From Sentinel")))
+    assert played == other
+
+
+if __name__ == "__main__":
+    netns.SUBNET = "10.0.0"  # Use the same addresses as the manual's examples.
+    netns.run(__doc__)
