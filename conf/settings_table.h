@@ -62,7 +62,7 @@ struct NumberRange {
 struct SettingRow {
   std::string_view name;  // "section.key", as in the manual
   Field (*field)(Settings&, std::size_t index);
-  std::string_view doc;          // sentences, for the sample file
+  std::string_view doc;          // sentences with `code`, for the sample file and the manual
   std::string_view sample = {};  // TOML; where the default is no good example, or there is none
   NumberRange range = {};
   bool octal = false;

@@ -15,12 +15,11 @@ constexpr std::size_t kSampleColumns = 92;
 constexpr std::size_t kNameColumns = 28;
 
 constexpr std::string_view kSampleTitle =
-    "The settings of azimuth, with their defaults. A text that azimuth takes as it is: one node in "
-    "front of one redis-server. Lines that begin with # and a letter or bracket are settings that "
-    "are not in force; take the # away to set them. azimuth check --config FILE finds every "
-    "mistake "
-    "in a file. Keys without the word restart change on SIGHUP. Sizes and times may have a unit: "
-    "\"512 MiB\", \"5s\".";
+    "The settings of azimuth, with their defaults. As it is, this file runs one node in front of "
+    "one Redis. To use a setting that is commented out, remove its #. A setting marked (example) "
+    "or (required) has no fixed default, and shows an example. A change takes effect on SIGHUP, "
+    "unless the setting is marked (restart). Sizes and times may have a unit: \"512 MiB\", "
+    "\"5s\". `azimuth check FILE` finds the mistakes in a file.";
 
 // The settings that most users need, in the order in which they meet them.
 struct MainSetting {
@@ -85,6 +84,7 @@ void add_comment(std::string& out, std::string_view text) {
 }
 
 // What a row says of itself beyond its sentence: the range, the names, the default, the restart.
+// tests/tidy/reference.py reads these words to make the manual's tables.
 std::string facts_of(const SettingRow& row) {
   Settings settings;
   find_section(row.section)->add(settings);
@@ -96,6 +96,11 @@ std::string facts_of(const SettingRow& row) {
   }
   if (const auto* choice = std::get_if<ChoiceField>(&field)) {
     facts += " One of " + joined(choice->names, ", ", [](auto name) { return quoted(name); }) + ".";
+  }
+  if (row.required) {
+    facts += " (required)";
+  } else if (example_text(row) != default_text(row)) {
+    facts += " (example)";
   }
   if (row.needs_restart) facts += " (restart)";
   return facts;

@@ -118,6 +118,12 @@ TEST_CASE("every key stands in the sample once a section, under a comment of its
   CHECK(seen.size() == setting_rows().size());
 }
 
+TEST_CASE("the sample marks the values that are no defaults") {
+  const std::string sample = annotated_defaults();
+  CHECK_THAT(sample, Catch::Contains("(example)\n#delay_ms_max = "));
+  CHECK_THAT(sample, Catch::Contains(".\n#tls_client_auth = "));
+}
+
 TEST_CASE("the rows hold together") {
   std::set<std::string> names;
   for (const SettingRow& row : setting_rows()) {

@@ -236,6 +236,41 @@ TEST_CASE("the Prometheus text is well formed, every family once, histograms cum
   CHECK(samples.at(name + "_sum{route=\"reads\"}") == "100.00103");
 }
 
+TEST_CASE("a metric's HELP text lists the labels of its samples") {
+  Node node;
+  node.first->count_command(0, CommandRoute::kReads);
+  node.first->command_latency[0].record(1);
+  node.status.members[0].pressure = MemberPressure{};
+  node.status.members[0].round_trip_ms = 1;
+  node.status.certificates.emplace_back();
+  node.status.follow = FollowReport{};
+  node.status.follow->sentinels = node.status.follow->servers = {{"server", true, ""}};
+  node.status.usage["server"] = RedisUsage{};
+  node.status.shards.emplace().slots.emplace_back();
+  node.status.shards->servers.emplace_back();
+  ClusterReport& cluster = node.status.cluster.emplace();
+  cluster.sources.emplace_back("b1", "a1");
+  cluster.datagrams = cluster.links = {{"lost", 1}};
+  cluster.peers.emplace_back().out.plain[0] = 1;
+  cluster.syncs.emplace().copies.emplace_back();
+  cluster.merges.emplace();
+
+  std::string help;
+  std::istringstream lines(prometheus_text(node.status, node.workers));
+  for (std::string line; std::getline(lines, line);) {
+    if (line.starts_with("# HELP ")) help = line;
+    if (line.starts_with('#')) continue;
+    std::string labels;
+    for (size_t end = line.find('='); end != line.npos; end = line.find('=', end + 1)) {
+      const size_t start = line.find_last_of("{,", end) + 1;
+      const std::string label = line.substr(start, end - start);
+      if (label != "le") labels.append(labels.empty() ? "Labels: " : ", ").append(label);
+    }
+    CAPTURE(line);
+    CHECK(help.substr(std::min(help.find("Labels: "), help.size() - 1)) == labels + ".");
+  }
+}
+
 TEST_CASE("/status has its released fields") {
   Node node;
   node.first->count_read(Reason::kOnlyNode);

@@ -29,11 +29,9 @@ void check_is_plain(std::string text) {
 // equal to the code's.
 std::map<std::string, bool> events_in_manual() {
   std::map<std::string, bool> events;
-  std::ifstream page(in_source_tree("examples/manual/reference/metrics.md"));
-  bool in_events = false;
+  std::ifstream page(in_source_tree("examples/manual/reference/events.md"));
   for (std::string line; std::getline(page, line);) {
-    if (line.starts_with("## ")) in_events = line == "## Events";
-    if (!in_events || !line.starts_with("| ")) continue;
+    if (!line.starts_with("| ")) continue;
     std::istringstream cell(line.substr(0, line.find('|', 1)));
     bool bold = false;
     for (std::string gap, name; std::getline(cell, gap, '`') && std::getline(cell, name, '`');) {

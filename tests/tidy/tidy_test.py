@@ -18,6 +18,7 @@ import subprocess
 import sys
 
 import proxy_rules
+import reference
 from proxy_rules import FILE_LINES_MAX, without_comments_and_strings
 
 REPOSITORY = pathlib.Path(__file__).resolve().parent.parent.parent
@@ -68,6 +69,7 @@ REGISTRY_HOSTS = [".".join(pieces) for pieces in (
     ("registry", "npmjs", "org"), ("registry", "yarnpkg", "com"), ("pypi", "org"),
     ("files", "pythonhosted", "org"), ("deb", "debian", "org"), ("deb", "nodesource", "com"),
     ("docker", "io"), ("ghcr", "io"), ("gcr", "io"), ("crates", "io"), ("proxy", "golang", "org"))]
+RELEASE_REGISTRY = ".".join(("ghcr", "io"))  # the workflows publish the images there
 MACHINE_PATH = re.compile(r"(?<![\w}])/(?:(?:work|root)/\w|home/\w+/|tmp/" + r"az\b)")
 
 findings = []
@@ -275,7 +277,7 @@ def check_pages_named_elsewhere():
         for number, line in enumerate((text_of(path) or "").splitlines(), 1):
             for name, anchor in re.findall(r"(?<![\w*-])/?((?:[\w.-]+/)*[\w-]+\.md)\b(?:#([\w-]+))?", line):
                 # From the file's folder or one above it; a bare name may be the manual's.
-                meant = {(folder / name).resolve() for folder in [*path.parents, MANUAL]}
+                meant = {(folder / name).resolve() for folder in [*path.parents, MANUAL, reference.REFERENCE]}
                 if not any(page in meant and (not anchor or anchor in headings_of(page)) for page in pages):
                     find(f"{relative(path)}:{number}", f"names a page or heading that is not there: {name} {anchor}")
 
@@ -312,67 +314,31 @@ def in_source(pattern, *names):
     return [found for path in paths for found in re.findall(pattern, text_of(path), re.S)]
 
 
-def setting_rows():
-    rows = in_source(r'\{\.name = "([\w.]+)"(.*?)(?=\{\.name|\n\};)', "conf/settings_table.cpp")
-    return dict(rows)
-
-
-def check_reference_of_settings():
-    rows, table = setting_rows(), table_rows("settings.md", "Settings")
-    compare("settings.md", "setting", rows, listed(table), 100)
-    compare("settings.md", "R at", [key for key, rest in rows.items() if ".needs_restart = true" in rest],
-            listed([row for row in table if row[0].endswith(" R")]))
-
-
-def check_reference_of_defaults(azimuth):
-    """A default that begins with code is what --print-defaults prints. Where that prints an example, words will do."""
-    printed, section, rows = {}, "", setting_rows()
-    for name, key, value in re.findall(r"^#?(?:\[+(\w+)\]+|(\w+) = (.*))$", output_of(azimuth, "run", "--print-defaults"), re.M):
-        section = name or section
-        printed[f"{section}.{key}"] = value.strip('"')
-    for row in table_rows("settings.md", "Settings"):
-        code = re.match(r"`([^`]+)`", row[1])
-        told = re.sub(r"(\d+) MiB", lambda size: str(int(size[1]) << 20), code[1]) if code else row[1]
-        for key in set(listed([row])) & set(rows):
-            in_words = not code and (".sample = " in rows[key] or (told, printed.get(key)) == ("none", "[]"))
-            if not in_words and told != printed.get(key):
-                find("examples/manual/reference/settings.md", f"the default of {key} is {printed.get(key)}, not {row[1]}")
-
-
-def output_of(*command):
-    return subprocess.run(command, capture_output=True, text=True, timeout=60).stdout
-
-
-def check_reference_of_the_command_line(azimuth):
-    def uses(*words):
-        text = output_of(azimuth, *words, "--help")
-        below = re.findall(r"^  ([\w-]+)", text.partition("\nCommands:\n")[2].partition("\n\n")[0], re.M)
-        if below:
-            return [use for word in below for use in uses(*words, word)]
-        return [" ".join([*words, option]).strip() for option in ["", *re.findall(r"^  (--(?!help)[\w-]+)", text, re.M)]]
-
-    told = [f"{command} {option}".strip() for row in table_rows("settings.md", "The command line")
-            for command in listed([row], "`(.+?)`") for option in ["", *re.findall(r"--[\w-]+", row[-1])]]
-    compare("settings.md", "command or option", uses(), told, 100)
+def check_generated_pages(azimuth):
+    try:
+        for page in reference.outdated_pages(azimuth):
+            find(relative(page), "differs from the code: run tests/tidy/reference.py")
+    except ValueError as error:
+        find("tests/tidy/reference.py", error)
 
 
 def check_reference_of_commands_and_errors():
     """The subcommands of AZIMUTH, and the codes of the errors that azimuth words itself."""
     help_text = "".join(in_source(r'"AZIMUTH <subcommand>(.*?)\n\};', "proxy/command/azimuth_command.cpp"))
     subcommands = set(re.findall(r'^ +"([A-Z]+)', help_text, re.M))
-    told = set(listed(table_rows("commands.md", "AZIMUTH"), r"`(?:AZIMUTH )?([A-Z]+)")) - {"AZIMUTH"}
+    told = set(listed(table_rows("reference/commands.md", "AZIMUTH"), r"`(?:AZIMUTH )?([A-Z]+)")) - {"AZIMUTH"}
     told -= set(re.findall(r"\| ([A-Z]+)", help_text))  # SLOWLOG GET | LEN | RESET
-    compare("commands.md", "AZIMUTH subcommand", subcommands, told, 10)
-    told = set(listed(table_rows("commands.md", "Errors"), r"`-?([A-Z]{3,})"))
-    compare("commands.md", "error", set(in_source(r'"-?([A-Z]{3,}) azimuth: ')), told, 5)
+    compare("reference/commands.md", "AZIMUTH subcommand", subcommands, told, 10)
+    told = set(listed(table_rows("reference/commands.md", "Errors"), r"`-?([A-Z]{3,})"))
+    compare("reference/commands.md", "error", set(in_source(r'"-?([A-Z]{3,}) azimuth: ')), told, 5)
 
 
-def check_reference_of_metrics_and_routes():
-    metrics = in_source(r'"((?:azimuth|process)_\w+)"', "proxy/control/admin/metrics_text.cpp",
-                        "proxy/control/admin/figures.h")
-    compare("metrics.md", "metric", metrics, listed(table_rows("metrics.md", "Metrics")), 60)
+def check_reference_of_routes_and_reasons():
+    page = "reference/http.md"
     routes = in_source(r'path [=!]= "(/(?!live/)[\w/]*)"')
-    compare("metrics.md", "route", routes, listed(table_rows("metrics.md", "HTTP routes"), "`(/.*?)`"), 10)
+    compare(page, "route", routes, set(re.findall(r"`(/[\w/]*)", text_of(MANUAL / page))), 10)
+    codes = in_source(r'AZIMUTH_REASON\(\w+, "(\w+)"', "health/base/reasons.inc")
+    compare(page, "reason", codes, listed(table_rows(page, "Codes of reasons"), column=1), 50)
 
 
 def check_reference_of_events():
@@ -387,16 +353,20 @@ def check_reference_of_events():
     # Names that are put together. Only the giving side of a copy finds it slow.
     steps = in_source(r'\(name \+ "(_\w+)"', "proxy/group/replication/syncs.cpp")
     events.update({side + step for side in ("sync", "feed") for step in steps} - {"sync_slow"})
-    compare("metrics.md", "event", events, listed(table_rows("metrics.md", "Events")), 200)
+    compare("reference/events.md", "event", events, listed(table_rows("reference/events.md")), 200)
 
 
 def check_troubleshooting_quotes_the_code():
-    """What it quotes in a table's first column is in the code's strings (`...` is any text), and it has each finding."""
+    """A quote in a table's first column is in the code's strings (`...` is any text)."""
     code = re.sub(r'"\s+"', "", "".join(map(text_of, sources(ROOMS))))
     strings = "\n".join(re.findall(r'"((?:[^"\\\n]|\\.)*)"', code))
-    for quote in listed(table_rows("troubleshooting.md"), "`(.+?)`"):
-        if not all(piece.strip() in strings for piece in quote.split("...")):
-            find("examples/manual/troubleshooting.md", f"quotes what the code does not say: {quote}")
+    for page in "troubleshooting.md", "reference/findings.md":
+        for quote in listed(table_rows(page), "`(.+?)`"):
+            if not all(piece.strip() in strings for piece in quote.split("...")):
+                find(relative(MANUAL / page), f"quotes what the code does not say: {quote}")
+
+
+def check_reference_of_findings():
     names = in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp")
     for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp", "damaged_data.cpp", "fsync_finding.cpp",
                  "overcommit_finding.cpp", "aof_findings.cpp", "size_findings.cpp", "set_aside_finding.cpp"):
@@ -404,13 +374,13 @@ def check_troubleshooting_quotes_the_code():
     names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/group/group_mail.cpp")
     names += in_source(r'\bwarning_of\(\s*"(\w+)"', "proxy/group/follow/following.cpp")
     names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/live/copy_watch.cpp")
-    told = listed(table_rows("troubleshooting.md", "Findings of status and doctor"), column=1)
-    compare("troubleshooting.md", "finding", names, told, 20)
+    told = listed(table_rows("reference/findings.md", "Findings of status and doctor"), column=1)
+    compare("reference/findings.md", "finding", names, told, 20)
 
 
 def check_manual_has_no_private_words():
     """Names and quoted messages may have them, written as code."""
-    for page in sorted(MANUAL.glob("*.md")):
+    for page in sorted(MANUAL.rglob("*.md")):
         prose = re.sub(r"`[^`]*`|\]\([^)]*\)", "", without_code(text_of(page)))
         words = PRIVATE_WORDS.findall(PUBLIC_PHRASES.sub("", prose))
         words += re.findall(r"\bI\d\d?\b", prose)
@@ -436,8 +406,10 @@ def check_guarantees_agree():
 def check_nothing_of_this_machine():
     hosts = re.compile(r"(?<![\w.-])(?:[\w-]+\.)*(?:" + "|".join(map(re.escape, REGISTRY_HOSTS)) + r")(?![\w-])")
     for path in project_files():
-        text = text_of(path)
-        for number, line in enumerate((text or "").splitlines(), 1):
+        text = text_of(path) or ""
+        if relative(path).startswith(".github/"):
+            text = text.replace(RELEASE_REGISTRY, "")
+        for number, line in enumerate(text.splitlines(), 1):
             for pattern, what in ((MACHINE_PATH, "a path of one machine"), (hosts, "a package registry's host")):
                 match = pattern.search(line)
                 if match:

@@ -1,4 +1,7 @@
 // Builds the response to GET /metrics, in Prometheus's text format, version 0.0.4.
+//
+// The manual's list of metrics is generated from the HELP texts here and in figures.h. So a text
+// follows its metric's name as a string literal, and ends with "Labels: a, b." if there are any.
 #include <algorithm>
 #include <charconv>
 #include <utility>
@@ -78,19 +81,22 @@ class Text {
 };
 
 void append_node_facts(Text& text, const NodeReport& node) {
-  text.family("azimuth_info", "This node; always 1.");
+  text.family(
+      "azimuth_info",
+      "Always 1. The labels describe this node. Labels: version, node, zone, region, role.");
   text.sample(1, {{"version", node.version},
                   {"node", node.id},
                   {"zone", node.zone},
                   {"region", node.region},
                   {"role", to_string(node.role)}});
-  text.single("azimuth_uptime_seconds", "Seconds since the process began.", node.uptime_s);
+  text.single("azimuth_uptime_seconds", "How long the process has been running.", node.uptime_s);
   text.single("azimuth_ready", "Whether the node can serve clients.", node.ready);
-  text.single("azimuth_epoch", "The current epoch; 0 without a cluster.", node.epoch);
+  text.single("azimuth_epoch",
+              "The epoch, which grows with each election. It is 0 without a cluster.", node.epoch);
   if (node.redis) {
-    text.single("azimuth_redis_up", "Whether the local Redis answers.",
+    text.single("azimuth_redis_up", "Whether this node's Redis answers.",
                 node.redis->status == RedisStatus::kUp);
-    text.single("azimuth_redis_loading", "Whether the local Redis loads its data set.",
+    text.single("azimuth_redis_loading", "Whether this node's Redis is loading its data.",
                 node.redis->loading);
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
@@ -100,7 +106,8 @@ void append_node_facts(Text& text, const NodeReport& node) {
   // restart, so they omit the metric until their next backup.
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
-                "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
+                "The Unix time at which a backup last succeeded at this node. A member with a "
+                "Redis remembers it across restarts, and reports 0 before its first backup.",
                 node.last_backup_unix_s);
   }
   text.single("process_resident_memory_bytes", "Resident memory size in bytes.",
@@ -137,13 +144,17 @@ void append_usage(Text& text, const NodeReport& node) {
     text.family(name, help);
     for (const auto& [labels, usage] : servers) text.sample(usage->*field, labels);
   };
-  figure("azimuth_redis_memory_bytes", "Redis's used_memory.", &RedisUsage::memory_bytes);
-  figure("azimuth_redis_keys", "Keys in all databases.", &RedisUsage::keys);
-  figure("azimuth_redis_hits_total", "Lookups that found their key.", &RedisUsage::hits);
-  figure("azimuth_redis_misses_total", "Lookups that found no key.", &RedisUsage::misses);
-  figure("azimuth_redis_evicted_keys_total", "Keys evicted at maxmemory.",
+  figure("azimuth_redis_memory_bytes", "Redis's `used_memory`. Labels: server.",
+         &RedisUsage::memory_bytes);
+  figure("azimuth_redis_keys", "Keys in all databases. Labels: server.", &RedisUsage::keys);
+  figure("azimuth_redis_hits_total", "Lookups that found their key. Labels: server.",
+         &RedisUsage::hits);
+  figure("azimuth_redis_misses_total", "Lookups that found no key. Labels: server.",
+         &RedisUsage::misses);
+  figure("azimuth_redis_evicted_keys_total", "Keys evicted at `maxmemory`. Labels: server.",
          &RedisUsage::evicted_keys);
-  text.family("azimuth_redis_maxmemory_bytes", "Redis's maxmemory; 0 means no limit.");
+  text.family("azimuth_redis_maxmemory_bytes",
+              "Redis's `maxmemory`, or 0 if it has no limit. Labels: server, policy.");
   for (auto& [labels, usage] : servers) {
     labels.push_back({"policy", usage->policy});
     text.sample(usage->memory_bytes_max, labels);
@@ -170,25 +181,36 @@ void append_peers(Text& text, const std::vector<PeerReport>& peers) {
       }
     });
   };
-  bytes("azimuth_peer_bytes_total", "Bytes between nodes, before compression.", &WayReport::plain);
+  bytes("azimuth_peer_bytes_total",
+        "Bytes exchanged with a living node, before compression. Replication has the kind "
+        "`tunnels`. Labels: peer, zone, direction, kind.",
+        &WayReport::plain);
   bytes("azimuth_peer_wire_bytes_total",
-        "Bytes between nodes on the wire, without TCP and IP headers.", &WayReport::wire);
+        "Bytes exchanged with a living node, after compression and without TCP and IP headers. "
+        "Labels: peer, zone, direction, kind.",
+        &WayReport::wire);
   text.family("azimuth_peer_compression_seconds_total",
-              "CPU time spent in zstd: compressing (out), decompressing (in).");
+              "CPU time spent on compressing (`out`) and decompressing (`in`). Labels: peer, zone, "
+              "direction.");
   both_ways([&](const PeerReport& peer, const WayReport& way, std::string_view direction) {
     text.sample(way.zstd_seconds,
                 {{"peer", peer.node}, {"zone", peer.zone}, {"direction", direction}});
   });
   text.each("azimuth_peer_compression_skipped_bytes_total",
-            "Bytes sent uncompressed, because they do not shrink.", peers, &PeerReport::skipped);
+            "Bytes sent uncompressed, because they do not shrink. Labels: peer, zone.", peers,
+            &PeerReport::skipped);
   text.each("azimuth_peer_compression_without_memory_bytes_total",
-            "Bytes sent uncompressed, because memory is short.", peers, &PeerReport::passed);
-  text.each("azimuth_peer_compression_level", "The zstd level towards a peer; 0 if off.", peers,
-            &PeerReport::level);
+            "Bytes sent uncompressed, because memory is short. Labels: peer, zone.", peers,
+            &PeerReport::passed);
+  text.each("azimuth_peer_compression_level",
+            "The zstd level towards another node, or 0 if compression is off. Labels: peer, zone.",
+            peers, &PeerReport::level);
 }
 
 void append_syncs(Text& text, const SyncsReport& syncs) {
-  text.family("azimuth_syncs_total", "Syncs of this Redis (got) and from it (given).");
+  text.family("azimuth_syncs_total",
+              "Syncs that this node's Redis has received (`got`) or sent (`given`). A sync is "
+              "`partial`, `full`, or `broken` if it did not finish. Labels: side, how.");
   const auto samples = [&](std::string_view side, const SyncCounts& counts) {
     text.sample(counts.partial, {{"side", side}, {"how", "partial"}});
     text.sample(counts.full, {{"side", side}, {"how", "full"}});
@@ -196,63 +218,78 @@ void append_syncs(Text& text, const SyncsReport& syncs) {
   };
   samples("got", syncs.got);
   samples("given", syncs.given);
-  text.single("azimuth_copies_waited_total", "Full copies that had to wait.", syncs.given.waited);
+  text.single("azimuth_copies_waited_total",
+              "Full copies from this node's Redis that had to wait before they began.",
+              syncs.given.waited);
   const auto waiting = static_cast<uint64_t>(
       std::ranges::count(syncs.copies, CopyState::kWaits, &CopyReport::state));
-  text.family("azimuth_copies", "Full copies of this node's Redis now.");
+  text.family("azimuth_copies",
+              "Full copies that this node's Redis is sending (`copying`), or has yet to begin "
+              "(`waiting`). Labels: state.");
   text.sample(syncs.copies.size() - waiting, {{"state", "copying"}});
   text.sample(waiting, {{"state", "waiting"}});
-  text.family("azimuth_copy_bytes", "Bytes sent of a full copy, by replica.");
+  text.family("azimuth_copy_bytes",
+              "Bytes sent so far to a replica that is getting a full copy. Labels: member.");
   for (const CopyReport& each : syncs.copies) {
     text.sample(each.progress.bytes(), {{"member", each.node}});
   }
   const bool goes_on = syncs.state >= CatchUpState::kAsking && syncs.state < CatchUpState::kDone;
   text.single("azimuth_sync_in_progress", "Whether this node's Redis is catching up.", goes_on);
-  text.single("azimuth_sync_bytes", "Bytes of the latest sync.", syncs.progress.bytes());
+  text.single("azimuth_sync_bytes", "Bytes that this node's Redis has received in its latest sync.",
+              syncs.progress.bytes());
   text.family("azimuth_sync_percent", "Progress of the latest sync, if its size is known.");
   const auto percent = syncs.progress.percent();
   if (percent && !syncs.progress.is_estimate()) text.sample(*percent);
-  text.single("azimuth_backlog_bytes", "The backlog of this node's Redis.",
+  text.single("azimuth_backlog_bytes", "The size of the backlog of this node's Redis.",
               syncs.redis.backlog_bytes);
-  text.single("azimuth_backlog_wanted_bytes", "The backlog's target size.",
-              syncs.redis.backlog_wanted);
-  text.single("azimuth_write_bytes_per_second", "The write rate.",
+  text.single("azimuth_backlog_wanted_bytes",
+              "The size of the backlog that the write rate calls for.", syncs.redis.backlog_wanted);
+  text.single("azimuth_write_bytes_per_second", "The rate of writes at this node's Redis.",
               static_cast<uint64_t>(syncs.redis.write_bytes_per_s));
 }
 
 void append_merges(Text& text, const merge::MergeReport& merges) {
-  text.single("azimuth_merge_in_progress", "Whether this node has writes of a split to merge.",
+  text.single("azimuth_merge_in_progress",
+              "Whether this node is merging its unreplicated writes into the primary.",
               merges.last.under_way());
   text.single("azimuth_merge_keys_left", "Keys that wait to be merged.", merges.last.keys_left);
-  text.family("azimuth_merges_total", "Merges that have ended, by outcome.");
+  text.family("azimuth_merges_total",
+              "Merges that have ended as `done` or `failed`. Labels: outcome.");
   text.sample(merges.done, {{"outcome", "done"}});
   text.sample(merges.failed, {{"outcome", "failed"}});
-  text.counters("azimuth_merge_keys_total", "Keys of merges, by outcome.", "outcome",
-                merge::kVerdictNames, merges.counts);
+  text.counters("azimuth_merge_keys_total", "Keys that merges have handled. Labels: outcome.",
+                "outcome", merge::kVerdictNames, merges.counts);
   text.single("azimuth_merge_losers_total", "Lines added to the conflict log.", merges.losers);
 }
 
 void append_set_aside(Text& text, const NodeReport& node) {
   SetAsideByMember all = node.cluster->history->unresolved;
   for (const MemberStatus& each : node.members) all.try_emplace(each.id);
-  text.family("azimuth_set_aside_writes", "A member's acknowledged writes that the data lacks.");
+  text.family("azimuth_set_aside_writes",
+              "Acknowledged writes that are missing from the data, and wait in a member's conflict "
+              "log. Every node reports all members. Labels: member.");
   for (const auto& [id, held] : all) text.sample(held.writes, {{"member", id}});
-  text.family("azimuth_set_aside_files", "A member's files with writes that the data may lack.");
+  text.family("azimuth_set_aside_files",
+              "A member's snapshots and damaged files of unmerged writes, unless they are "
+              "dismissed. Labels: member.");
   for (const auto& [id, held] : all) text.sample(held.files, {{"member", id}});
 }
 
 void append_member_facts(Text& text, const NodeReport& node) {
   text.single("azimuth_vacant", "Whether this node knows of no primary.", !node.primary);
-  text.each("azimuth_member_alive", "Whether a member is alive.", node.members,
-            &MemberStatus::alive);
-  text.each("azimuth_member_ready", "Whether a member is the primary or in sync with it.",
+  text.each("azimuth_member_alive", "Whether a member is alive. Labels: member, zone.",
+            node.members, &MemberStatus::alive);
+  text.each("azimuth_member_ready",
+            "Whether a member is the primary or in sync with it. Labels: member, zone.",
             node.members, &MemberStatus::ready);
-  text.each("azimuth_member_lag_bytes", "How far a member is behind the primary.", node.members,
+  text.each("azimuth_member_lag_bytes",
+            "How far a member is behind the primary. Labels: member, zone.", node.members,
             &MemberStatus::lag_bytes);
 }
 
 void append_sentinels(Text& text, const FollowReport& follow) {
-  text.family("azimuth_sentinel_up", "Whether a Sentinel answers for the master name.");
+  text.family("azimuth_sentinel_up",
+              "Whether a Sentinel answers for the master name. Labels: sentinel.");
   for (const FollowReport::Polled& each : follow.sentinels) {
     text.sample(each.answers && each.trouble.empty(), {{"sentinel", each.address}});
   }
@@ -261,11 +298,13 @@ void append_sentinels(Text& text, const FollowReport& follow) {
 void append_shard_facts(Text& text, const ShardsReport& report) {
   text.single("azimuth_shards_slots_served", "Slots whose primary is up, of 16384.",
               report.slots_served);
-  text.family("azimuth_shard_slots", "Slots that a shard has.");
+  text.family("azimuth_shard_slots", "Slots that a shard has. Labels: shard.");
   for (size_t i = 0; i < report.slots.size(); ++i) {
     text.sample(count_slots(report.slots[i]), {{"shard", std::to_string(i)}});
   }
-  text.family("azimuth_shard_server_up", "Whether a server of a shard is up.");
+  text.family("azimuth_shard_server_up",
+              "Whether a server answers, even if its replication is broken. Labels: shard, server, "
+              "role, zone.");
   for (const ShardsReport::Server& each : report.servers) {
     text.sample(each.trouble.empty(), {{"shard", std::to_string(each.shard)},
                                        {"server", each.endpoint},
@@ -280,19 +319,25 @@ void append_shard_facts(Text& text, const ShardsReport& report) {
                   {{"shard", std::to_string(each.shard)}, {"server", each.endpoint}});
     }
   };
-  count("azimuth_shard_requests_total", "Requests sent to a server.", &Counts::requests);
-  count("azimuth_shard_redirects_total", "MOVED and ASK from a server.", &Counts::redirects);
+  count("azimuth_shard_requests_total", "Requests sent to a server. Labels: shard, server.",
+        &Counts::requests);
+  count("azimuth_shard_redirects_total",
+        "MOVED and ASK replies from a server. Labels: shard, server.", &Counts::redirects);
   count("azimuth_shard_connection_losses_total",
-        "Connections to a server that failed or were lost.", &Counts::losses);
+        "Connections to a server that failed or were lost. Labels: shard, server.",
+        &Counts::losses);
 }
 
 void append_impairments(Text& text, const std::vector<MemberStatus>& members) {
-  text.family("azimuth_member_impaired", "Whether a member is slow to reach or loses packets.");
+  text.family("azimuth_member_impaired",
+              "Whether a member is slow to reach or loses packets. Labels: member, zone.");
   for (const MemberStatus& each : members) {
     text.sample(static_cast<bool>(each.impairment), labels_of(each));
   }
   text.family("azimuth_member_bad_probes_percent",
-              "The share of late or lost probes to an impaired member; 0 for other members.");
+              "The share of late or lost probes to an impaired member. The cause is `late`, "
+              "`lost`, or `large_lost` if mainly large packets are lost. A healthy member has 0 "
+              "and `none`. Labels: member, zone, cause.");
   for (const MemberStatus& each : members) {
     Labels labels = labels_of(each);
     labels.push_back({"cause", cause_name(each.impairment)});
@@ -301,22 +346,26 @@ void append_impairments(Text& text, const std::vector<MemberStatus>& members) {
 }
 
 void append_group_facts(Text& text, const NodeReport& node) {
-  text.single("azimuth_leading", "Whether this node's Redis takes the writes.",
+  text.single("azimuth_leading", "Whether this node's Redis is the primary.",
               node.role == NodeRole::kPrimary);
-  text.single("azimuth_isolated", "Whether the node hears from no majority.", node.isolated);
+  text.single("azimuth_isolated", "Whether this node is cut off from a majority of the voters.",
+              node.isolated);
   text.single("azimuth_members_differ", "Whether members differ in users or Redis settings.",
               !std::ranges::all_of(node.cluster->config, &config::Note::is_limit));
-  text.single("azimuth_split", "Whether this side takes writes without a majority.",
+  text.single("azimuth_split",
+              "Whether this node's side of a split takes writes without a majority.",
               is_split_epoch(node.epoch));
   text.single("azimuth_read_lease_wait_seconds_total",
-              "Time for which read leases have held back quorum writes.",
+              "How long this node, as the primary, has held back `quorum` writes that had enough "
+              "copies, because of read leases. Writes that wait together count once.",
               static_cast<double>(node.cluster->read_lease_wait_ms) / 1000);
   if (node.cluster->clock_ahead_ms) {
     text.single("azimuth_clock_ahead_seconds",
                 "How far this machine's clock is ahead of the primary's.",
                 static_cast<double>(*node.cluster->clock_ahead_ms) / 1000);
   }
-  text.family("azimuth_member_round_trip_seconds", "The round trip from this node to a member.");
+  text.family("azimuth_member_round_trip_seconds",
+              "The round trip from this node to a member. Labels: member, zone.");
   const auto round_trip = [&](const auto& each) {
     if (!each.round_trip_ms) return;
     text.sample(static_cast<double>(*each.round_trip_ms) / 1000,
@@ -326,20 +375,28 @@ void append_group_facts(Text& text, const NodeReport& node) {
   std::ranges::for_each(node.cluster->witnesses, round_trip);
   append_impairments(text, node.members);
   if (node.role == NodeRole::kPrimary) {
-    text.family("azimuth_replica_counts", "Whether the primary delays writes for this replica.");
+    text.family("azimuth_replica_counts",
+                "Whether writes are delayed when this replica lags. Only the primary reports it. "
+                "Labels: member, zone.");
     for (const MemberStatus& each : node.members) {
       if (each.pressure) text.sample(each.pressure->standing == "counts", labels_of(each));
     }
   }
-  text.family("azimuth_tunnel_source", "1 for the member that a member replicates from.");
+  text.family("azimuth_tunnel_source",
+              "Always 1. The member replicates from the source. Labels: member, source.");
   for (const auto& [member, source] : node.cluster->sources) {
     text.sample(1, {{"member", member}, {"source", source}});
   }
-  text.single("azimuth_tunnel_source_changes_total", "Changes of source that this node ordered.",
+  text.single("azimuth_tunnel_source_changes_total",
+              "How often this node has told a replica to replicate from another member.",
               node.cluster->source_changes);
-  text.each("azimuth_datagrams_total", "Datagrams between nodes, by outcome.",
+  text.each("azimuth_datagrams_total",
+            "UDP datagrams between nodes, with kinds such as `sent`, `received` and `sent_bytes`. "
+            "Labels: kind.",
             node.cluster->datagrams, &NamedCount::count);
-  text.each("azimuth_peer_links", "TCP links between nodes: current figures and totals.",
+  text.each("azimuth_peer_links",
+            "TCP connections to other nodes. For example, `up` counts the open ones, and `lost` "
+            "those lost so far. Labels: kind.",
             node.cluster->links, &NamedCount::count);
   append_peers(text, node.cluster->peers);
   if (node.cluster->syncs) append_syncs(text, *node.cluster->syncs);
@@ -351,13 +408,15 @@ void append_certificates(Text& text, const NodeReport& node) {
   const auto of_links = node.cluster ? node.cluster->certificate_ends_unix_s : std::nullopt;
   if (!of_links && node.certificates.empty()) return;
   text.family("azimuth_tls_certificate_expiry_timestamp_seconds",
-              "When a certificate or its CA expires. Without a label: the one between nodes.");
+              "The Unix time at which a certificate or its CA expires. The certificate between "
+              "nodes has no label. Labels: use.");
   if (of_links) text.sample(*of_links);
   for (const CertificateExpiry& each : node.certificates) {
     text.sample(each.ends_unix_s, {{"use", each.use}});
   }
   text.family("azimuth_tls_certificate_renew_by_timestamp_seconds",
-              "When the renewal of a certificate or its CA is overdue.");
+              "The Unix time by which to renew a certificate: two weeks before it expires, or when "
+              "a fifth of its lifetime is left, whichever is later. Labels: use.");
   if (of_links) text.sample(node.cluster->certificate_renew_by_unix_s);
   for (const CertificateExpiry& each : node.certificates) {
     text.sample(each.renew_by_unix_s, {{"use", each.use}});
@@ -370,7 +429,10 @@ MetricLabel command_label(size_t id) {
 }
 
 void append_command_counts(Text& text, WorkerMetricsView workers) {
-  text.family("azimuth_commands_total", "Commands received, by name and route.");
+  text.family("azimuth_commands_total",
+              "Commands from clients, except AUTH, HELLO, RESET and QUIT. The route is `reads` or "
+              "`writes` for a shared connection to Redis, `dedicated` for a client's own, and "
+              "`local` if azimuth itself answered. Labels: command, route.");
   for (size_t id = 0; id < kCommandIdCount; ++id) {
     for (size_t route = 0; route < kCommandRouteNames.size(); ++route) {
       uint64_t count = 0;
@@ -403,10 +465,15 @@ void append_histogram(Text& text, MetricLabel label, const HistogramTotal& histo
 }
 
 void append_latency(Text& text, WorkerMetricsView workers) {
-  text.family("azimuth_command_duration_seconds", "From request to reply, by route.", "histogram");
+  text.family("azimuth_command_duration_seconds",
+              "A histogram of the time from request to reply, for `reads` and `writes`. A delay "
+              "for a slow replica is not counted. Labels: route.",
+              "histogram");
   append_histogram(text, {"route", "reads"}, total_of(workers, &WorkerMetrics::read_latency));
   append_histogram(text, {"route", "writes"}, total_of(workers, &WorkerMetrics::write_latency));
-  text.family("azimuth_command_latency_seconds", "From request to reply, by command.", "histogram");
+  text.family("azimuth_command_latency_seconds",
+              "A histogram of the time from request to reply, for each command. Labels: command.",
+              "histogram");
   for (size_t id = 0; id < kCommandIdCount; ++id) {
     HistogramTotal sum;
     for (const WorkerMetrics* worker : workers) sum.add(worker->command_latency[id]);
@@ -417,20 +484,23 @@ void append_latency(Text& text, WorkerMetricsView workers) {
 }
 
 void append_counts_by_kind(Text& text, WorkerMetricsView workers) {
-  text.family("azimuth_reads_total", "Reads by the reason for where they went.");
+  text.family("azimuth_reads_total",
+              "Reads, by the reason why they went to a replica or to the primary. Labels: reason.");
   const auto reads = total_of(workers, &WorkerMetrics::reads_by_reason);
   for (size_t i = 0; i < reads.size(); ++i) {
     text.sample(reads[i], {{"reason", to_string(static_cast<Reason>(i))}});
   }
   text.counters("azimuth_refusals_total",
-                "Logins, commands and connections that were refused, by cause.", "cause",
+                "Logins, commands and connections that were refused. Labels: cause.", "cause",
                 kRefusalCauseNames, total_of(workers, &WorkerMetrics::refusals));
   text.counters("azimuth_client_connections_ended_total",
-                "Client connections that ended, by reason.", "reason", kCutReasonNames,
+                "Client connections that have ended. Labels: reason.", "reason", kCutReasonNames,
                 total_of(workers, &WorkerMetrics::connections_cut));
-  text.counters("azimuth_errors_total", "Error replies that clients got, by kind.", "kind",
-                kErrorKindNames, total_of(workers, &WorkerMetrics::errors));
-  text.family("azimuth_rest_responses_total", "Responses of REST listeners, by status.");
+  text.counters(
+      "azimuth_errors_total",
+      "Error replies that clients got. All kinds but `redis` are azimuth's own. Labels: kind.",
+      "kind", kErrorKindNames, total_of(workers, &WorkerMetrics::errors));
+  text.family("azimuth_rest_responses_total", "Responses of the REST API. Labels: status.");
   const auto responses = total_of(workers, &WorkerMetrics::rest_responses);
   for (size_t i = 0; i < responses.size(); ++i) {
     text.sample(responses[i], {{"status", std::to_string(kRestStatuses[i])}});
