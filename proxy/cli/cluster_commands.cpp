@@ -160,7 +160,7 @@ int take_over(const AskedNode& node, const TakeoverTerms& terms) {
 void add_member_change(Command& command, bool add) {
   command.examples = {command.name + " c1"};
   auto& id = command.keep<std::string>();
-  command.text("", "NODE", "The node's id, as azimuth status shows it", id).required();
+  command.text("", "NODE", "The node's id, as `azimuth status` shows it", id).required();
   ask_node(command, [&id, add](const std::string& address) {
     return AskedNode("member", address)
         .run_wish((add ? "/member?add=" : "/member?remove=") + percent_encoded(id),
@@ -174,11 +174,11 @@ void add_member_lost(Commands& commands) {
   command.examples = {"member lost b1 c1", "member lost eu --yes  # all members of the region eu"};
   command.notes =
       "Run it at a surviving member. It shows what may be lost, and asks for confirmation.\n"
-      "The former name, azimuth region lost, still works.";
+      "The former name, `azimuth region lost`, still works.";
   auto& names = command.keep<std::vector<std::string>>();
   auto& confirmed = command.keep<bool>();
   command.list("", "NAME", "A lost node or region", names).required();
-  command.flag("--yes", "Do not ask", confirmed);
+  command.flag("--yes", "Do not ask for confirmation", confirmed);
   ask_node(command, [&](const std::string& address) {
     return go_on_without({"member lost", address}, names, confirmed);
   });
@@ -204,7 +204,7 @@ void add_member_commands(Commands& commands) {
                     false);
   add_member_change(
       commands.add("member add",
-                   "Let a removed member join again; a new one needs only azimuth join"),
+                   "Let a removed member join again; a new one needs only `azimuth join`"),
       true);
   add_member_lost(commands);
 }
@@ -219,7 +219,7 @@ void add_region_commands(Commands& commands) {
   auto& region = command.keep<std::string>();
   auto& fewer_voters = command.keep<bool>();
   command.text("", "REGION", "The node.region of the members that are to vote", region).required();
-  command.flag("--fewer-voters", "Even if it has fewer members than vote now", fewer_voters);
+  command.flag("--fewer-voters", "Move even if that leaves fewer voters", fewer_voters);
   ask_node(command, [&](const std::string& address) {
     const AskedNode node("region", address);
     Json seen = node.status_before();
@@ -246,7 +246,8 @@ void add_takeover(Commands& commands) {
   command.examples = {"takeover"};
   command.notes = "Writes are held for a moment. Afterwards the source refuses writes.";
   auto& terms = command.keep<TakeoverTerms>();
-  command.flag("--force", "Even if clients still use the source directly, or could not log in here",
+  command.flag("--force",
+               "Proceed even if clients use the source directly, or could not log in here",
                terms.force);
   command.flag("--keep-source", "Leave the source writable", terms.keep_source);
   command.flag("--without-source", "The source is lost; so are writes that were not copied",
@@ -273,7 +274,7 @@ void add_cluster_commands(Commands& commands) {
   Command& elect =
       commands.add("elect", "Force a member to be the primary, though writes may be lost");
   elect.examples = {"elect --force b1"};
-  elect.notes = "While there is a primary, azimuth switchover changes it without loss.";
+  elect.notes = "While there is a primary, `azimuth switchover` changes it without loss.";
   auto& forced = elect.keep<std::string>();
   elect.text("--force", "NODE", "The member; acknowledged writes that it lacks are lost", forced)
       .required();

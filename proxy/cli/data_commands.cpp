@@ -49,7 +49,8 @@ using RunJob = int (*)(const std::string& address, const BackupOptions& options)
 
 BackupOptions& add_job(Command& command, RunJob run) {
   command.notes =
-      "That user's password is read from the environment variable REDISCLI_AUTH. Without either,\n"
+      "The password of --user is read from the environment variable REDISCLI_AUTH. Without "
+      "either,\n"
       "the command uses the login in the node's settings, if it can read them.";
   command.advice = {{{"--password", "--pass", "--auth", "-a"},
                      "The password at Redis is read from the environment variable REDISCLI_AUTH."}};
@@ -169,10 +170,10 @@ void add_conflicts(Commands& commands) {
   command.examples = {"conflicts --open", "conflicts --key 'cart:*' --apply",
                       "conflicts --merge ID --restore | redis-cli --pipe"};
   command.notes =
-      "It reads this node's conflict log. The former name, azimuth losers, still works.\n"
+      "It reads this node's conflict log. The former name, `azimuth losers`, still works.\n"
       "A unit, such as a transaction, is listed or restored whole if one of its lines matches.\n"
-      "--restore leaves out the reason inherited, unless --reason asks for it.\n"
-      "--apply and --dismiss ask the running node, and log in to Redis as azimuth restore does.";
+      "--restore leaves out the reason `inherited`, unless --reason asks for it.\n"
+      "--apply and --dismiss ask the running node, and log in to Redis as `azimuth restore` does.";
   auto& settings = command.keep<SettingsArguments>();
   auto& wanted = command.keep<merge::LosersOptions>();
   auto& node = command.keep<NodeArguments>();
@@ -186,7 +187,7 @@ void add_conflicts(Commands& commands) {
   command.number("--db", "N", "Only this database", wanted.db, 0, INT_MAX);
   command.text("--merge", "ID", "Only this merge", wanted.merge);
   command.number("--unit", "N", "Only this unit of that merge", wanted.unit, 1, UINT32_MAX);
-  command.text("--reason", "REASON", "Only this reason, such as superseded or unmerged",
+  command.text("--reason", "REASON", "Only this reason, such as `superseded` or `unmerged`",
                wanted.reason);
   command.text("--since", "YYYY-MM-DD[THH:MM:SS]", "Only from this time on, in UTC", wanted.since);
   command.flag("--open", "Only the writes that still need attention", wanted.open);
@@ -216,15 +217,15 @@ void add_data_commands(Commands& commands) {
 
   Command& restore =
       commands.add("restore", "Replace all data of the running cluster by an RDB file");
-  restore.flag("--yes,-y", "Do not ask first", add_transfer(restore, run_restore).yes);
+  restore.flag("--yes,-y", "Do not ask for confirmation", add_transfer(restore, run_restore).yes);
 
   add_conflicts(commands);
 
   Command& leave =
       commands.add("leave", "Dissolve the cluster into a plain Redis with plain replicas");
   leave.examples = {"leave  # at any node; it says what will happen, and asks"};
-  leave.flag("--yes,-y", "Do not ask first", add_job(leave, run_leave).yes);
-  leave.notes += "\nTo take only one node out of the cluster: azimuth member remove NODE";
+  leave.flag("--yes,-y", "Do not ask for confirmation", add_job(leave, run_leave).yes);
+  leave.notes += "\nTo take only one node out of the cluster, use `azimuth member remove NODE`.";
 }
 
 }  // namespace azimuth::cli

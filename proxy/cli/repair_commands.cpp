@@ -51,7 +51,7 @@ void add_trim_command(Commands& commands) {
   auto& folder = trim.keep<std::string>();
   auto& parts = trim.keep<std::string>();
   auto& name = trim.keep<std::string>();
-  trim.text("", "DIR", "Redis's dir", folder).required();
+  trim.text("", "DIR", "Redis's data folder", folder).required();
   trim.text("--appenddirname", "NAME", "As in redis.conf", parts).not_empty();
   trim.text("--appendfilename", "NAME", "As in redis.conf", name).not_empty();
   trim.action = [&] { return run_trim_aof(folder, parts, name); };

@@ -149,7 +149,7 @@ void add_run(Commands& commands) {
   run.examples = {"run --redis 127.0.0.1:6379  # clients connect to 127.0.0.1:6380",
                   "run --config azimuth.toml", "run --print-defaults > azimuth.toml"};
   run.notes =
-      "Without a file and a listener, clients connect to 127.0.0.1:6380 and azimuth status asks "
+      "Without a file and a listener, clients connect to 127.0.0.1:6380 and the admin port is "
       "at\n"
       "127.0.0.1:9380. With --listen there is an admin port only if --admin names one.";
   auto& given = run.keep<RunArguments>();
@@ -167,8 +167,7 @@ void add_run(Commands& commands) {
            "Where clients connect: HOST:PORT or unix:PATH (listen.0.address)", given.listen);
   run.text("--rest", "ADDRESS",
            "Where HTTP clients connect; adds a listener with protocol = \"rest\"", given.rest);
-  run.text("--admin", "ADDRESS", "Where azimuth status and a browser ask (admin.address)",
-           given.admin);
+  run.text("--admin", "ADDRESS", "The address of the admin port (admin.address)", given.admin);
   run.text("--workers", "N", "Worker threads (node.workers)", given.workers);
   run.flag("--print-defaults", "Print every setting with its meaning and default, and exit",
            given.print_defaults);
@@ -235,7 +234,7 @@ void add_wrap(Commands& commands) {
   Command& wrap = commands.add("wrap", "Run a redis-server, and serve its ports in its place");
   wrap.examples = {"wrap -- redis-server redis.conf --port 6390  # clients connect to 6390"};
   wrap.notes =
-      "The server's port, bind, tls-port and unixsocket become azimuth's listeners, and its data\n"
+      "The server's `port`, `bind`, `tls-port` and `unixsocket` become listeners, and its data\n"
       "stays where it would be without azimuth. Azimuth's own files go into node.data_dir: by\n"
       "default /var/lib/azimuth, or if that is not writable, .azimuth-PORT beside the data.";
   auto& settings = wrap.keep<SettingsArguments>();
@@ -252,7 +251,7 @@ void add_dev(Commands& commands) {
   Command& dev = commands.add("dev", "Try azimuth on this machine, with redis-servers of its own");
   dev.examples = {"dev  # one Redis and one azimuth", "dev --zones 3  # a cluster of three"};
   auto& options = dev.keep<DevOptions>();
-  dev.number("--zones", "N", "How many zones; more than one are a cluster (default 1)",
+  dev.number("--zones", "N", "How many zones; two or more make a cluster (default 1)",
              options.zones, 1, kDevZonesMax)
       .bare();
   dev.number("--base-port,--port", "PORT",

@@ -58,8 +58,8 @@ int examine_node(const Command& command, const DoctorArguments& given) {
 }
 
 void add_doctor(Commands& commands) {
-  Command& doctor = commands.add(
-      "doctor", "Try the service, Redis and the way to every node, and say what to do");
+  Command& doctor =
+      commands.add("doctor", "Check the service, Redis and the network, and say what to fix");
   doctor.examples = {"doctor", "doctor azimuth.toml",
                      "doctor --redis 127.0.0.1:6379  # before there are settings"};
   doctor.notes =
@@ -68,7 +68,7 @@ void add_doctor(Commands& commands) {
   auto& given = doctor.keep<DoctorArguments>();
   add_settings_options(doctor, given.settings).bare().not_empty();
   doctor
-      .text("--redis", "ADDRESS", "The redis-server, as for azimuth run (redis.address)",
+      .text("--redis", "ADDRESS", "The redis-server, as for `azimuth run` (redis.address)",
             given.redis)
       .not_empty();
   doctor
@@ -102,7 +102,7 @@ void add_history(Commands& commands) {
 }  // namespace
 
 void add_status_commands(Commands& commands) {
-  Command& status = commands.add("status", "Show how a running node and its cluster are");
+  Command& status = commands.add("status", "Show the state of a running node and its cluster");
   status.examples = {"status  # the node on this machine", "status 10.0.0.2:9380  # another one"};
   auto& as_json = status.keep<bool>();
   auto& ready = status.keep<bool>();
@@ -116,7 +116,7 @@ void add_status_commands(Commands& commands) {
     return ready ? check_ready(node.endpoint()) : node.print_status(as_json, part);
   }).bare();
   status.flag("--ready", "Print only whether it can serve clients, and exit with 1 if not", ready);
-  status.flag("--json", "Print the document itself, as GET /status gives it", as_json);
+  status.flag("--json", "Print the status as JSON, as GET /status gives it", as_json);
   status.flag("--last-resort", "Print how to end an outage at the risk of losing writes",
               last_resort);
   status.advice.push_back({{"--watch", "-w", "--follow"}, "To keep watching: azimuth top"});

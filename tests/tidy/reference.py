@@ -90,7 +90,7 @@ def settings_parts(sample: str) -> Parts:
 def as_markdown(text: str) -> str:
     """Makes a sentence of plain text, and sets its options, paths, addresses and settings as code."""
     def marked(word: re.Match[str]) -> str:
-        return f"`{word[0]}`" if re.search(r"^-|[_/*<\[]|\w[.:]\w", word[0]) and "`" not in word[0] else word[0]
+        return f"`{word[0]}`" if re.search(r"^[-.]|[_/*<\[]|\w[.:]\w", word[0]) and "`" not in word[0] else word[0]
 
     return re.sub(r"`.*?`|[^\s(]*[^\s.,;:)]", marked, " ".join(text.split())).removesuffix(".") + "."
 
