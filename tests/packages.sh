@@ -18,6 +18,9 @@ AZIMUTH_CPACK_PACKAGES="dpkg-dev file"
 # For examples/packaging/release.sh, which downloads the libraries by itself.
 AZIMUTH_RELEASE_PACKAGES="g++ g++-aarch64-linux-gnu cmake ninja-build pkgconf qemu-user"
 
+# For examples/packaging/site/build.py: the theme, which brings MkDocs with it.
+AZIMUTH_SITE_PACKAGE=mkdocs-material
+
 # `azimuth dev` starts a redis-server of its own; redis-cli types the first command.
 AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 
@@ -48,7 +51,7 @@ AZIMUTH_CHECK_PACKAGES="ccache clang libclang-rt-dev clang-format clang-tidy pyt
 AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_CPACK_PACKAGES python3-yaml debootstrap buildah groff-base systemd"
 # To push a release to a registry on loopback, and to pull it back.
 AZIMUTH_PUBLISH_TEST_PACKAGES="docker-registry skopeo busybox|busybox-static"
-AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_PUBLISH_TEST_PACKAGES"
+AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_PUBLISH_TEST_PACKAGES $AZIMUTH_SITE_PACKAGE"
 
 azimuth_say() { printf '== %s\n' "$*"; }
 azimuth_die() {
