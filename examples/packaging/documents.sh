@@ -9,9 +9,9 @@ cd "$(dirname "$0")/.."
 cp -R manual monitoring "$out"
 cp packaging/changelog.md "$out/packaging"
 
-for page in manual/*.md monitoring/*.md packaging/changelog.md; do
+for page in manual/*.md manual/*/*.md monitoring/*.md packaging/changelog.md; do
   folder=${page%/*}
-  grep -o '](\.\./[^)#]*' "$page" | cut -c3- | sort -u | while read -r target; do
+  grep -o ']([^)#]\+' "$page" | cut -c3- | grep -v : | sort -u | while read -r target; do
     # `path` is the link's target, relative to the root of the source tree.
     path=$(realpath -ms --relative-to=.. "$folder/$target")
     link="\\[\\([^][]*\\)\\]($target\\(#[^)]*\\)\\{0,1\\})"
@@ -20,9 +20,9 @@ for page in manual/*.md monitoring/*.md packaging/changelog.md; do
       examples/*.toml | examples/*.yaml) cp --parents "${path#examples/}" "$out" ;;
       *.png)
         cp "../$path" "$out/$folder"
-        sed -i "s|$link|[\\1](${path##*/})|g" "$out/$page"
+        sed -zi "s|$link|[\\1](${path##*/})|g" "$out/$page"
         ;;
-      *) sed -i "s|$link|\\1 (\`$path\` in the source tree)|g" "$out/$page" ;;
+      *) sed -zi "s|$link|\\1 (\`$path\` in the source tree)|g" "$out/$page" ;;
     esac
   done
 done

@@ -76,6 +76,7 @@ def dead_links(documents: pathlib.Path) -> list[str]:
 def the_installed_manual_links_only_to_installed_files(stage: harness.Stage) -> None:
     documents = installed(stage.options.build) / "share/doc/azimuth"
     assert dead_links(documents) == []
+    assert list(documents.glob("manual/reference/*.md")) and list(documents.glob("manual/pictures/*.svg"))
     assert any("` in the source tree)" in page.read_text() for page in documents.rglob("*.md"))
 
 
