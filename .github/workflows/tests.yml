@@ -24,7 +24,7 @@ jobs:
     container:
       image: debian:${{ matrix.debian }}
       options: --init --privileged # the tests make network namespaces, and use io_uring
-    timeout-minutes: 90
+    timeout-minutes: 180 # enough for empty caches, since GitHub deletes those that are not used
     env:
       XDG_CACHE_HOME: /var/cache/tests
       CCACHE_MAXSIZE: 1G
@@ -33,19 +33,20 @@ jobs:
         run: |
           apt-get update -qq && apt-get install -y -qq --no-install-recommends git ca-certificates ccache zstd
           git config --global --add safe.directory "$PWD"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
           fetch-depth: 0 # the upgrade test builds the last release from the history
       - name: Install micromamba, for Redis 8.8 and the lab's tools
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
+          micromamba-version: 2.9.0-0
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
           post-cleanup: none
       - name: Keep objects, earlier releases and clang-tidy's verdicts between runs
-        uses: actions/cache@v4
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
             ${{ env.XDG_CACHE_HOME }}/ccache
@@ -57,4 +58,5 @@ jobs:
       - name: Build and start
         run: examples/quickstart.sh --check
       - name: Test
-        run: ${{ matrix.command }}
+        # The lab's containers have run only with cgroups version 1, and GitHub's runners have version 2.
+        run: ${{ matrix.command }} -E '^lab[.]'

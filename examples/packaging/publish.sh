@@ -9,7 +9,8 @@ usage() {
 usage: examples/packaging/publish.sh [--server IMAGE] [--amd64-only] DIR PREFIX
 
 Pushes PREFIX/azimuth, PREFIX/azimuth-redis and the chart PREFIX/charts/azimuth, each tagged with this checkout's version.
-A tag that the registry already has is left as it is. Needs skopeo, buildah and helm.
+Nothing is pushed until all three are built. A tag that the registry already has is left as it is.
+Needs skopeo, buildah and helm.
 
   DIR             the folder that release.sh has filled
   PREFIX          a registry and a path, such as registry.example/team; it is changed to lower case
@@ -27,6 +28,7 @@ dockerfile=$checkout/examples/docker/Dockerfile
 version=$(sed -n 's/^project(azimuth VERSION \([^ ]*\).*/\1/p' "$checkout/CMakeLists.txt")
 server=$(sed -n 's/^ARG SERVER=//p' "$dockerfile")
 architectures=(amd64 arm64)
+redis_images=localhost/azimuth-redis # buildah's name for the list with one image for each architecture
 
 while true; do
   case $#:${1:-} in
@@ -68,59 +70,75 @@ log_in() {
     azimuth_die "cannot log in to $host as $REGISTRY_USER"
 }
 
-# load IMAGE ARCHITECTURE: copies one architecture of an image from its registry to buildah, and prints the image's ID.
+# load IMAGE ARCHITECTURE: copies one architecture of an image to buildah, and prints the image's ID.
+# IMAGE begins with one of skopeo's transports, such as docker://.
 load() {
   local folder=$scratch/download
-  skopeo --override-arch "$2" copy --quiet --retry-times 3 "docker://$1" "dir:$folder"
+  skopeo --override-arch "$2" copy --quiet --retry-times 3 "$1" "dir:$folder"
   # If the image exists for only one architecture, skopeo copies it even when another was requested, so check.
   [ "$(skopeo inspect --format '{{.Architecture}}' "dir:$folder")" = "$2" ] || azimuth_die "$1 has no image for $2"
   (cd "$scratch" && builder pull --quiet dir:download)
 }
 
-push_azimuth() { skopeo copy --quiet --retry-times 3 --all "oci-archive:$archive" "docker://$1"; }
-
-# Builds and pushes the image azimuth-redis. It takes the binary from the image azimuth in the registry, not from the
-# local archive. So both images have the same binary, even if the release was rebuilt between two runs of this script.
-push_azimuth_redis() {
-  local arch azimuth_id server_id list=localhost/azimuth-redis
+# build_azimuth_redis IMAGE: builds the list $redis_images, with the binary from IMAGE.
+build_azimuth_redis() {
+  local arch azimuth_id server_id
   for arch in "${architectures[@]}"; do
-    azimuth_id=$(load "$prefix/azimuth:$version" "$arch")
-    server_id=$(load "$server" "$arch")
+    azimuth_id=$(load "$1" "$arch")
+    server_id=$(load "docker://$server" "$arch")
     # Docker's format keeps the health check, which buildah drops from an OCI image.
-    builder bud --quiet --isolation chroot --format docker --pull-never --platform "linux/$arch" --manifest $list \
+    builder bud --quiet --isolation chroot --format docker --pull-never --platform "linux/$arch" --manifest $redis_images \
       --file "$dockerfile" --ignorefile "$dockerfile.dockerignore" --target azimuth-redis \
       --build-arg "AZIMUTH=$azimuth_id" --build-arg "SERVER=$server_id" "$checkout" ||
       azimuth_die "cannot build azimuth-redis for $arch; after an \"exec format error\", install qemu-user-static"
   done
-  builder manifest push --quiet --all --format v2s2 $list "docker://$1"
 }
 
-# Pushes the chart, with the registry in an annotation and the version as appVersion. From these two, the chart's
+# Packs the chart, with the registry in an annotation and the version as appVersion. From these two, the chart's
 # template azimuth.ownImage builds the name of the default image.
-push_chart() {
+build_chart() {
   cp -r "$checkout/examples/kubernetes/chart" "$scratch/chart"
   echo "annotations: {azimuth/registry: \"$prefix\"}" >>"$scratch/chart/Chart.yaml"
   helm package "$scratch/chart" --version "$version" --app-version "$version" --destination "$scratch" >/dev/null
-  helm push "$scratch/azimuth-$version.tgz" "oci://${1%/*}"
 }
 
-# publish NAME FUNCTION: calls FUNCTION with the full name and tag, unless the registry has that tag. A published version
-# must never change, and a second build would differ, for example because the stock image has been updated.
-publish() {
+# is_published NAME: whether the registry has this version of NAME. A published version must never change, and a second
+# build would differ, for example because the stock image has been updated.
+is_published() {
   local target=$prefix/$1:$version error
   if error=$(skopeo inspect --raw "docker://$target" 2>&1 >/dev/null); then
-    azimuth_say "$target exists, and is left as it is"
-    return
+    return 0
   fi
   # "Denied" counts as "the tag is missing", because some registries answer so for a name that does not exist yet. This
   # is safe: if access is really denied, the push fails too.
   [[ ${error,,} =~ (manifest|name)\ unknown|not\ found|denied|forbidden ]] ||
     azimuth_die "cannot tell whether $target exists: $error"
-  azimuth_say "pushing $target"
-  "$2" "$target"
+  return 1
+}
+
+push_azimuth() { skopeo copy --quiet --retry-times 3 --all "oci-archive:$archive" "docker://$1"; }
+push_azimuth_redis() { builder manifest push --quiet --all --format v2s2 $redis_images "docker://$1"; }
+push_chart() { helm push "$scratch/azimuth-$version.tgz" "oci://${1%/*}"; }
+
+# publish NAME FUNCTION: calls FUNCTION with the full name and tag, unless the registry has that tag.
+publish() {
+  local target=$prefix/$1:$version
+  if is_published "$1"; then
+    azimuth_say "$target exists, and is left as it is"
+  else
+    azimuth_say "pushing $target"
+    "$2" "$target"
+  fi
 }
 
 [ -z "${REGISTRY_USER:-}${REGISTRY_PASSWORD:-}" ] || log_in
+
+# Both images must have the same binary, even if the release was rebuilt between two runs of this script.
+azimuth_image=oci-archive:$archive
+if is_published azimuth; then azimuth_image=docker://$prefix/azimuth:$version; fi
+build_chart
+is_published azimuth-redis || build_azimuth_redis "$azimuth_image"
+
 publish azimuth push_azimuth
 publish azimuth-redis push_azimuth_redis
 publish charts/azimuth push_chart

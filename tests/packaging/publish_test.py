@@ -226,6 +226,14 @@ def a_mistake_is_named_and_nothing_is_pushed(_: Stage) -> None:
     assert not registry.storage.exists()
 
 
+@test
+def nothing_is_pushed_if_one_part_cannot_be_built(_: Stage) -> None:
+    without_stock_image = Registry()
+    done = publish(without_stock_image)
+    assert done.returncode != 0 and "server:stock" in done.stderr, done.stderr
+    assert without_stock_image.tags() == {}
+
+
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--release", help="push the files that release.sh has left in this folder")
 

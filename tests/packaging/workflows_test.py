@@ -25,12 +25,25 @@ def actionlint_finds_nothing(_: Stage) -> None:
 
 
 @test
-def a_release_waits_for_the_tests(_: Stage) -> None:
+def each_part_is_published_only_after_the_tests_the_build_and_the_part_before_it(_: Stage) -> None:
     jobs = jobs_of("release.yml")
-    writers = [name for name, job in jobs.items() if "write" in job.get("permissions", {}).values()]
-    assert writers == ["publish", "push"]
-    for writer in writers:
-        assert "./.github/workflows/tests.yml" in [jobs[name].get("uses") for name in jobs[writer]["needs"]]
+    writers = {name: job["needs"] for name, job in jobs.items() if "write" in job.get("permissions", {}).values()}
+    assert writers == {"push": ["tests", "build"], "publish": ["push"], "site": ["publish"]}
+    assert jobs["tests"]["uses"] == "./.github/workflows/tests.yml"
+    assert not any("if" in job or "continue-on-error" in job for job in jobs.values())
+
+
+@test
+def no_workflow_needs_a_variable_or_a_secret(_: Stage) -> None:
+    for workflow in WORKFLOWS.iterdir():
+        assert not re.search(r"\b(vars|secrets)\.\w", workflow.read_text()), workflow
+
+
+@test
+def every_action_is_pinned_to_a_commit(_: Stage) -> None:
+    for workflow in WORKFLOWS.iterdir():
+        for action in re.findall(r"uses: (\w\S+)", workflow.read_text()):
+            assert re.search(r"@[0-9a-f]{40}$", action), action
 
 
 @test
