@@ -15,7 +15,7 @@
 
 namespace azimuth::merge {
 
-// Why a value is in the conflict log; examples/manual/splits.md explains each reason.
+// Why a value is in the conflict log; see examples/manual/reference/merging.md.
 namespace reason {
 inline constexpr std::string_view kSuperseded = "superseded";
 inline constexpr std::string_view kConflict = "conflict";

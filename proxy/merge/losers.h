@@ -1,5 +1,5 @@
 // The conflict log, `data_dir/losers.jsonl`. It has one line of JSON for each value that a merge
-// gave up. examples/manual/splits.md describes the fields.
+// gave up. examples/manual/reference/merging.md describes the fields.
 // Invariants: a repeated merge adds no line twice. A full file is rotated to `losers.1.jsonl`, so
 // the two files take at most about twice `bytes_max`. But if a rotation would drop lines of the
 // running merge, the file grows instead.
