@@ -27,7 +27,7 @@ PASSWORD = "s3cret"
 SEARCH_MODULE = "/usr/lib/redis/modules/redisearch.so"
 # Matches the commands that change nothing in the cluster. They are safe to repeat until their output
 # matches the manual.
-ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup)\b|.*redis-cli .*\b(GET|PING|INFO|NODES)\b")
+ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup|history)\b|.*redis-cli .*\b(GET|PING|INFO|NODES)\b")
 # Maps each placeholder in the manual's commands to a pattern that finds its value in an earlier command's output.
 PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n"}
 SUDO = '#!/bin/sh\nexec env -u REDISCLI_AUTH "$@"\n'
@@ -196,7 +196,8 @@ def the_tutorial(stage: Stage) -> None:
 @only_azimuth
 def a_new_cluster_and_its_operation(stage: Stage) -> None:
     with reader_at(stage, "abcd") as reader:
-        reader.follow("install.md", "A new cluster")
+        for heading in ("A new cluster", "Check the cluster"):
+            reader.follow("machines.md", heading)
         reader.take(Step("a", "export REDISCLI_AUTH=$(sudo cat /etc/azimuth/redis.password)", []))
         for page, heading in (("security.md", "Add a user"), ("security.md", "Change a password"),
                               ("operations.md", "Move the primary"), ("backup.md", "Back up"), ("backup.md", "Restore"),
@@ -205,6 +206,16 @@ def a_new_cluster_and_its_operation(stage: Stage) -> None:
                 reader.take(ALL_IN_SYNC)
                 reader.take(step)
         reader.take(Step("b", "REDISCLI_AUTH=n3w redis-cli -p 6380 --user billing GET billing:1", ['"paid"']))
+
+
+@only_azimuth
+def the_way_to_production_ends_with_the_account_of_a_failover(stage: Stage) -> None:
+    with reader_at(stage, "abc") as reader:
+        for heading in ("A new cluster", "Check the cluster", "Connect", "Back up"):
+            reader.follow("machines.md", heading)
+        reader.take(ALL_IN_SYNC)
+        reader.machines["a"].power_off()
+        reader.follow("machines.md", "Did the failover lose anything?")
 
 
 @only_azimuth
@@ -220,7 +231,7 @@ def a_live_redis_moves_in_and_leaves(stage: Stage) -> None:
             assert "min-replicas-to-write 999999" in (machine.root / "etc/redis/redis.conf").read_text()
             holds_greeting(machine, 6380)
 
-        reader.follow("moving.md", "Leave")
+        reader.follow("leaving.md", "Leave")
         for machine in (c, b, a):
             machine.run("systemctl", "disable", "--now", "azimuth.service")
         assert a.ask("SET", "after", 1, port=6379, password=PASSWORD) == "OK"
@@ -280,7 +291,7 @@ def a_cluster_grows_into_a_redis_cluster(stage: Stage) -> None:
 
     keys = [f"bill:{number}" for number in range(1000)]
     library = "#!lua name=app\nredis.register_function('read', function(keys) return redis.call('GET', keys[1]) end)"
-    settings = re.findall(r"(?s)```text\n( *cluster-enabled.*?)```", (MANUAL / "moving.md").read_text())[0]
+    settings = re.findall(r"(?s)```text\n( *cluster-enabled.*?)```", (MANUAL / "leaving.md").read_text())[0]
     with reader_at(stage, "abcde") as reader:
         a, _, _, d, e = reader.machines.values()
         start_redis(a)
@@ -290,17 +301,17 @@ def a_cluster_grows_into_a_redis_cluster(stage: Stage) -> None:
                             *(["SET", key, key, "EX", 9999] for key in keys))
         for step in steps_of("moving.md", "From one Redis")[:3]:
             reader.take(step)
-        reader.follow("moving.md", "Prepare")
+        reader.follow("leaving.md", "Prepare")
         for machine in (d, e):
             put(machine, "redis.conf", textwrap.dedent(settings).encode())
             for name in ("password", "users.acl"):
                 put(machine, name, (a.root / "run/home" / name).read_bytes())
-        reader.follow("moving.md", "Move the data")
+        reader.follow("leaving.md", "Move the data")
         put(d, "dump.rdb", (a.root / "run/home/dump.rdb").read_bytes())
-        reader.follow("moving.md", "Serve it")
+        reader.follow("leaving.md", "Serve it")
         with d.client() as application:
             assert application.cmd("AUTH", "billing", "pw") == "OK"
-            reader.follow("moving.md", "Add shards")
+            reader.follow("leaving.md", "Add shards")
             assert application.pipeline(*(["FCALL", "read", 1, key] for key in keys)) == [key.encode() for key in keys]
             assert min(application.pipeline(*(["TTL", key] for key in keys))) > 0
             assert application.cmd("GET", "greeting").startswith("NOPERM")

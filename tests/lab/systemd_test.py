@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Tests the Debian package under the real systemd.
 
-One test follows the manual's checklist, causes faults and repairs each as `azimuth doctor` advises, replaces a dead
+One test follows the manual's machines.md, causes faults and repairs each as `azimuth doctor` advises, replaces a dead
 machine, upgrades the package, and returns to Debian's plain Redis. The other reboots machines with new addresses.
 """
 # load: 300 s, 20 % of a core
@@ -23,6 +23,7 @@ from common import EXAMPLES
 from debian_package import add_package_options, package_of
 from harness import Stage, test
 
+GUIDE = "machines.md"
 SETTINGS = "/etc/azimuth/azimuth.toml"
 LOGIN = "export REDISCLI_AUTH=$(cat /etc/azimuth/redis.password); "
 CLIENT = LOGIN + "redis-cli -p 6380 --tls --cacert ca.crt "
@@ -125,7 +126,8 @@ class Operator:
         self.hosts = hosts
         self.package = package_of(stage.options, Path(tempfile.mkdtemp(dir=harness.directory())))
         self.identity = pki.Authority(harness.directory()).issue()
-        *self.preparations, self.restart, self.backups = blocks("checklist.md", "On each member", "sh")
+        self.preparations = blocks(GUIDE, "A new cluster", "sh") + blocks(GUIDE, "TLS", "sh")
+        [self.restart], [self.backups] = blocks(GUIDE, "Restart", "sh"), blocks(GUIDE, "Back up", "sh")
 
     def new_machine(self, name: str) -> SystemdHost:
         host = self.hosts.add(name)
@@ -136,21 +138,26 @@ class Operator:
         return host
 
     def finish(self, host: SystemdHost) -> None:
-        set_keys(host, tomllib.loads(blocks("checklist.md", "On each member", "toml")[0]))
+        set_keys(host, tomllib.loads(blocks(GUIDE, "The admin port", "toml")[0]))
         host.run(self.restart)
         wait_synced(host)
         host.run(self.backups)
 
 
-def play_checklist(operator: Operator) -> list[SystemdHost]:
+def play_guide(operator: Operator) -> list[SystemdHost]:
     a, *others = members = [operator.new_machine(name) for name in "abc"]
     join = re.findall(r"sudo azimuth join \S+", a.run("sudo azimuth init"))[0]
     for host in others:
         host.run(join)
+    # The section's other block sets a sysctl, which the hosts share with the machine that runs the test.
+    [limit] = (each for each in blocks(GUIDE, "Memory", "sh") if "sysctl" not in each)
+    assert a.run(limit.replace("2gb", "200mb")) == "OK\n"
+    [sentinel], [tls] = blocks(GUIDE, "The Sentinel port", "toml"), blocks(GUIDE, "TLS", "toml")
     for host in members:
         host.run("\n".join(operator.preparations))
+        settings = host.path(SETTINGS)
+        settings.write_text((settings.read_text() + sentinel).replace("[[listen]]\n", "[[listen]]\n" + tls))
         operator.finish(host)
-    a.run("\n".join(blocks("checklist.md", "Once", "sh")).replace("2gb", "200mb"))
     wait_healthy(*members)
     assert a.run(CLIENT + "SET greeting hello") == "OK\n"
     return members
@@ -197,7 +204,7 @@ def leave(members: list[SystemdHost]) -> None:
     assert f"primary at {primary.address}:6379" in first.run("sudo azimuth leave --yes")
     for host in sorted(members, key=lambda each: each is primary):
         host.run("sudo systemctl disable --now azimuth")
-        host.run(blocks("moving.md", "Hand azimuth's Redis to Debian's service", "sh")[0])
+        host.run(blocks("leaving.md", "Hand azimuth's Redis to Debian's service", "sh")[0])
         assert "azimuth leave" not in host.run("dpkg --remove azimuth")
     assert first.run(f"{LOGIN} redis-cli -h {primary.address} APPEND greeting ' again'") == "11\n"
     for host in members:
@@ -209,7 +216,7 @@ def leave(members: list[SystemdHost]) -> None:
 def from_bare_hosts_to_a_cluster_through_its_faults_and_back_to_plain_redis(stage: Stage) -> None:
     with systemd_hosts() as hosts:
         operator = Operator(stage, hosts)
-        a, b, c = play_checklist(operator)
+        a, b, c = play_guide(operator)
         mend_faults(a, b, c)
         a = replace(operator, a, b)
         wait_healthy(a, b, c)
