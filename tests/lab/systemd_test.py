@@ -9,7 +9,6 @@ machine, upgrades the package, and returns to Debian's plain Redis. The other re
 import json
 import re
 import tempfile
-import textwrap
 import tomllib
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -19,9 +18,9 @@ from systemd_hosts import SystemdHost, SystemdHosts, systemd_hosts
 from traffic import Writers
 import harness
 import pki
-from common import EXAMPLES
 from debian_package import add_package_options, package_of
 from harness import Stage, test
+from manual_reader import blocks
 
 GUIDE = "machines.md"
 SETTINGS = "/etc/azimuth/azimuth.toml"
@@ -61,11 +60,6 @@ FAULTS = (
     Fault("systemctl stop azimuth; systemd-run --unit other -p Type=notify redis-server --port 6380 --dir /tmp "
           "--supervised systemd" + RESTART, "running .*6380.*in use", "systemctl stop other"),
 )
-
-
-def blocks(page: str, heading: str, language: str) -> list[str]:
-    section = (EXAMPLES / "manual" / page).read_text().split(f"# {heading}\n")[1].split("\n##")[0]
-    return [textwrap.dedent(each) for each in re.findall(rf"(?ms)^ *```{language}\n(.*?)^ *```$", section)]
 
 
 def first_finding(host: SystemdHost) -> str:

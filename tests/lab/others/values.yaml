@@ -9,6 +9,8 @@ sentinel:
   failoverTimeoutMs: 180000
   # The preStop hook of the primary's pod waits this long for a failover.
   stopSeconds: 30
+  # Such as {redis: a, sentinel: b}. The pods' scripts do not log in, so such a group must keep its first primary.
+  passwords: {}
 # If enabled, HAProxy runs in front of the Sentinel group, as the Service "haproxy".
 haproxy:
   enabled: false

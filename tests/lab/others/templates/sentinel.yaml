@@ -19,7 +19,8 @@ data:
   configure.sh: |
     set -eu
     own=$(printenv "REDIS_$(hostname | cut -d- -f2)_SERVICE_HOST")
-    primary=$(timeout 2 redis-cli -h "$REDIS_SERVICE_HOST" -p 26379 sentinel get-master-addr-by-name mymaster | head -1)
+    primary=$(timeout 2 redis-cli -h "$REDIS_SERVICE_HOST" -p 26379 sentinel get-master-addr-by-name mymaster |
+      grep -v NOAUTH | head -1)
     primary=${primary:-$REDIS_0_SERVICE_HOST}
     cat >/data/redis.conf <<END
     protected-mode no
@@ -38,6 +39,10 @@ data:
     sentinel failover-timeout mymaster {{ int .Values.sentinel.failoverTimeoutMs }}
     sentinel parallel-syncs mymaster 5
     END
+    {{- with .Values.sentinel.passwords }}
+    printf '%s\n' "requirepass {{ .redis }}" "masterauth {{ .redis }}" >>/data/redis.conf
+    printf '%s\n' "requirepass {{ .sentinel }}" "sentinel auth-pass mymaster {{ .redis }}" >>/data/sentinel.conf
+    {{- end }}
   # This is the preStop hook of both containers. In the primary's pod, the Redis container asks Sentinel for a failover,
   # and both containers keep running until this Redis has become a replica.
   stop.sh: |
