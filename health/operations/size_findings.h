@@ -1,5 +1,5 @@
 // Judges whether a member's memory, disk, buffers and grace period suit its data. The rules are
-// those of the manual's checklist. Pure.
+// those of examples/manual/reference/redis.md#sizes. Pure.
 #pragma once
 
 #include <cstdint>

@@ -22,7 +22,7 @@ constexpr std::string_view kBanner =
     "azimuth: Redis over HTTP, compatible with the Upstash REST API. Try GET /ping with the header "
     "\"Authorization: Bearer TOKEN\".\n";
 
-// Serves clients that speak the Upstash REST protocol (examples/manual/applications.md). Only
+// Serves clients that speak the Upstash REST protocol (examples/manual/rest.md). Only
 // active clients have a RestConnection, so an idle client costs no more than a RESP client.
 class RestFront final : public Front {
  public:

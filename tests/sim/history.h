@@ -16,7 +16,7 @@
 //
 // A session must be told that a failover has lost what it wrote or read, before that shows; from
 // there on it must see what the new epoch began with. The exceptions are reads that a replica or
-// the Redis of the session's own node has answered (examples/manual/consistency.md). Those are
+// the Redis of the session's own node has answered (examples/manual/reference/limits.md). Those are
 // counted.
 //
 // Owned by one simulation.

@@ -74,7 +74,7 @@ skipped.
 {{- range $claim, $wanted := $plan.claims }}
 {{- with and (not $plan.broken) $wanted.has }}
 {{- if or (ne .class $wanted.class) (ne (include "azimuth.bytes" .size) (include "azimuth.bytes" $wanted.size)) }}
-{{- fail (printf "the volumes %s have the size %s and the class %q, and Kubernetes does not let a StatefulSet change them: see \"Larger volumes\" in the manual's kubernetes.md" $claim .size .class) }}
+{{- fail (printf "the volumes %s have the size %s and the class %q, and Kubernetes does not let a StatefulSet change them: see \"Larger volumes\" in the manual's kubernetes-operations.md" $claim .size .class) }}
 {{- end }}
 {{- end }}
 {{- end }}
