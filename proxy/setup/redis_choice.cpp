@@ -39,6 +39,7 @@ struct Found {
   std::vector<std::string> lazy_free_off;
   RedisConf access;
   DirectClients clients;
+  std::string or_own;  // kOrOwn, or empty where that advice does not apply
 
   RedisChoice choice(const RedisOptions& options) const {
     return {address, {}, login, closed, {}, lazy_free_off, options.link, access, clients.sentinels};
@@ -64,6 +65,7 @@ std::string installed_server() {
 // Returns a Found with only the address and the login filled in, as the operator gave them.
 Found wanted_by(const RedisOptions& options) {
   Found wanted;
+  if (options.may_be_own) wanted.or_own = kOrOwn;
   wanted.address = tcp_endpoint("127.0.0.1", 6379);
   if (const char* const password = std::getenv("REDISCLI_AUTH")) wanted.login.password = password;
   if (is_url(options.address)) {
@@ -112,7 +114,7 @@ void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
   if (asks && accepts({user, read_secret("Password of " + found.name() + ": ")})) return;
   if (!clusters.password.empty()) {
     throw Refusal(found.name() + " refuses the cluster's login, which all members need alike: " +
-                  "give it that password" + std::string(kOrOwn) +
+                  "give it that password" + found.or_own +
                   ". If the cluster's has changed, name the new one with --password-file FILE");
   }
   throw Refusal(found.name() + (found.login.password.empty() ? " wants a" : " refuses that") +
@@ -167,10 +169,15 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
     absent = failure.error == -ECONNREFUSED;
   } catch (const merge::Failure& failure) {
     why = failure.what();
+    if (!found.login.username.empty()) {
+      throw Refusal(
+          found.name() + " cannot be used as the user " + printable(found.login.username) + ": " +
+          why + ". If that user lacks rights, name another with --user NAME --password-file FILE");
+    }
   }
   if (absent && options.address.empty()) return std::nullopt;
   if (!absent) why = found.name() + " cannot be used: " + why;
-  throw Refusal(why + "; start it, name another with --redis ADDR" + std::string(kOrOwn));
+  throw Refusal(why + "; start it, name another with --redis ADDR" + found.or_own);
 }
 
 void check_fit(const Found& found) {
@@ -188,7 +195,7 @@ void check_fit(const Found& found) {
   if (info.number("cluster_enabled") != 0 || info.text("role").empty()) {
     why = " is a Sentinel or part of a Redis Cluster: name a plain one with --redis ADDR";
   }
-  if (!why.empty()) throw Refusal(found.name() + why + std::string(kOrOwn));
+  if (!why.empty()) throw Refusal(found.name() + why + found.or_own);
   for (const Finding& each : found.rights) {
     if (each.level != Finding::Level::kProblem) continue;
     throw Refusal(found.name() + " cannot be used: " + each.text + ": " + each.advice);
@@ -278,17 +285,17 @@ RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
       throw Refusal(found->name() + " is a replica of " +
                     printable(found->info.text("master_host")) +
                     ", and has no copy of this cluster's data: start it empty, without replicaof" +
-                    std::string(kOrOwn));
+                    found->or_own);
     }
   } else if (!found->info.keyspace().empty()) {
     throw Refusal(found->name() + " holds other data, which joining would erase: start it empty" +
-                  std::string(kOrOwn));
+                  found->or_own);
   }
   const bool is_exposed = token.open || !token.listeners.empty();
   if (!found->closed && (is_exposed || found->login.password.empty()) &&
       !token.login.password.empty()) {
     throw Refusal(found->name() + " has no password, and the cluster has one: set the same " +
-                  "requirepass there" + std::string(kOrOwn));
+                  "requirepass there" + found->or_own);
   }
   return found->choice(options);
 }

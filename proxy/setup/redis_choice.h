@@ -20,8 +20,9 @@ struct RedisOptions {
   std::string address;  // --redis, as an address or URL; if empty, 127.0.0.1:6379 is tried
   bool own = false;     // --own-redis: start a new Redis even if one is running
   std::string user, password_file;
-  Login usual_login;   // used if the operator gives neither a user nor a password
-  RedisSettings link;  // only the TLS settings are used
+  bool may_be_own = true;  // whether messages may suggest --own-redis
+  Login usual_login;       // used if the operator gives neither a user nor a password
+  RedisSettings link;      // only the TLS settings are used
 };
 
 // Returns the password that `file` holds.

@@ -63,6 +63,7 @@ SentinelMove::SentinelMove(const Options& given, bool founds) : options_(given) 
   group_ = monitored_in(conf_);
   RedisOptions& redis = options_.redis;
   if (founds) redis.usual_login = group_.login;
+  redis.may_be_own = false;
   redis.link = group_.link;
   std::string server_name = given.move.tls_server_name;
   if (redis.address.empty()) {

@@ -124,12 +124,14 @@ void keep_clients_local(Plan& plan) {
 // Adapts the listeners copied from the inviter (the member that printed the token) to this
 // machine's addresses. With --base-port, also shifts their ports.
 void move_listeners(Plan& plan, const Token& token, int shift) {
+  const Endpoint& inviter = token.nodes.front();
+  const Endpoint numeric = likely_address_of(inviter, plan.peer).value_or(inviter);
   for (Listener& each : std::exchange(plan.listeners, {})) {
     Endpoint& address = each.address;
     // A plaintext listener moves to this machine's advertised address only if the inviter's
     // listener is on the inviter's advertised address. Otherwise use loopback, because the
     // advertised address could expose the listener to another network.
-    const bool may_move = address.host == token.nodes.front().host ||
+    const bool may_move = address.host == inviter.host || address.host == numeric.host ||
                           each.lines.find("tls_cert_file") != std::string::npos;
     if (!is_loopback(address) && !is_wildcard(address))
       address.host = may_move ? plan.advertise.host : "127.0.0.1";

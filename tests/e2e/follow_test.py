@@ -20,6 +20,7 @@ import pki
 from followed import (NAME, QUICK_SYNC, Follower, MockSentinel, Sentinel, ServiceEndpoint, ask, group, info, replicate,
                       wait_in_sync)
 from harness import only_azimuth, wait_until
+from node import hang_up
 from resp import encode
 
 LOST = "TRYAGAIN azimuth: something"
@@ -90,7 +91,7 @@ def the_wait_for_a_primary_suits_the_sentinels_unless_it_is_set(stage: harness.S
     def reload_with(text):
         count = len(node.events("reloaded"))
         node.write(f'[follow]\nname = "{NAME}"\nsentinels = ["{sentinel.endpoint}"]\n{text}')
-        harness.hang_up(node.process, lambda: len(node.events("reloaded")) > count, "the reload")
+        hang_up(node.process, lambda: len(node.events("reloaded")) > count, "the reload")
 
     sentinel = stage._keep(Sentinel())
     sentinel.watch(stage.redis(), [sentinel], 30000).start()

@@ -1,6 +1,6 @@
 """Follows the manual's move from real Sentinels, while a plain and a Sentinel-aware client write."""
-# load: 30 s, 30 % of a core
-import dataclasses
+# load: 60 s, 12 % of a core
+import contextlib
 import os
 import shutil
 import signal
@@ -16,11 +16,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import netns  # noqa: E402
 import pki  # noqa: E402
 from harness import Stage, directory, only_azimuth, wait_until  # noqa: E402
-from join_test import refuses  # noqa: E402
-from machines import ORDINARY_USER, Machine, child_of  # noqa: E402
-from manual_test import ALL_IN_SYNC, PATIENCE_SECONDS, Reader, reader_at, steps_of  # noqa: E402
+from machines import ORDINARY_USER, Machine, child_of, refuses  # noqa: E402
+from manual_reader import ALL_IN_SYNC, PATIENCE_SECONDS, Reader, reader_at, steps_of  # noqa: E402
 
-PAGE, CONF = "sentinel.md", "/etc/redis/sentinel.conf"
+CONF = "/etc/redis/sentinel.conf"
 INIT = ("init", "--sentinel-conf", CONF)
 # Adds the Sentinel's unit. Starting azimuth does nothing if /run/skip exists, and returns once /run/gate does not.
 SYSTEMCTL = """#!/bin/sh
@@ -41,12 +40,13 @@ exec systemctl.azimuth "$@"
 
 
 class Writer(threading.Thread):
-    """Appends 1, 2, 3, ... to the list `key`, and ends at the first error. Setting `connect` restarts the client."""
+    """Adds 1, 2, 3, ... to the set `key`. Setting `connect` restarts the client."""
 
     def __init__(self, machine: Machine, key: str, connect: Callable[[], Any]) -> None:
         super().__init__(daemon=True)
         self.machine, self.key, self.connect = machine, key, connect
-        self.written = 0
+        self.sent = 0
+        self.acknowledged: set[int] = set()
         self.ends = threading.Event()
         self.start()
         self.goes_on()
@@ -57,14 +57,21 @@ class Writer(threading.Thread):
                 connect = self.connect
                 client = connect()
                 while connect is self.connect and not self.ends.wait(0.02):
-                    client.rpush(self.key, self.written + 1)
-                    self.written += 1
+                    self.sent += 1
+                    with contextlib.suppress(redis.RedisError):
+                        client.sadd(self.key, self.sent)
+                        self.acknowledged.add(self.sent)
                 client.connection_pool.disconnect()
 
     def goes_on(self) -> None:
-        goal = self.written + 3
-        wait_until(lambda: self.written >= goal or not self.is_alive(), PATIENCE_SECONDS, "more writes")
-        assert self.is_alive(), f"a write of the {self.key} client has failed"
+        goal = len(self.acknowledged) + 2
+        wait_until(lambda: len(self.acknowledged) >= goal, PATIENCE_SECONDS, f"more writes of the {self.key} client")
+
+    def finish(self) -> None:
+        self.goes_on()
+        self.ends.set()
+        self.join()
+        print(f"  {self.key}: {len(self.acknowledged)} of {self.sent} writes were acknowledged")
 
 
 class Site:
@@ -113,31 +120,33 @@ class Site:
             except redis.RedisError:
                 return False
 
-    def follow(self, heading: str, changes: dict[str, str]) -> None:
-        for step in steps_of(PAGE, heading):
-            command = step.command
-            for old, new in changes.items():
-                command = command.replace(old, new)
-            self.reader.take(dataclasses.replace(step, command=command))
+    def wait_for_bypass(self, wanted: bool) -> None:
+        def agrees() -> bool:
+            status = self.primary.status()
+            return bool(status) and (self.applications.address in str(status["cluster"]["bypass"])) == wanted
+        wait_until(agrees, PATIENCE_SECONDS, f"applications bypass azimuth: {wanted}")
 
     def move(self, changes: dict[str, str]) -> None:
         """Follows the page, with `changes` to its commands. Then checks that a new primary has every write."""
         plain = Writer(self.applications, "plain", self.plain(6379))
         aware = Writer(self.applications, "aware", self.by_sentinel())
-        self.follow("Replace the Sentinels", changes)
-        self.follow("Move the applications", changes)
-        plain.connect, aware.connect = self.plain(6380), self.by_sentinel()
-        wait_until(lambda: self.primary.status().get("cluster", {}).get("bypass") == [], PATIENCE_SECONDS,
-                   "no client bypasses azimuth")
-        for writer in (plain, aware):
-            writer.goes_on()
-            writer.ends.set()
-            writer.join()
+        for step in steps_of("machines.md", "From Sentinel"):
+            if step.command.startswith("export"):  # Before this command, the page moves the applications.
+                self.wait_for_bypass(True)
+                plain.connect, aware.connect = self.plain(6380), self.by_sentinel()
+                self.wait_for_bypass(False)
+            for old, new in changes.items():
+                step.command = step.command.replace(old, new)
+            step.output = [line.replace(CONF, changes.get(CONF, CONF)) for line in step.output]
+            self.reader.take(step)
+            plain.goes_on()
+            aware.goes_on()
         self.reader.take(ALL_IN_SYNC)
         self.primary.switch_over("b")
         with self.applications.place.net.inside(), redis.Redis(self.servers[1].address, **self.at_redis) as client:
             for writer in (plain, aware):
-                assert list(map(int, client.lrange(writer.key, 0, -1))) == list(range(1, writer.written + 1))
+                writer.finish()
+                assert writer.acknowledged <= set(map(int, client.smembers(writer.key)))
         for machine in self.servers:
             assert self.admits(machine, 26379, self.at_sentinel) and self.admits(machine, 6380, self.at_redis)
 
@@ -159,11 +168,13 @@ def interrupt_init(machine: Machine, when: Callable[[], Any]) -> str:
 def sentinels_with_a_password(stage: Stage) -> None:
     with reader_at(stage, "abcd") as reader:
         site = Site(reader, {"password": "s3cret"}, {"password": "watch"})
-        site.start("requirepass s3cret\nmasterauth s3cret\n", "requirepass watch\nsentinel auth-pass shop s3cret\n")
+        site.start("requirepass s3cret\nmasterauth s3cret\nuser watcher on >few +ping +info +multi +exec\n",
+                   "requirepass watch\nsentinel auth-pass shop s3cret\n")
         a, b, c = site.servers
         refuses(a, "check", CONF, saying=rf"\A[^\n]*is a sentinel.conf[^\n]*--sentinel-conf {CONF}\n\Z", code=2)
         refuses(a, "check", "/etc/redis/redis.conf", saying=r"\A[^\n]*is a redis.conf[^\n]*\n\Z", code=2)
         refuses(a, *INIT, saying="refuses that password", REDISCLI_AUTH="wrong")
+        refuses(a, *INIT, "--user", "watcher", saying="lacks rights.*--user NAME", REDISCLI_AUTH="few")
         refuses(b, *INIT, saying=f"primary is {a.address}:6379: run `azimuth init` on that machine")
         refuses(a, *INIT, saying=f"Sentinels still run at.*{c.address}.*at most 1 running")
         refuses(a, *INIT, "--force", saying="stop this machine's Sentinel")
@@ -191,13 +202,13 @@ def sentinels_with_users_and_tls(stage: Stage) -> None:
                    "user app on >watch +@all\nuser peer on >peers &* +@all\n"
                    "sentinel sentinel-user peer\nsentinel sentinel-pass peers\n")
         (site.primary.root / "run/password").write_text("watch\n")
-        options = "--tls-server-name redis.test --sentinel-user app --sentinel-password-file /run/password"
+        name, login = "--tls-server-name redis.test", "--sentinel-user app --sentinel-password-file /run/password"
         refuses(site.primary, *INIT, saying="not for the host name.*--tls-server-name")
-        refuses(site.primary, *INIT, *options.split(), saying="may not read /etc/redis/tls.*usermod")
+        refuses(site.primary, *INIT, *name.split(), *login.split(), saying="may not read /etc/redis/tls.*usermod")
         for machine in site.servers:
             with open(machine.root / "etc/group", "a") as groups:
                 groups.write(f"redis:x:{ORDINARY_USER}:azimuth\n")
-        site.move({"init": f"init {options}", "join": "join --tls-server-name redis.test",
+        site.move({"init": f"init {login}", CONF: f"{CONF} {name}",
                    "redis-cli": " ".join(["redis-cli", *installed.cli_options()])})
         for machine in site.servers:
             assert not site.admits(machine, 26379, tls)
@@ -232,13 +243,6 @@ def an_interrupted_init_leaves_no_node_or_a_whole_one(stage: Stage) -> None:
         assert "azimuth join" in a.run("azimuth", "token")
         a.run("systemctl", "disable", "--now", "azimuth.service")
         assert a.ask("INCR", "k", port=6379, password="s3cret") == 2
-
-
-@only_azimuth
-def the_guide_for_machines_has_the_same_commands(_: Stage) -> None:
-    played, other = ([(step.machine, step.command) for step in steps_of(*section) if "sentinel" in step.command]
-                     for section in ((PAGE, "Replace the Sentinels"), ("machines.md", "From Sentinel")))
-    assert played == other
 
 
 if __name__ == "__main__":

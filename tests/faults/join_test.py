@@ -8,12 +8,11 @@ import socket
 import stat
 import subprocess
 import urllib.request
-from typing import Any
 
 import netns
 import pki
 from harness import Stage, only_azimuth, wait_until
-from machines import ORDINARY_USER, SERVICE_USER, Machine, Machines, child_of
+from machines import ORDINARY_USER, SERVICE_USER, Machine, Machines, child_of, refuses
 
 TOKEN = r"azimuth join (azimuth1-\S+)\n"
 MODULE = "/run/tally.so"
@@ -22,15 +21,6 @@ RUNS_HERE = "The node runs here"
 
 def token_in(output: str) -> str:
     return re.findall(TOKEN, output)[0]
-
-
-def refuses(machine: Machine, *words: str, saying: str, code: int = 1, **named: Any) -> None:
-    """Checks that the command fails with a message that matches `saying`, prints no token, and changes no file."""
-    before = machine.files()
-    program = machine.start("azimuth", *words, **named)
-    assert program.exit_code() == code and re.search(saying, program.output(), re.S), program.output()
-    assert not re.search(r"azimuth1-\S{8}", program.output()), program.output()
-    assert machine.files() == before
 
 
 def http_status(machine: Machine, method: str, target: str, host: str = "127.0.0.1:9380") -> int:

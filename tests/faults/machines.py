@@ -191,6 +191,15 @@ class Machine:
         return json.loads(program.output()) if program.exit_code() == 0 else {}
 
 
+def refuses(machine: Machine, *words: str, saying: str, code: int = 1, **named: Any) -> None:
+    """Checks that the command fails with a message that matches `saying`, prints no token, and changes no file."""
+    before = machine.files()
+    program = machine.start("azimuth", *words, **named)
+    assert program.exit_code() == code and re.search(saying, program.output(), re.S), program.output()
+    assert not re.search(r"azimuth1-\S{8}", program.output()), program.output()
+    assert machine.files() == before
+
+
 class Machines:
     """A set of simulated machines that are connected by one network bridge."""
 
