@@ -596,6 +596,27 @@ def manifests_remove_no_password_and_expose_no_open_redis_by_accident(stage: Any
 
 
 @test
+def safe_defaults_give_manifests_a_password_and_room_for_a_restore(stage: Any) -> None:
+    def sizes(objects: dict[str, Any]) -> list[str]:
+        assert argument(containers(objects)[0], "--appendonly") == "yes"
+        return [claim["spec"]["resources"]["requests"]["storage"]
+                for claim in objects["StatefulSet/jobs"]["spec"]["volumeClaimTemplates"]]
+
+    assert "auth.existingSecret" in helm_template({"safeDefaults": True}).stderr
+    values = {"safeDefaults": True, "auth": {"existingSecret": "s"}}
+    safe = render(values)
+    check_settings(stage, safe)
+    assert sizes(safe) == ["3Gi", "4Gi"]
+    assert {"name": "AZIMUTH_PROTECT_OPERATIONS", "value": "true"} in containers(safe)[1]["env"]
+    assert safe["Service/jobs-redis"]["spec"]["selector"]["azimuth/member-of"] == "jobs"
+
+    large = "--set=redis.resources.limits.memory=8Gi"
+    assert "set storage=9Gi and redis.storage=15Gi" in helm_template(values, large).stderr
+    assert sizes(render(values, large, "--set=storage=9Gi,redis.storage=15Gi")) == ["9Gi", "15Gi"]
+    assert sizes(render({"safeDefaults": True, "auth": {"enabled": False}, "storage": "64Mi"})) == ["64Mi", "4Gi"]
+
+
+@test
 def mistakes_are_refused_with_their_cause(_: Any) -> None:
     for given, words in (("auth.enable=true", "'enable' not allowed"), ("replicas=0", "replicas"),
                          ("redis.storage=4GB", "redis/storage"), ("settings={quorum}", "settings"),

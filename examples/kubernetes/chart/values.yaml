@@ -7,6 +7,10 @@ replicas: 3                             # 1, 3, 5, 7 or 9
 fullnameOverride: ""
 # Allows an upgrade even if it takes down the majority of the pods for a while.
 allowOutage: false
+# For `helm template` and Argo CD, which cannot tell an install from an upgrade. Set it for a new cluster, and keep it.
+# Redis then needs a password, the volumes must have room for a restore, operations need the cluster key, and
+# strictSelectors is on. An existing cluster also needs its volumes' present sizes in storage and redis.storage.
+safeDefaults: false
 # For `helm template` only: selects pods by the label azimuth/member-of. Set it once all pods are from chart 0.3.0 or later.
 strictSelectors: false
 commonLabels: {}                        # added to every object and pod

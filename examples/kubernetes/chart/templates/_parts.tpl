@@ -44,12 +44,12 @@ labels: {{- include "azimuth.labels" (prepend (slice . 2) $root) | nindent 2 }}
 
 {{/*
 Not empty if selectors may use the label azimuth/member-of. Pods from charts before 0.3.0 lack that label, so a Service that
-required it would have no endpoints until they are replaced. `helm template` cannot see the pods, and uses the value
-strictSelectors instead.
+required it would have no endpoints until they are replaced. `helm template` cannot see the pods, and uses the values
+strictSelectors and safeDefaults instead.
 */}}
 {{- define "azimuth.podsHaveLabel" -}}
 {{- $name := include "azimuth.name" . }}
-{{- $all := .Values.strictSelectors }}
+{{- $all := or .Values.strictSelectors .Values.safeDefaults }}
 {{- if lookup "v1" "Service" .Release.Namespace "" }}
 {{- $live := (lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec | default dict }}
 {{- $pods := list $live.template }}

@@ -4,7 +4,8 @@ The plan holds the decisions that depend on objects already in the Kubernetes cl
 
 A new install generates secrets, and sizes the volumes by Redis's memory limit. An upgrade keeps the release's secrets and
 sizes. `helm template` cannot look at the cluster (`connected` is false), so it cannot tell an install from an upgrade. It
-therefore generates no secret, and gives the volumes fixed sizes.
+therefore generates no secret, and gives the volumes fixed sizes. Its defaults must suit the oldest release that it may
+upgrade, unless safeDefaults is set.
 */}}
 {{- define "azimuth.plan" }}
 {{- $name := include "azimuth.name" . }}
@@ -12,6 +13,7 @@ therefore generates no secret, and gives the volumes fixed sizes.
 {{- $before := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-cluster") }}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $new := and $connected (not $before) }}
+{{- $safe := and (not $connected) .Values.safeDefaults }}
 {{- $noted := ($before.metadata).annotations | default dict }}
 {{- $halfRepaired := hasKey (($live.metadata).annotations | default dict) "helm.sh/hook" }}
 {{- $broken := or $halfRepaired (and ($live.spec).replicas (not ($live.status).readyReplicas)) }}
@@ -20,6 +22,7 @@ therefore generates no secret, and gives the volumes fixed sizes.
 name: {{ quote $name }}
 connected: {{ $connected }}
 new: {{ $new }}
+safeDefaults: {{ not (empty $safe) }}
 broken: {{ not (empty $broken) }}
 restored: {{ hasKey $noted "azimuth/restored" }}
 hasVolumes: {{ not (empty $oldClaim) }}
@@ -50,7 +53,7 @@ global one only with auth.enabled=true, because its clients would be locked out.
 globalPassword: true
 {{- end }}
 {{- end }}
-{{- $wanted := or $new $auth.password $auth.existingSecret (hasKey $noted "azimuth/password") }}
+{{- $wanted := or $new $safe $auth.password $auth.existingSecret (hasKey $noted "azimuth/password") }}
 {{- with and (not (or $auth.password $auth.existingSecret)) $former.password }}
 {{- $auth = mergeOverwrite $auth (dict "existingSecret" (dir .) "existingSecretPasswordKey" (base .)) }}
 {{- end }}
@@ -75,10 +78,10 @@ logins:
 {{- end }}
 
 {{- /*
-Whether operations at the admin port need the cluster key. Only `helm install` turns this on. `helm template` does not,
-because its output may upgrade a release whose scripts send no key.
+Whether operations at the admin port need the cluster key. `helm install` turns this on. `helm template` does so only with
+safeDefaults, because its output may upgrade a release whose scripts send no key.
 */}}
-protected: {{ or $new (hasKey $noted "azimuth/protected") }}
+protected: {{ or $new .Values.safeDefaults (hasKey $noted "azimuth/protected") }}
 
 {{- /*
 Divides Redis's memory limit. The server itself takes up to 32 MiB. Of the remainder, 45 % is for the data, 45 % for the
@@ -113,7 +116,7 @@ values that lost a conflict.
 {{- $redis := max 4294967296 (mul 2 (max $limit $maxmemory)) $withAof }}
 {{- $azimuth := add 1342177280 ($maxmemory | default (div $redis 4) | mul 2) }}
 {{- $sized := or $new (hasKey $noted "azimuth/sized") }}
-{{- $sizes := dict "azimuth-data" "64Mi" "redis-data" "4Gi" }}
+{{- $sizes := dict "azimuth-data" (empty $safe | ternary "64Mi" "3Gi") "redis-data" "4Gi" }}
 {{- if $sized }}
 {{- $sizes = dict "azimuth-data" (include "azimuth.gibibytes" $azimuth) "redis-data" (include "azimuth.gibibytes" $redis) }}
 {{- end }}
@@ -125,7 +128,7 @@ sized: {{ $sized }}
   {{- $has := dict }}
   {{- range ($live.spec).volumeClaimTemplates }}{{ if eq .metadata.name $claim }}{{ $has = .spec }}{{ end }}{{ end }}
   {{- $hasSize := (($has.resources).requests).storage }}
-  {{- $wanted := dict "size" (include "azimuth.text" ($size | default $hasSize | default (get $sizes $claim))) }}
+  {{- $wanted := dict "size" (include "azimuth.text" ($size | default $hasSize | default (get $sizes $claim))) "given" (not (empty $size)) }}
   {{- $_ := set $wanted "class" ($.Values.storageClass | default (or $broken (not $has) | empty | ternary $has.storageClassName $globalClass) | default "") }}
   {{- if $has }}{{ $_ := set $wanted "has" (dict "size" $hasSize "class" ($has.storageClassName | default "")) }}{{ end }}
   {{- $_ := set $claims $claim $wanted }}
@@ -153,7 +156,7 @@ without their StatefulSet while volumes are enlarged. After a rollback, pod 0 is
 whyNoAof: redis.args has --dir or --include, so the chart cannot tell where Redis's files are
 {{- else if or $options.aclfile (regexMatch "(?i)--user +default( |$)" (join " " .Values.redis.args)) }}{{ $aof = false }}
 whyNoAof: redis.args has --aclfile or --user default, and some servers load only those transactions of an AOF that the default user may run
-{{- else if or (and $new (not $redisClaim)) (hasKey $noted "azimuth/appendonly") }}
+{{- else if or (and $new (not $redisClaim)) (and $safe (not .Values.redis.storage)) (hasKey $noted "azimuth/appendonly") }}
 {{- else if pick $options "auto-aof-rewrite-percentage" "auto-aof-rewrite-min-size" "aof-use-rdb-preamble" }}{{ $aof = false }}
 whyNoAof: redis.args sets how an AOF is rewritten, so it might fill the volumes
 {{- else if not $data }}{{ $aof = false }}

@@ -74,9 +74,24 @@ skipped.
 {{- range $claim, $wanted := $plan.claims }}
 {{- with and (not $plan.broken) $wanted.has }}
 {{- if or (ne .class $wanted.class) (ne (include "azimuth.bytes" .size) (include "azimuth.bytes" $wanted.size)) }}
-{{- fail (printf "the volumes %s have the size %s and the class %q, and Kubernetes does not let a StatefulSet change them: see \"Larger volumes\" in the manual's kubernetes.md" $claim .size .class) }}
+{{- fail (printf "the volumes %s have the size %s and the class %q, and Kubernetes does not let a StatefulSet change them: see \"Larger volumes\" in the manual's kubernetes-operations.md" $claim .size .class) }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- /*
+Under `helm template`, a volume's size must not follow the memory limit, because Kubernetes would reject the changed
+StatefulSet. So safeDefaults asks for the sizes if the fixed ones are too small.
+*/}}
+{{- $larger := list }}
+{{- range $claim, $value := dict "azimuth-data" "storage" "redis-data" "redis.storage" }}
+{{- $volume := get $plan.claims $claim }}
+{{- if and $plan.safeDefaults (not $volume.given) (lt (include "azimuth.bytes" $volume.size | int64) (int64 $volume.needs)) }}
+{{- $larger = append $larger (printf "%s=%s" $value (include "azimuth.gibibytes" $volume.needs)) }}
+{{- end }}
+{{- end }}
+{{- with $larger }}
+{{- fail (printf "a full Redis needs larger volumes: set %s. If they exist already, see \"Larger volumes\" in the manual's kubernetes-operations.md" (join " and " .)) }}
 {{- end }}
 
 {{- if and (.Values.auth).users (not $plan.logins) }}
@@ -90,7 +105,7 @@ skipped.
 {{- fail (printf "the user %s has a generated password, which a rollback could not bring back: change it in the Secret %s, or delete that Secret first" .user .secret) }}
 {{- end }}
 {{- if not (or .password .existing $plan.connected) }}
-{{- fail (printf "a generated password would change at each `helm template`: give the user %s an existingSecret" .user) }}
+{{- fail (printf "a generated password would change at each `helm template`: give the user %s an existingSecret, in auth.%sexistingSecret" .user (eq .user "default" | ternary "" (print "users." .user "."))) }}
 {{- end }}
 {{- end }}
 
