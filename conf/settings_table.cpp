@@ -705,10 +705,9 @@ constexpr SettingRow kRows[] = {
      .range = {0, 600'000}},
     {.name = "cluster.hold_bytes_max",
      .field = field<&Settings::hold, &HoldSettings::bytes_max>,
-     .doc =
-         "How many bytes of commands may wait for each shared connection to a Redis that is away; "
-         "more are refused at once. Values above 2 MiB change nothing. In force without a cluster "
-         "too.",
+     .doc = "Deprecated: leave it out, because azimuth stops reading commands once 2 MiB wait for "
+            "an unreachable Redis. It still works in every mode: commands fail at once while more "
+            "than this many bytes wait for a shared connection.",
      .range = {0, kConfiguredBytesMax}},
 
     // [source]
