@@ -72,6 +72,10 @@ class LocalConfig {
   // Call if an item was changed directly at the primary while this member was away. The new value
   // is applied, unless the item was also changed directly here.
   void on_missed_revision(const Name& name) { missed_.insert(name); }
+  // `take` is called once for each new Redis process, and returns the directives that the operator
+  // has added for it. They are edits even if they repeat a default, which CONFIG GET cannot show.
+  using TakeAdded = std::function<std::set<std::string>()>;
+  void learn_edits_from(TakeAdded take) { take_added_ = std::move(take); }
   // Whether the item was applied again after a restart of Redis, and no client has changed it
   // since.
   bool restored(const Name& name) const { return restored_.contains(name); }
@@ -264,6 +268,7 @@ class LocalConfig {
   Allowed allowed_ = Allowed::kNothing;
   std::set<Name> missed_;
   std::set<Name> restored_;
+  TakeAdded take_added_ = [] { return std::set<std::string>(); };
   // The items that are waiting to be applied, in version order. The record may meanwhile have a
   // newer version of an item.
   std::set<std::pair<RecordVersion, Name>> due_;

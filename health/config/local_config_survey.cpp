@@ -207,6 +207,11 @@ void LocalConfig::begin_process() {
   if (!appends() && aof_.holds()) {
     events_.push_back({"aof_not_loaded", aof_not_loaded("this node"), LogLevel::kWarn});
   }
+  // The old file held no value for an added directive, so any value counts as an edit.
+  for (const std::string& added : take_added_()) {
+    const Name name{Kind::kSetting, added};
+    if (record_.find(name) != nullptr) memory_.set(name, &Memory::Entry::filed, std::uint64_t{0});
+  }
   for (const auto& [name, item] : record_.items()) judge_restart(name, item);
   if (!due_.empty()) {
     events_.push_back({"config_restoring", std::to_string(due_.size()) +

@@ -354,6 +354,14 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   return conf;
 }
 
+std::set<std::string> added_directives(const RedisConf& users, const RedisConf& before) {
+  std::set<std::string> names;
+  if (before.empty()) return names;
+  for (const Directive& line : users) names.insert(line[0]);
+  for (const Directive& line : before) names.erase(line[0]);
+  return names;
+}
+
 RedisConf conf_after_leave(RedisConf conf, const config::Record& record,
                            const config::Memory& memory) {
   if (!has_fence(conf)) return conf;

@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -73,6 +74,9 @@ RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, Redi
 // last start. `left` is the file as the last Redis left it. All three are empty at the first start.
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left, const RedisConf& unchanged = {});
+// Returns the names of the operator's directives (`users`) that the last start lacked. `before` is
+// the result of planned_conf() at that start. If it is empty, no directive is known to be new.
+std::set<std::string> added_directives(const RedisConf& users, const RedisConf& before);
 
 // Adapts `conf` for a start after `azimuth leave`. Normally `leave` has rewritten the file, and
 // `conf` is returned unchanged. If `conf` still blocks writes, that rewrite did not happen. Then:

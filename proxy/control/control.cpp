@@ -152,8 +152,10 @@ void Control::supervise(SupervisedRedis& redis) {
   supervision_ = std::make_unique<Supervision>(&loop_, redis, *settings_->redis, [this] {
     return group_ && !group_->after_leave() && has_primary_to_copy(group_->view(), group_->state());
   });
-  if (group_ != nullptr && redis.awaits_aof()) group_->expect_aof();
-  if (group_) return;
+  if (group_ != nullptr) {
+    if (redis.awaits_aof()) group_->expect_aof();
+    return group_->config().learn_edits_from([&redis] { return redis.take_added_directives(); });
+  }
   process_.shared_config.ask =
       process_.posted([this](const config::Request& request, Duration within, const auto& take) {
         supervision_->request(request, within, topology_->epoch, take);

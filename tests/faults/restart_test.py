@@ -243,6 +243,31 @@ def the_aof_stays_on_though_the_cluster_rewrites_its_settings_meanwhile(stage: S
 
 
 @only_azimuth
+def an_added_line_overrides_an_earlier_config_set_even_with_the_default_value(stage: Stage) -> None:
+    with owning_cluster(stage, 1) as cluster:
+        node = cluster.wait_whole()
+
+        def change(hz: int) -> None:
+            with cluster.wait_whole().client() as client:
+                assert client.cmd("CONFIG", "SET", "hz", hz) == client.cmd("CONFIG", "SET", "timeout", 900 + hz) == "OK"
+
+        def hz_after_restart() -> int:
+            node.end()
+            node.start()
+            wait_info(node, loading="0")
+            # Settings are restored in the order of their changes, so `timeout` comes after `hz`.
+            wait_until(lambda: ask(node, "CONFIG", "GET", "timeout")[1] != b"0", what="the restored settings")
+            return int(ask(node, "CONFIG", "GET", "hz")[1])
+
+        change(50)
+        node.redis.command += ["--hz", "10"]
+        assert hz_after_restart() == 10
+        assert hz_after_restart() == 10
+        change(60)
+        assert hz_after_restart() == 60
+
+
+@only_azimuth
 def after_a_stop_of_all_the_first_write_reaches_a_disk(stage: Stage) -> None:
     with owning_cluster(stage) as cluster:
         primary = cluster.wait_whole()

@@ -215,6 +215,14 @@ TEST_CASE("redis.conf: a new password leaves the default user's rewritten rights
   CHECK(has(after({own}, ""), own));
 }
 
+TEST_CASE("redis.conf: a directive is added only if an earlier start is known to have lacked it") {
+  const RedisConf users{{"timeout", "5"}, {"hz", "10"}};
+  CHECK(added_directives(users, planned_conf({users[0]}, plan_of(true))) ==
+        std::set<std::string>{"hz"});
+  CHECK(added_directives(users, planned_conf(users, plan_of(true))).empty());
+  CHECK(added_directives(users, {}).empty());
+}
+
 TEST_CASE("redis.conf: only the user's own replicaof outlives a restart") {
   const RedisConf plain = planned_conf({}, plan_of(false));
   for (const char* name : {"replicaof", "slaveof"}) {

@@ -197,6 +197,7 @@ Outcome SupervisedRedis::write_conf() {
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
   conf_ = with_kept_changes(planned, *before, *left, load(kUnchangedConfFile).value_or({}));
+  if (planned_before_.empty()) planned_before_ = *before;
   if (child_.pid() == 0 && !plan_.working_directory.empty()) {
     if (Outcome writable = check_can_save(conf_); !writable.ok()) return writable;
   }
@@ -229,6 +230,10 @@ Outcome SupervisedRedis::write_conf() {
   // (health/redis/parked.h). The existing AOF then stays valid until Redis has loaded the snapshot.
   if (!parked_) note_aof(has_aof(conf_) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
   return Done{};
+}
+
+std::set<std::string> SupervisedRedis::take_added_directives() {
+  return added_directives(command_.conf, std::exchange(planned_before_, {}));
 }
 
 bool SupervisedRedis::has_conf() const { return files_->read(kRedisConfFile) == conf_text(conf_); }

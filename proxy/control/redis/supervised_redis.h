@@ -70,6 +70,9 @@ class SupervisedRedis {
   // Explains to the operator why Redis is down.
   Finding down_finding() const;
   Findings file_findings() const { return aside_findings(conf_); }
+  // Returns the names of the directives that the operator has added for the starts of Redis since
+  // the last call.
+  std::set<std::string> take_added_directives();
   // True if Redis was started with `appendonly no` to load a snapshot, and its AOF has yet to be
   // turned on.
   bool awaits_aof() const { return awaits_aof_; }
@@ -115,6 +118,8 @@ class SupervisedRedis {
   // The ACL users that clients have changed. Only `default` and the users in `command_` are
   // tracked.
   std::set<std::string> changed_;
+  // planned.conf as it was before the starts that take_added_directives() has yet to report.
+  RedisConf planned_before_;
   std::unique_ptr<StateFile> files_;
   Child child_;
   DataRepair repair_;

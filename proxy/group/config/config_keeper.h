@@ -77,6 +77,10 @@ class ConfigKeeper {
   void set_owed_users(std::vector<config::Name> users) {
     machine_->set_owed_users(std::move(users));
   }
+  // See LocalConfig::learn_edits_from(). Call before start().
+  void learn_edits_from(config::LocalConfig::TakeAdded take) {
+    machine_->redis().learn_edits_from(std::move(take));
+  }
   // Records the start-up configuration of the local Redis, such as its modules.
   void set_startup(config::Startup startup) { machine_->set_startup(std::move(startup)); }
   const config::Startup& startup() const { return machine_->startup(); }
