@@ -49,9 +49,8 @@ using RunJob = int (*)(const std::string& address, const BackupOptions& options)
 
 BackupOptions& add_job(Command& command, RunJob run) {
   command.notes =
-      "The password of --user is read from the environment variable REDISCLI_AUTH. Without "
-      "either,\n"
-      "the command uses the login in the node's settings, if it can read them.";
+      "The password of --user is read from the environment variable REDISCLI_AUTH. Without\n"
+      "either, the command uses the login in the node's settings, if it can read them.";
   command.advice = {{{"--password", "--pass", "--auth", "-a"},
                      "The password at Redis is read from the environment variable REDISCLI_AUTH."}};
   auto& options = command.keep<BackupOptions>();

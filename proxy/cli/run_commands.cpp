@@ -149,8 +149,7 @@ void add_run(Commands& commands) {
   run.examples = {"run --redis 127.0.0.1:6379  # clients connect to 127.0.0.1:6380",
                   "run --config azimuth.toml", "run --print-defaults > azimuth.toml"};
   run.notes =
-      "Without a file and a listener, clients connect to 127.0.0.1:6380 and the admin port is "
-      "at\n"
+      "Without a file and a listener, clients connect to 127.0.0.1:6380 and the admin port is at\n"
       "127.0.0.1:9380. With --listen there is an admin port only if --admin names one.";
   auto& given = run.keep<RunArguments>();
   add_settings_options(run, given.settings).bare();
