@@ -2,6 +2,8 @@
 //
 // The manual's list of metrics is generated from the HELP texts here and in figures.h. So a text
 // follows its metric's name as a string literal, and ends with "Labels: a, b." if there are any.
+//
+// Large because each metric is described where it is written.
 #include <algorithm>
 #include <charconv>
 #include <utility>
