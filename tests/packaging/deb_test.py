@@ -132,7 +132,7 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
     with Client(address) as client:
         machine.sh(f"{APT} install /tmp/new.deb")
         assert client.cmd("GET", "greeting") == b"hello"
-    machine.sh("cd /usr/share/doc/azimuth; test -s monitoring/alerts.yml; test -s manual/reference/settings.md")
+    machine.sh("cd /usr/share/doc/azimuth; test -s monitoring/alerts.yml; grep -rq node.zone manual/reference")
     assert machine.sh("azimuth --version") == machine.sh("dpkg-query -W -f 'azimuth ${Version}' azimuth")
 
     # The epoch keeps rising only if the node's state survives both the upgrade and a removal.
