@@ -1,5 +1,5 @@
 """Tests that the manual's tutorial and main procedures run as written and print the output shown."""
-# load: 35 s, 20 % of a core
+# load: 45 s, 20 % of a core
 import os
 import re
 import shutil
