@@ -165,7 +165,7 @@ class Parser {
     }
     if (!origins_.given("cluster", 0, "hold_timeout_ms")) {
       if (settings_.shards) settings_.hold.timeout_ms = ShardSettings::kHoldTimeoutMs;
-      settings_.hold.suits_sentinels = settings_.follow && !settings_.follow->sentinels.empty();
+      settings_.hold_suits_sentinels = settings_.follow && !settings_.follow->sentinels.empty();
     }
     if (origins_.given("limits", 0, "client_output_bytes_max") &&
         !origins_.given("limits", 0, "pipeline_bytes_max")) {

@@ -230,8 +230,6 @@ struct ClusterSettings {
 struct HoldSettings {
   std::uint32_t timeout_ms = 5000;
   std::uint64_t bytes_max = 64 * kMiB;
-  // Whether the running node takes `timeout_ms` from the followed Sentinels: the user wrote none.
-  bool suits_sentinels = false;
 
   friend bool operator==(const HoldSettings&, const HoldSettings&) = default;
 };
@@ -321,6 +319,8 @@ struct Settings {
   LimitSettings limits;
   LogSettings log;
   SlowlogSettings slowlog;
+  // Derived, and no key: the user wrote no hold.timeout_ms, so the followed Sentinels decide it.
+  bool hold_suits_sentinels = false;
 
   friend bool operator==(const Settings&, const Settings&) = default;
 };

@@ -92,8 +92,8 @@ std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
 }
 
 uint32_t Control::hold_ms_for(const Settings& settings) const {
-  const HoldSettings& hold = settings.hold;
-  return following_ && hold.suits_sentinels ? following_->suitable_hold_ms() : hold.timeout_ms;
+  if (following_ && settings.hold_suits_sentinels) return following_->suitable_hold_ms();
+  return settings.hold.timeout_ms;
 }
 
 std::pair<size_t, size_t> Control::put_in_force(Settings wanted) {

@@ -70,7 +70,7 @@ Hearing hearing_of(int fd) {
 
 SilenceRule SilenceRule::of(const Settings& settings) {
   const uint32_t hold_ms = std::max(settings.hold.timeout_ms, kSilenceMsLeast);
-  const bool outlasts_failover = settings.shards || settings.hold.suits_sentinels;
+  const bool outlasts_failover = settings.shards || settings.hold_suits_sentinels;
   return {outlasts_failover ? std::min(hold_ms, kFailoverSilenceMsMax) : hold_ms};
 }
 

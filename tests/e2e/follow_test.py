@@ -83,7 +83,7 @@ def sentinels_with_passwords_are_followed_through_a_failover(stage):
 
 
 @only_azimuth
-def the_wait_for_a_primary_suits_the_sentinels_unless_it_is_set(stage: harness.Stage) -> None:
+def the_wait_for_a_primary_suits_the_sentinels_unless_it_is_set(stage):
     def waits():
         lines = [line for line in node.events("setting_changed") if "cluster.hold_timeout_ms" in line]
         return [int(line.split("after=")[1]) for line in lines]

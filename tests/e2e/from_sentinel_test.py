@@ -1,5 +1,5 @@
 """Follows the manual's move from real Sentinels, while a plain and a Sentinel-aware client write."""
-# load: 60 s, 12 % of a core
+# load: 40 s, 20 % of a core
 import contextlib
 import os
 import shutil

@@ -53,7 +53,8 @@ class Following final : public Followed {
   const std::string name_;  // the master name in the Sentinels' configuration
   Follower follower_;
   std::set<std::pair<std::string, std::string>> troubles_;  // logged problems: (address, reason)
-  HoldSettings hold_;
+  std::uint32_t hold_timeout_ms_ = 0;
+  bool hold_suits_sentinels_ = false;
   bool warned_of_hold_ = false;
 
   PolledServer::Access server_access_, sentinel_access_;
