@@ -54,7 +54,8 @@ bool is_unnamed(const Client& client, std::string_view name);
 // Forwards an is_unnamed() command on a dedicated connection, which the client then keeps.
 Step forward_unnamed(Worker& worker, Client& client, const Request& request);
 
-// --- commands that may block or leave state on their connection (examples/manual/reference/commands.md)
+// --- commands that may block or leave state on their connection
+// (examples/manual/reference/commands.md)
 // Whether the command must stay off shared connections. `name` is as the client has spelled it.
 bool keeps_apart(const Worker& worker, const CommandRow& row, std::string_view name);
 // Ensures that no other client reuses this client's dedicated connection. The client keeps the

@@ -1,5 +1,5 @@
-// Turns a command into calls. examples/manual/reference/commands.md describes the resulting behaviour for
-// users. Called on the thread that owns the client.
+// Turns a command into calls. examples/manual/reference/commands.md describes the resulting
+// behaviour for users. Called on the thread that owns the client.
 #pragma once
 
 #include <optional>
