@@ -319,6 +319,8 @@ struct Settings {
   LimitSettings limits;
   LogSettings log;
   SlowlogSettings slowlog;
+  // Derived, and no key: the user wrote no hold.timeout_ms, so the followed Sentinels decide it.
+  bool hold_suits_sentinels = false;
 
   friend bool operator==(const Settings&, const Settings&) = default;
 };

@@ -10,6 +10,7 @@
 #include "conf/outside_values.h"
 #include "conf/quoted.h"
 #include "conf/url.h"
+#include "health/config/change.h"
 #include "health/redis/lazy_free.h"
 #include "health/redis/server_release.h"
 #include "proxy/base/base64.h"
@@ -36,7 +37,13 @@ struct Found {
   merge::Info info;
   Findings rights;
   std::vector<std::string> lazy_free_off;
+  RedisConf access;
+  DirectClients clients;
+  std::string or_own;  // kOrOwn, or empty where that advice does not apply
 
+  RedisChoice choice(const RedisOptions& options) const {
+    return {address, {}, login, closed, {}, lazy_free_off, options.link, access, clients.sentinels};
+  }
   std::string name() const { return "the Redis at " + to_string(address); }
   bool is_replica() const { return info.text("role") != "master"; }
   bool is_unused() const {
@@ -58,6 +65,7 @@ std::string installed_server() {
 // Returns a Found with only the address and the login filled in, as the operator gave them.
 Found wanted_by(const RedisOptions& options) {
   Found wanted;
+  if (options.may_be_own) wanted.or_own = kOrOwn;
   wanted.address = tcp_endpoint("127.0.0.1", 6379);
   if (const char* const password = std::getenv("REDISCLI_AUTH")) wanted.login.password = password;
   if (is_url(options.address)) {
@@ -77,10 +85,9 @@ Found wanted_by(const RedisOptions& options) {
                   "`azimuth init --from`");
   }
   if (!options.user.empty()) wanted.login.username = options.user;
-  if (!options.password_file.empty()) {
-    wanted.login.password = must(password_in_file(must(read_settings_file(options.password_file))),
-                                 printable(options.password_file) + ": ");
-  }
+  if (!options.password_file.empty()) wanted.login.password = password_from(options.password_file);
+  if (wanted.login.username.empty() && wanted.login.password.empty())
+    wanted.login = options.usual_login;
   return wanted;
 }
 
@@ -107,11 +114,26 @@ void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
   if (asks && accepts({user, read_secret("Password of " + found.name() + ": ")})) return;
   if (!clusters.password.empty()) {
     throw Refusal(found.name() + " refuses the cluster's login, which all members need alike: " +
-                  "give it that password" + std::string(kOrOwn) +
+                  "give it that password" + found.or_own +
                   ". If the cluster's has changed, name the new one with --password-file FILE");
   }
   throw Refusal(found.name() + (found.login.password.empty() ? " wants a" : " refuses that") +
                 " password: name the right one with --password-file FILE, or in REDISCLI_AUTH");
+}
+
+// Returns RedisChoice::access. Directives without a value are left out.
+RedisConf access_directives(merge::Redis& redis) {
+  RedisConf conf;
+  for (const char* pattern : {"bind", "dir", "tls-*"}) {
+    const merge::Reply reply = redis.reply_to({"CONFIG", "GET", pattern});
+    for (std::size_t i = 0; i + 1 < reply.elements.size(); i += 2) {
+      const std::string name = reply.elements[i].text.value_or("");
+      const std::string value = reply.elements[i + 1].text.value_or("");
+      if (value.empty()) continue;
+      conf.push_back(name == "bind" ? config::split("bind " + value, ' ') : Directive{name, value});
+    }
+  }
+  return conf;
 }
 
 // Connects to Redis and fills in `found`. Returns nullopt if --redis was not given and nothing
@@ -120,7 +142,8 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
                                    const Login& clusters) {
   std::string why;
   const SocketAddress address = must(address_to_dial(found.address), found.name() + ": ");
-  const auto open = [&](RedisSocket& socket) { return socket.open(address); };
+  const TlsTarget tls = tls_towards(found.address, options.link);
+  const auto open = [&](RedisSocket& socket) { return socket.open(address, tls); };
   bool absent = false;
   try {
     merge::Redis redis(blocking_server(found.name(), {}, open, seconds(5)));
@@ -135,16 +158,26 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
       if (reply.elements.size() == 2 && reply.elements[1].text == "no")
         found.lazy_free_off.emplace_back(name);
     }
+    found.access = access_directives(redis);
+    found.clients =
+        read_direct_clients(redis.reply_to({"CLIENT", "LIST"}).text.value_or(""), {}, false);
     return found;
   } catch (const ConnectionFailure& failure) {
     why = failure.what();
+    if (failure.error == RedisSocket::kUntrusted)
+      throw Refusal(why + ".\nTo verify another name, add --tls-server-name NAME");
     absent = failure.error == -ECONNREFUSED;
   } catch (const merge::Failure& failure) {
     why = failure.what();
+    if (!found.login.username.empty()) {
+      throw Refusal(
+          found.name() + " cannot be used as the user " + printable(found.login.username) + ": " +
+          why + ". If that user lacks rights, name another with --user NAME --password-file FILE");
+    }
   }
   if (absent && options.address.empty()) return std::nullopt;
   if (!absent) why = found.name() + " cannot be used: " + why;
-  throw Refusal(why + "; start it, name another with --redis ADDR" + std::string(kOrOwn));
+  throw Refusal(why + "; start it, name another with --redis ADDR" + found.or_own);
 }
 
 void check_fit(const Found& found) {
@@ -162,7 +195,7 @@ void check_fit(const Found& found) {
   if (info.number("cluster_enabled") != 0 || info.text("role").empty()) {
     why = " is a Sentinel or part of a Redis Cluster: name a plain one with --redis ADDR";
   }
-  if (!why.empty()) throw Refusal(found.name() + why + std::string(kOrOwn));
+  if (!why.empty()) throw Refusal(found.name() + why + found.or_own);
   for (const Finding& each : found.rights) {
     if (each.level != Finding::Level::kProblem) continue;
     throw Refusal(found.name() + " cannot be used: " + each.text + ": " + each.advice);
@@ -196,6 +229,19 @@ RedisChoice own_redis(const Login& login) {
 
 }  // namespace
 
+std::string password_from(const std::string& file) {
+  return must(password_in_file(must(read_settings_file(file))), printable(file) + ": ");
+}
+
+TlsTarget tls_towards(const Endpoint& address, const RedisSettings& link) {
+  SettingsResult read;
+  read.settings.redis = link;
+  std::vector<SettingsError> errors;
+  const TlsContexts contexts = read_tls_contexts(read, errors);
+  if (!errors.empty()) throw Refusal(errors.front().message);
+  return contexts.target(address);
+}
+
 RedisChoice choose_first_redis(const RedisOptions& options) {
   const Found wanted = wanted_by(options);
   const std::optional<Found> found = existing_redis(options, wanted, {});
@@ -211,7 +257,7 @@ RedisChoice choose_first_redis(const RedisOptions& options) {
     throw Refusal(found->name() + " is a replica of " + printable(found->info.text("master_host")) +
                   ": run `azimuth init` beside its primary, and then `azimuth join` here");
   }
-  return {found->address, {}, found->login, found->closed, {}, found->lazy_free_off};
+  return found->choice(options);
 }
 
 Url source_named(const std::string& from, const RedisOptions& options) {
@@ -239,19 +285,19 @@ RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
       throw Refusal(found->name() + " is a replica of " +
                     printable(found->info.text("master_host")) +
                     ", and has no copy of this cluster's data: start it empty, without replicaof" +
-                    std::string(kOrOwn));
+                    found->or_own);
     }
   } else if (!found->info.keyspace().empty()) {
     throw Refusal(found->name() + " holds other data, which joining would erase: start it empty" +
-                  std::string(kOrOwn));
+                  found->or_own);
   }
   const bool is_exposed = token.open || !token.listeners.empty();
   if (!found->closed && (is_exposed || found->login.password.empty()) &&
       !token.login.password.empty()) {
     throw Refusal(found->name() + " has no password, and the cluster has one: set the same " +
-                  "requirepass there" + std::string(kOrOwn));
+                  "requirepass there" + found->or_own);
   }
-  return {found->address, {}, found->login, found->closed, {}, found->lazy_free_off};
+  return found->choice(options);
 }
 
 }  // namespace azimuth::setup

@@ -1,151 +1,21 @@
-"""Tests that the commands in the manual's tutorial and main procedures run as written and print the output shown.
-
-In a ```console block, `$ command` runs on the machine a, and `b$ command` on b. The lines below it are its output:
-`...` stands for any text within a line, and a line of only `...` for any lines.
-"""
-# load: 35 s, 20 % of a core
-import contextlib
-import dataclasses
+"""Tests that the manual's tutorial and main procedures run as written and print the output shown."""
+# load: 45 s, 20 % of a core
 import os
-import pathlib
 import re
 import shutil
 import subprocess
 import sys
 import textwrap
-from collections.abc import Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
 
 import netns  # noqa: E402
-from harness import Late, Stage, directory, only_azimuth, wait_until  # noqa: E402
-from machines import ORDINARY_USER, Machine, Machines, Program  # noqa: E402
+from harness import Stage, directory, only_azimuth, wait_until  # noqa: E402
+from machines import ORDINARY_USER, Machine  # noqa: E402
+from manual_reader import ALL_IN_SYNC, MANUAL, PATIENCE_SECONDS, Step, reader_at, steps_in, steps_of  # noqa: E402
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "examples/manual"
-PATIENCE_SECONDS = 60
 PASSWORD = "s3cret"
 SEARCH_MODULE = "/usr/lib/redis/modules/redisearch.so"
-# Matches the commands that change nothing in the cluster. They are safe to repeat until their output
-# matches the manual.
-ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup)\b|.*redis-cli .*\b(GET|PING|INFO|NODES)\b")
-# Maps each placeholder in the manual's commands to a pattern that finds its value in an earlier command's output.
-PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n"}
-SUDO = '#!/bin/sh\nexec env -u REDISCLI_AUTH "$@"\n'
-# A wrapper that adds --no-raw when the output goes to a file, as it does in this test. The manual shows the format that
-# redis-cli uses in a terminal.
-REDIS_CLI = '#!/bin/sh\n[ -f /dev/stdout ] && set -- --no-raw "$@"\nPATH=${PATH#*:} exec redis-cli "$@"\n'
-
-
-@dataclasses.dataclass
-class Step:
-    machine: str
-    command: str
-    output: list[str]
-
-    def matches(self, printed: str) -> bool:
-        pattern = "".join(r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + "\n"
-                          for line in self.output)
-        return bool(re.fullmatch(pattern, "".join(line.rstrip() + "\n" for line in printed.splitlines())))
-
-    def complaint(self, printed: str) -> str:
-        return "\n".join([f"{self.machine}$ {self.command}", "--- the page:", *self.output, "--- printed:", printed])
-
-
-# This step checks that all three members are in sync, as operations.md tells the operator to do before each change.
-ALL_IN_SYNC = Step("a", "azimuth status", ["...", *(f"{name} ... yes    yes ..." for name in "abc"), "..."])
-
-
-def steps_in(text: str) -> list[Step]:
-    steps: list[Step] = []
-    for _, block in re.findall(r"(?ms)^( *)```console\n(.*?)^\1```$", text):
-        for line in textwrap.dedent(block).replace("\\\n", "").splitlines():
-            if prompt := re.fullmatch(r"([a-e]?)\$ (.*)", line):
-                steps.append(Step(prompt[1] or "a", prompt[2], []))
-            else:
-                steps[-1].output.append(line.rstrip())
-    return steps
-
-
-def steps_of(page: str, heading: str) -> list[Step]:
-    """Returns the steps in the page's section `heading`, including its subsections."""
-    text = (MANUAL / page).read_text()
-    start = re.search(rf"(?m)^(#+) {re.escape(heading)}$", text)
-    assert start, f"{page} has no heading {heading!r}"
-    steps = steps_in(re.split(rf"\n\n#{{1,{len(start[1])}}} ", text[start.end():])[0])
-    assert steps, f"{page} has no commands under {heading!r}"
-    return steps
-
-
-class Reader:
-    """Simulates a reader who types the manual's commands, as an ordinary user with one shell on each machine.
-
-    Only the main thread may use a Reader.
-    """
-
-    def __init__(self, machines: Machines, names: str) -> None:
-        self.machines = {name: machines.add(name) for name in names}
-        self.exported: dict[str, dict[str, str]] = {name: {} for name in names}
-        self.values: dict[str, str] = {}
-        self.dev: Program | None = None
-        for machine in self.machines.values():
-            machine.script("sudo", SUDO)
-            machine.script("redis-cli", REDIS_CLI)
-
-    def follow(self, page: str, heading: str) -> None:
-        for step in steps_of(page, heading):
-            self.take(step)
-
-    def take(self, step: Step) -> None:
-        if variable := re.match(r"export (\w+)=", step.command):
-            program = self._start(step.machine, f"{step.command}; printenv {variable[1]}")
-            assert program.exit_code() == 0, program.output()
-            self.exported[step.machine][variable[1]] = program.output().rstrip("\n")
-            return
-        printed = self._look(step) if ONLY_LOOKS.match(step.command) else self._do(step)
-        for word, pattern in PLACEHOLDERS.items():
-            if found := re.search(pattern, printed):
-                self.values[word] = found[1]
-
-    def _start(self, name: str, command: str) -> Program:
-        for word, value in self.values.items():
-            command = re.sub(rf"\b{word}\b", value, command)
-        user = 0 if "sudo " in command else ORDINARY_USER
-        return self.machines[name].start("bash", "-c", f"cd && {command}", user=user, TMPDIR="/run/home",
-                                         **self.exported[name])
-
-    def _do(self, step: Step) -> str:
-        program = self._start(step.machine, step.command)
-        # `azimuth dev` keeps running in the foreground, so wait for its ready line instead of its exit.
-        if step.command.startswith("azimuth dev"):
-            self.dev = program
-            printed = program.says(r"(?s).*azimuth dev ready [^\n]*\n")[0]
-        else:
-            assert program.exit_code() == 0, step.complaint(program.output())
-            printed = program.output()
-        assert step.matches(printed), step.complaint(printed)
-        return printed
-
-    def _look(self, step: Step) -> str:
-        printed = ""
-
-        def agrees() -> bool:
-            nonlocal printed
-            program = self._start(step.machine, step.command)
-            code, printed = program.exit_code(), program.output()
-            return code == 0 and step.matches(printed)
-
-        try:
-            wait_until(agrees, PATIENCE_SECONDS)
-        except Late as late:
-            raise Late(step.complaint(printed), late.since) from None
-        return printed
-
-
-@contextlib.contextmanager
-def reader_at(stage: Stage, names: str) -> Iterator[Reader]:
-    """Yields a Reader with one simulated machine for each letter of `names`. Their addresses start at 10.0.0.1."""
-    with Machines(stage) as machines:
-        yield Reader(machines, names)
 
 
 def start_redis(machine: Machine, lines: str = "") -> None:
@@ -196,7 +66,8 @@ def the_tutorial(stage: Stage) -> None:
 @only_azimuth
 def a_new_cluster_and_its_operation(stage: Stage) -> None:
     with reader_at(stage, "abcd") as reader:
-        reader.follow("install.md", "A new cluster")
+        for heading in ("A new cluster", "Check the cluster"):
+            reader.follow("machines.md", heading)
         reader.take(Step("a", "export REDISCLI_AUTH=$(sudo cat /etc/azimuth/redis.password)", []))
         for page, heading in (("security.md", "Add a user"), ("security.md", "Change a password"),
                               ("operations.md", "Move the primary"), ("backup.md", "Back up"), ("backup.md", "Restore"),
@@ -205,6 +76,16 @@ def a_new_cluster_and_its_operation(stage: Stage) -> None:
                 reader.take(ALL_IN_SYNC)
                 reader.take(step)
         reader.take(Step("b", "REDISCLI_AUTH=n3w redis-cli -p 6380 --user billing GET billing:1", ['"paid"']))
+
+
+@only_azimuth
+def the_way_to_production_ends_with_the_account_of_a_failover(stage: Stage) -> None:
+    with reader_at(stage, "abc") as reader:
+        for heading in ("A new cluster", "Check the cluster", "Connect", "Back up"):
+            reader.follow("machines.md", heading)
+        reader.take(ALL_IN_SYNC)
+        reader.machines["a"].power_off()
+        reader.follow("machines.md", "Did the failover lose anything?")
 
 
 @only_azimuth
@@ -220,7 +101,7 @@ def a_live_redis_moves_in_and_leaves(stage: Stage) -> None:
             assert "min-replicas-to-write 999999" in (machine.root / "etc/redis/redis.conf").read_text()
             holds_greeting(machine, 6380)
 
-        reader.follow("moving.md", "Leave")
+        reader.follow("leaving.md", "Leave")
         for machine in (c, b, a):
             machine.run("systemctl", "disable", "--now", "azimuth.service")
         assert a.ask("SET", "after", 1, port=6379, password=PASSWORD) == "OK"
@@ -280,7 +161,7 @@ def a_cluster_grows_into_a_redis_cluster(stage: Stage) -> None:
 
     keys = [f"bill:{number}" for number in range(1000)]
     library = "#!lua name=app\nredis.register_function('read', function(keys) return redis.call('GET', keys[1]) end)"
-    settings = re.findall(r"(?s)```text\n( *cluster-enabled.*?)```", (MANUAL / "moving.md").read_text())[0]
+    settings = re.findall(r"(?s)```text\n( *cluster-enabled.*?)```", (MANUAL / "leaving.md").read_text())[0]
     with reader_at(stage, "abcde") as reader:
         a, _, _, d, e = reader.machines.values()
         start_redis(a)
@@ -290,17 +171,17 @@ def a_cluster_grows_into_a_redis_cluster(stage: Stage) -> None:
                             *(["SET", key, key, "EX", 9999] for key in keys))
         for step in steps_of("moving.md", "From one Redis")[:3]:
             reader.take(step)
-        reader.follow("moving.md", "Prepare")
+        reader.follow("leaving.md", "Prepare")
         for machine in (d, e):
             put(machine, "redis.conf", textwrap.dedent(settings).encode())
             for name in ("password", "users.acl"):
                 put(machine, name, (a.root / "run/home" / name).read_bytes())
-        reader.follow("moving.md", "Move the data")
+        reader.follow("leaving.md", "Move the data")
         put(d, "dump.rdb", (a.root / "run/home/dump.rdb").read_bytes())
-        reader.follow("moving.md", "Serve it")
+        reader.follow("leaving.md", "Serve it")
         with d.client() as application:
             assert application.cmd("AUTH", "billing", "pw") == "OK"
-            reader.follow("moving.md", "Add shards")
+            reader.follow("leaving.md", "Add shards")
             assert application.pipeline(*(["FCALL", "read", 1, key] for key in keys)) == [key.encode() for key in keys]
             assert min(application.pipeline(*(["TTL", key] for key in keys))) > 0
             assert application.cmd("GET", "greeting").startswith("NOPERM")

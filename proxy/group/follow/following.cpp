@@ -95,6 +95,7 @@ void Following::set_settings(const Settings& settings) {
                       [this](const Endpoint& each) { return tls_.sentinel_target(each); }, timeout};
   interval_ = milliseconds(follow.poll_interval_ms);
   hold_timeout_ms_ = settings.hold.timeout_ms;
+  hold_suits_sentinels_ = settings.hold_suits_sentinels;
 }
 
 void Following::start(const TlsContexts& tls) {
@@ -250,13 +251,15 @@ void Following::log_troubles() {
   }
 
   const std::optional<SentinelReport>& verdict = panel.verdict();
-  if (!verdict || verdict->down_after_ms + kSentinelFailoverMs <= hold_timeout_ms_) return;
+  if (!verdict || hold_suits_sentinels_) return;
+  if (verdict->down_after_ms + kSentinelFailoverMs <= hold_timeout_ms_) return;
   if (std::exchange(warned_of_hold_, true)) return;
-  log_warning("follow_hold_short",
-              {{"hold_timeout_ms", hold_timeout_ms_},
-               {"down_after_ms", verdict->down_after_ms},
-               {"effect", "clients are disconnected before Sentinel replaces a dead primary"},
-               {"advice", "raise cluster.hold_timeout_ms, or lower down-after-milliseconds"}});
+  log_warning(
+      "follow_hold_short",
+      {{"hold_timeout_ms", hold_timeout_ms_},
+       {"down_after_ms", verdict->down_after_ms},
+       {"effect", "clients are disconnected before Sentinel replaces a dead primary"},
+       {"advice", "remove or raise cluster.hold_timeout_ms, or lower down-after-milliseconds"}});
 }
 
 void Following::describe(NodeReport& node) const {

@@ -31,6 +31,9 @@ class Following final : public Followed {
   void await_copies();
 
   void describe(NodeReport& node) const override;
+  std::uint32_t suitable_hold_ms() const override {
+    return follower_.sentinels().suitable_hold_ms();
+  }
 
  private:
   using Polls = std::list<PolledServer>;
@@ -51,6 +54,7 @@ class Following final : public Followed {
   Follower follower_;
   std::set<std::pair<std::string, std::string>> troubles_;  // logged problems: (address, reason)
   std::uint32_t hold_timeout_ms_ = 0;
+  bool hold_suits_sentinels_ = false;
   bool warned_of_hold_ = false;
 
   PolledServer::Access server_access_, sentinel_access_;
