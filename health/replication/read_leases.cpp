@@ -16,6 +16,10 @@ constexpr Duration kReportLateAfter = milliseconds(10);
 // of its delay, so that one hiccup sends few reads to the primary.
 constexpr Duration kLateBarredFor = seconds(1);
 constexpr std::int64_t kBarredPerDelay = 10;
+// A member that is late again after its bar gets a longer one. Otherwise it would delay every write
+// of a client that writes rarely.
+constexpr std::int64_t kBarGrowth = 8;
+constexpr Duration kBarMax = seconds(64);
 // On a healthy line this ends before the lease does, so reads wait when the leader falls silent.
 constexpr Duration kGrantorHeardFor = kReadLeaseRenewal + kReadLeaseRenewal;
 static_assert(kGrantorHeardFor + kReadLeaseRenewal < kReadLeaseLasts);
@@ -68,11 +72,15 @@ void LeaseGrantor::on_report(Instant now, std::string_view node, Position applie
   const Duration delay = now - std::exchange(member.owed_since, kNever);
   if (delay <= kReportLateAfter) {
     member.barred_until = member.pardoned_at;
+    member.bar = {};
     return;
   }
-  member.barred_until = now + kLateBarredFor;
+  const std::int64_t growth = now < member.barred_until ? 1 : kBarGrowth;
+  member.bar = std::clamp(milliseconds(member.bar.ms * growth), kLateBarredFor, kBarMax);
+  member.barred_until = now + member.bar;
   const Duration penalty = milliseconds(delay.ms * kBarredPerDelay);
-  member.pardoned_at = earlier_of(later_of(member.pardoned_at, now) + penalty, member.barred_until);
+  member.pardoned_at =
+      earlier_of(later_of(member.pardoned_at, now) + penalty, now + kLateBarredFor);
 }
 
 std::optional<std::uint64_t> LeaseGrantor::grant(Instant now, std::string_view node,
@@ -92,7 +100,9 @@ std::optional<std::uint64_t> LeaseGrantor::grant(Instant now, std::string_view n
 Position LeaseGrantor::limit(Instant now, Position copied) {
   if (held_back_since_ != kNever) waited_ = waited_ + (now - held_back_since_);
   wakeup_ = held_back_since_ = kNever;
-  std::erase_if(applicants_, [&](auto& each) { return each.second.asked + kLateBarredFor < now; });
+  std::erase_if(applicants_, [&](auto& each) {
+    return later_of(each.second.asked, each.second.barred_until) + kLateBarredFor < now;
+  });
   const std::uint64_t offset = copied.epoch == epoch_ ? copied.offset : 0;
   Position safe = copied;
   for (auto& [node, member] : applicants_)

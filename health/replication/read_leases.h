@@ -86,6 +86,7 @@ class LeaseGrantor {
     // After a late report, the member gets no lease until `barred_until`. A punctual report
     // shortens that to `pardoned_at`.
     Instant barred_until, pardoned_at;
+    Duration bar;  // the length of the last bar; 0 after a punctual report
   };
 
   std::uint64_t allowed_by(Applicant& member, Instant now, std::uint64_t copied);

@@ -76,6 +76,13 @@ TEST_CASE_METHOD(Granting, "I17: a late member gets no read lease") {
     report(1115, 30);
     back_ms = 2115;
   }
+  SECTION("for much longer, if it is late again afterwards") {
+    CHECK(ask(2300, 20));
+    safe(2300, 30);
+    report(2315, 30);
+    safe(9000, 30);
+    back_ms = 10'315;
+  }
   SECTION("only briefly, if it is punctual again") {
     safe(1100, 30);
     report(1101, 30);
