@@ -143,6 +143,12 @@ std::string why_reads_may_miss(const GroupSight& sight) {
     return why_lease_exempt(node, votes || &node == *leader, **leader, sight.view.epoch);
   };
   std::string why = why_exempt(self);
+  // A sidecar does not know which members have got the votes.
+  const auto candidates = std::ranges::count_if(nodes, [&](const NodeRecord* each) {
+    return each->member && each->wants_vote && each->region == self.region;
+  });
+  if (why.empty() && !self.member && static_cast<std::size_t>(candidates) > kVotersMax)
+    return "more members want a vote than can have one";
   if (is_in_sync(sight, self) && answers_alike(**leader, self) && !self.hasty && !self.outdated)
     return why;
   for (const NodeRecord* each : nodes) {
