@@ -7,6 +7,11 @@
 {{- include "azimuth.listener" (list . 0 6380) }}
 {{- with .Values.durability }}
 - listen.0.durability={{ . }}
+{{- range $.Values.settings }}
+{{- with regexFind "^listen[.][1-9][0-9]*[.]address" . | trimSuffix "address" }}
+- {{ . }}durability={{ $.Values.durability }}
+{{- end }}
+{{- end }}
 {{- end }}
 - redis.address=127.0.0.1:6379
 {{- if $plan.logins }}
