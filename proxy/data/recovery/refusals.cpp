@@ -49,6 +49,14 @@ bool is_readonly_refusal(const Reply& reply) {
          error.find("Can not run script with write flag on readonly") != error.npos;
 }
 
+// Whether a busy primary has refused a read that a replica would have answered with a read lease.
+// A long script ends the leases. A pipeline follows its first read.
+bool is_busy_refusal(const Client& client, const Reply& reply) {
+  const bool follows = client.refused && !client.refused->replies.empty();
+  const Entry& first = follows ? client.refused->replies.front().entry : reply.entry;
+  return first.lacked_lease() && reply.entry.anywhere && error_in(reply).starts_with("-BUSY ");
+}
+
 // For a reply whose request will not be repeated. A followed primary that steps down keeps its
 // connections, but its -READONLY would tell the client that azimuth is a replica. So the request
 // counts as lost (loss.h), unless the server has been `refusing` for longer than a failover takes.
@@ -80,6 +88,8 @@ bool Refusals::is_temporary(const Client& client, const Reply& reply) {
   if (kind == Transient::kLoading) {
     return loading_since_ms_ == 0 || worker_.now_ms() - loading_since_ms_ < timeout_ms;
   }
+  if (is_busy_refusal(client, reply))
+    return !client.refused || worker_.now_us() - client.refused->since_us < timeout_ms * 1000;
   if (kind != Transient::kNotPrimary && kind != Transient::kNoReplicas) return false;
   // Redis closes the connection behind this one, and the client is to learn of that.
   if (reply.text.starts_with("-UNBLOCKED")) return false;
@@ -130,7 +140,8 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   if (!client.awaits_answer()) park(client, Wait::kDrain);
   if (!client.refused) {
     client.refused = std::make_unique<Refused>();
-    client.refused->since_us = entry.start_us;
+    // Redis says -BUSY only after seconds, and the failover begins then.
+    client.refused->since_us = is_busy_refusal(client, reply) ? worker_.now_us() : entry.start_us;
   }
   client.refused->due_ms = 0;
   client.refused->role = from.role();
