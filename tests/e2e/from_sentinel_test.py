@@ -185,8 +185,8 @@ def sentinels_with_a_password(stage: Stage) -> None:
 @only_azimuth
 def sentinels_with_users_and_tls(stage: Stage) -> None:
     identity = pki.Authority(directory()).issue(hosts="DNS:redis.test")
-    tls = {"ssl": True, "ssl_ca_certs": identity.ca, "ssl_check_hostname": False}
-    known = {**tls, "ssl_certfile": identity.cert, "ssl_keyfile": identity.key}
+    tls: dict[str, object] = {"ssl": True, "ssl_ca_certs": identity.ca, "ssl_check_hostname": False}
+    known: dict[str, object] = {**tls, "ssl_certfile": identity.cert, "ssl_keyfile": identity.key}
     installed = pki.Identity("/etc/redis/tls.crt", "/etc/redis/tls.key", "/etc/redis/ca.crt")
     lines = (f"port 0\ntls-replication yes\ntls-cert-file {installed.cert}\ntls-key-file {installed.key}\n"
              f"tls-ca-cert-file {installed.ca}\n")

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Runs the scenarios (scenario.py) of other test programs in the modes cluster, follow and Redis Cluster.
 
-It also checks the table of differences in examples/manual/reference/commands.md in all four modes. Tests are named MODE_SCENARIO.
+It also checks the table of differences in examples/manual/reference/commands.md in all four modes.
+Tests are named MODE_SCENARIO.
 The tests of a mode share its processes, which are reset between tests.
 """
 # load: 125 s, 40 % of a core

@@ -231,7 +231,8 @@ def a_heavy_client_leaves_the_last_connections_free(mode: Mode) -> None:
     with mode.connect() as client:
         usual = carriers(mode.servers, client, ["GET", "k"])
         assert client.cmd("SETRANGE", "download", 70_000, "v") == len(client.cmd("GET", "download"))
-        wait_until(lambda: carriers(mode.servers, client, ["GET", "download"]) == usual, 30, "it uses the usual connection")
+        wait_until(lambda: carriers(mode.servers, client, ["GET", "download"]) == usual,
+                   30, "it uses the usual connection")
 
 
 def add(name: str, check: Callable[[Mode], None], *redis_options: str, last: bool = False) -> None:

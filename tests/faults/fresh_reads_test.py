@@ -171,12 +171,14 @@ def i19_no_read_misses_an_acknowledged_write(stage: Stage) -> None:
 
 @only_azimuth
 def a_busy_primary_only_delays_reads(stage: Stage) -> None:
+    # The replica may lag for long, so that only its lease sends the read away, even on a machine that stalls.
     with Regions(stage, MEMBERS, sidecars=[SIDECAR], between_zones=True, listen='durability = "quorum"\n',
-                 text="avoid_impaired = false\n") as cluster:
+                 text="avoid_impaired = false\n[reads]\nlag_ms_max = 10000\n") as cluster:
         primary = cluster.wait_whole().redis
         with primary.connect() as script, primary.connect() as admin, cluster[SIDECAR].client() as reader:
             assert admin.cmd("CONFIG", "SET", "lua-time-limit", 100) == "OK"
-            wait_until(lambda: reader.cmd("GET", "k") is None and cluster["eu2"].redis_info("cmdstat_get"), 30, "a local read")
+            wait_until(lambda: reader.cmd("GET", "k") is None and cluster["eu2"].redis_info("cmdstat_get"),
+                       30, "a local read")
             script.send("EVAL", "while true do end", 0)
             wait_until(lambda: str(admin.cmd("PING")).startswith("BUSY"), 30, "the primary is busy")
             reader.send("GET", "k")

@@ -213,9 +213,11 @@ def the_values_of_the_former_chart_mean_the_same(stage: Any) -> None:
 
 @test
 def one_value_turns_quorum_on(stage: Any) -> None:
-    objects = render({"durability": "quorum", "settings": ["listen.1.address=127.0.0.1:8380", "listen.1.protocol=rest"]})
+    objects = render({"durability": "quorum",
+                      "settings": ["listen.1.address=127.0.0.1:8380", "listen.1.protocol=rest"]})
     check_settings(stage, objects)
-    assert {"--set=listen.0.durability=quorum", "--set=listen.1.durability=quorum"} <= set(containers(objects)[1]["args"])
+    args = set(containers(objects)[1]["args"])
+    assert {"--set=listen.0.durability=quorum", "--set=listen.1.durability=quorum"} <= args
 
 
 @test
