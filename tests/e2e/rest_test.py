@@ -266,7 +266,10 @@ def i8_large_requests_and_responses_take_little_memory(stage):
     # not to delay other clients. Now azimuth knows that this client's replies are large.
     reset_peak_memory(single.azimuth.pid)
     before = memory_kib(single.azimuth.pid, "VmRSS")
-    assert client.get("/get/text") == result(text + "\n")
+    client.socket.sendall(client.encode("GET", "/get/text"))
+    for _ in range(300):  # The client is slow: it reads only after so many turns of Redis's loop.
+        assert single.direct.cmd("BITCOUNT", "raw", 0, MIB) > 0
+    assert client.read() == result(text + "\n")
     grown_kib = max(grown_kib, memory_kib(single.azimuth.pid, "VmHWM") - before)
     print(f"       values of {size // MIB} MiB: {grown_kib} KiB of memory")
     assert stage.slow or grown_kib < 16 * 1024

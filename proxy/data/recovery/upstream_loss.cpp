@@ -246,8 +246,16 @@ void Upstream::check_front_reads() {
     }
     return pause_reading(false);
   }
-  if (client == nullptr || limit.keeps_for_others(*client)) return;
+  if (client == nullptr) return;
   const bool keeps_more = limit.keeps_more(*client);
+  // A client that has a bulk connection to itself delays nobody, so its replies can stay in Redis.
+  bool alone = is_bulk() && !keeps_more;
+  if (alone) {
+    queue_.for_each([&](const Entry& entry, std::string_view) {
+      alone = alone && (entry.injected || entry.client == client->self);
+    });
+  }
+  if (!alone && limit.keeps_for_others(*client)) return;
   const auto reads_on = [&] {
     return keeps_more || (stuck_since_ms_ != 0 && limit.clears_way(*client));
   };
