@@ -17,13 +17,13 @@ constexpr Duration kReportLateAfter = milliseconds(10);
 constexpr Duration kLateBarredFor = seconds(1);
 constexpr std::int64_t kBarredPerDelay = 10;
 // A member that is late again after its bar gets a longer one. Otherwise it would delay every write
-// of a client that writes rarely.
+// of a client that writes rarely. For the same reason, the leader remembers a member for kBarMax.
 constexpr std::int64_t kBarGrowth = 8;
 constexpr Duration kBarMax = seconds(64);
 // On a healthy line this ends before the lease does, so reads wait when the leader falls silent.
 constexpr Duration kGrantorHeardFor = kReadLeaseRenewal + kReadLeaseRenewal;
 static_assert(kGrantorHeardFor + kReadLeaseRenewal < kReadLeaseLasts);
-static_assert(kReadLeaseRemembered < kLateBarredFor, "a member is forgotten after its leases");
+static_assert(kReadLeaseRemembered < kBarMax, "a member is forgotten after its leases");
 
 Instant remembered_until(Instant from) {
   return from + (defective(Defect::kReadLeaseNoMargin) ? kReadLeaseLasts : kReadLeaseRemembered);
@@ -46,7 +46,7 @@ std::string why_lease_exempt(const NodeRecord& node, bool votes, const NodeRecor
 void LeaseGrantor::lead(Instant now, std::uint64_t epoch) {
   if (std::exchange(epoch_, epoch) == epoch) return;
   applicants_.clear();
-  safe_ = 0;
+  copied_ = safe_ = 0;
   all_ended_ = remembered_until(now);
   inherited_until_ = all_ended_;
 }
@@ -67,6 +67,8 @@ void LeaseGrantor::on_report(Instant now, std::string_view node, Position applie
   const auto found = applicants_.find(node);
   if (found == applicants_.end() || applied.epoch != epoch_) return;
   Applicant& member = found->second;
+  // A report that is ahead of the quorum is owed from now on, so it counts as punctual.
+  if (applied.offset > std::max(member.reported, copied_)) owe(member, now, applied.offset);
   member.reported = std::max(member.reported, applied.offset);
   if (member.owed_since == kNever || member.reported < member.owed) return;
   const Duration delay = now - std::exchange(member.owed_since, kNever);
@@ -81,6 +83,12 @@ void LeaseGrantor::on_report(Instant now, std::string_view node, Position applie
   const Duration penalty = milliseconds(delay.ms * kBarredPerDelay);
   member.pardoned_at =
       earlier_of(later_of(member.pardoned_at, now) + penalty, now + kLateBarredFor);
+}
+
+void LeaseGrantor::owe(Applicant& member, Instant now, std::uint64_t offset) const {
+  if (member.owed_since != kNever || now >= writes_wait_until_) return;
+  member.owed = offset;
+  member.owed_since = now;
 }
 
 std::optional<std::uint64_t> LeaseGrantor::grant(Instant now, std::string_view node,
@@ -101,12 +109,12 @@ Position LeaseGrantor::limit(Instant now, Position copied) {
   if (held_back_since_ != kNever) waited_ = waited_ + (now - held_back_since_);
   wakeup_ = held_back_since_ = kNever;
   std::erase_if(applicants_, [&](auto& each) {
-    return later_of(each.second.asked, each.second.barred_until) + kLateBarredFor < now;
+    return later_of(each.second.asked, each.second.barred_until) + kBarMax < now;
   });
-  const std::uint64_t offset = copied.epoch == epoch_ ? copied.offset : 0;
+  copied_ = copied.epoch == epoch_ ? copied.offset : 0;
   Position safe = copied;
   for (auto& [node, member] : applicants_)
-    safe.offset = std::min(safe.offset, allowed_by(member, now, offset));
+    safe.offset = std::min(safe.offset, allowed_by(member, now, copied_));
   if (copied.epoch != epoch_) return {};
   if (now < inherited_until_) {
     safe = {};
@@ -121,10 +129,7 @@ Position LeaseGrantor::limit(Instant now, Position copied) {
 std::uint64_t LeaseGrantor::allowed_by(Applicant& member, Instant now, std::uint64_t copied) {
   while (!member.leases.empty() && member.leases.front().until <= now) member.leases.pop_front();
   if (member.reported >= copied) return copied;
-  if (member.owed_since == kNever && now < writes_wait_until_) {
-    member.owed = copied;
-    member.owed_since = now;
-  }
+  owe(member, now, copied);
   if (member.leases.empty() || member.leases.front().floor >= copied) return copied;
   wakeup_ = earlier_of(wakeup_, member.leases.front().until);
   return std::max(member.leases.front().floor, member.reported);

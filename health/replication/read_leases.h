@@ -89,11 +89,14 @@ class LeaseGrantor {
     Duration bar;  // the length of the last bar; 0 after a punctual report
   };
 
+  // Starts to time the member's report of `offset`, unless it owes another or no write waits.
+  void owe(Applicant& member, Instant now, std::uint64_t offset) const;
   std::uint64_t allowed_by(Applicant& member, Instant now, std::uint64_t copied);
 
   std::uint64_t epoch_ = 0;
   std::map<std::string, Applicant, std::less<>> applicants_;
-  std::uint64_t safe_ = 0;  // the highest offset that limit() has returned in this epoch
+  std::uint64_t copied_ = 0;  // the offset that limit() was last given
+  std::uint64_t safe_ = 0;    // the highest offset that limit() has returned in this epoch
   Instant inherited_until_, all_ended_, writes_wait_until_;
   Instant wakeup_ = kNever, held_back_since_ = kNever;
   Duration waited_;

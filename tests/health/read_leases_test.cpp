@@ -88,6 +88,18 @@ TEST_CASE_METHOD(Granting, "I17: a late member gets no read lease") {
     report(1101, 30);
     back_ms = 1165;
   }
+  SECTION("only briefly, if its next report is the first of all") {
+    report(1030, 30);
+    safe(1030, 30);
+    back_ms = 1165;
+  }
+  SECTION("for much longer, if it is late again after a time without reads") {
+    safe(6000, 20);
+    CHECK(ask(6000, 20));
+    safe(6000, 30);
+    report(6015, 30);
+    back_ms = 14'015;
+  }
   CHECK_FALSE(ask(back_ms - 1, 30));
   CHECK(ask(back_ms, 30));
 }
