@@ -115,7 +115,7 @@ struct Entry {
   bool silent : 1 = false;      // the client wants no reply
   bool bound : 1 = false;       // part of a transaction, and meaningless on another connection
   bool pinned : 1 = false;      // sent while the client had state on its own connection
-  bool confirmed : 1 = false;   // SUBSCRIBE has had a confirmation; for reads, lacked_lease()
+  bool confirmed : 1 = false;   // SUBSCRIBE has had a confirmation
   bool opened : 1 = false;      // kTransaction: Redis has accepted its MULTI
   bool must_pass : 1 = false;   // later requests wait until Redis has accepted this MULTI
   uint8_t moves : 2 = 0;    // how often the request has left a connection to the primary; at most 3
@@ -165,9 +165,6 @@ struct Entry {
   bool queues_evalsha() const { return bound && !answered() && is_evalsha(); }
   bool changes_data() const { return write || topic == Topic::kExec; }
 
-  // Whether this read went to the primary because its replica had no read lease.
-  bool lacked_lease() const { return anywhere && confirmed; }
-  void set_lacked_lease() { confirmed = confirmed || anywhere; }
   // Whether this is a read below the level `strong`. It needs no quorum, even if it uses the
   // connection for `quorum` writes to stay in order with them.
   bool is_ordinary_read() const { return repeatable && !strong; }

@@ -63,9 +63,9 @@ Interruption tries_of(const RequestQueue::Outstanding& request, uint64_t silent_
   // A read gets no second try if the primary was silent nearly long enough to cause the failover.
   // Commands that Redis flags as fast do, because they most likely just waited for another
   // connection's slow command. So do reads without a read lease, since a stall ends the leases.
-  const bool caused_failover = stalls && rules.silence_ms_max &&
-                               silent_ms >= *rules.silence_ms_max * 9 / 10 &&
-                               !has_flag(*entry.row(), kFast) && !entry.lacked_lease();
+  const bool caused_failover =
+      stalls && rules.silence_ms_max && silent_ms >= *rules.silence_ms_max * 9 / 10 &&
+      !has_flag(*entry.row(), kFast) && !(entry.anywhere && rules.lacks_lease(entry.client));
   // A command that has been blocked for a while meets every close, whatever the cause. If the
   // command is the cause, the next close comes at once.
   return {.suspect = rules.at_primary && (stalls || (broken && blocked_ms < kStallMsMin)),
@@ -157,10 +157,7 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
   const uint64_t silent_ms = silent_ms_of(all, rules);
   std::vector<Interruption> tries;
   tries.reserve(all.size());
-  std::unordered_set<uint32_t> unleased;  // a pipeline follows its first read without a read lease
   for (RequestQueue::Outstanding& each : all) {
-    if (each.entry.lacked_lease()) unleased.insert(each.entry.client.index);
-    if (unleased.contains(each.entry.client.index)) each.entry.set_lacked_lease();
     const bool blocked = each.entry.topic == Topic::kBlocking && each.left == Left::kWhole;
     if (blocked && age_ms_of(each.entry, rules) >= kHarmlessBlockMsMin) each.entry.repeats = 0;
     tries.push_back(tries_of(each, silent_ms, broken, rules));

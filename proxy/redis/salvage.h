@@ -36,6 +36,8 @@ struct SalvageRules {
   // How long a primary may be silent before the cluster replaces it. Unset if azimuth does not
   // decide on failovers.
   std::optional<uint64_t> silence_ms_max = {};
+  // Whether a client reads at the primary only because its replica has no read lease.
+  std::function<bool(ClientRef)> lacks_lease = [](ClientRef) { return false; };
 };
 
 // Empties the queue of a lost connection. Returns the clients' requests in their order.

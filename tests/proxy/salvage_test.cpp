@@ -198,12 +198,11 @@ TEST_CASE_METHOD(Stalling, "salvage repeats a read once if it only may have stal
   CHECK(fail_over() == "UNCERTAIN;");
 }
 
-TEST_CASE_METHOD(Stalling, "salvage repeats a pipeline once if it lacked a read lease") {
+TEST_CASE_METHOD(Stalling, "salvage repeats the reads of a client without a read lease once") {
   ask(CommandId::kHgetall, "first;");
   ask(CommandId::kHgetall, "next;");
   queue.front().anywhere = queue.back().anywhere = true;
-  queue.back().client = queue.front().client;
-  queue.front().set_lacked_lease();
+  rules.lacks_lease = [](ClientRef) { return true; };
   CHECK(fail_over() == "first;next;");
   CHECK(fail_over() == "UNCERTAIN;UNCERTAIN;");
 }

@@ -169,8 +169,9 @@ struct ClientExtra {
   // When it first changed users or settings of servers that azimuth does not control; 0: never.
   uint64_t configured_ms = 0;
   uint16_t reads_behind_loss = 0;  // of its socket, that may still bring such writes (loss.h)
-  uint64_t stranded_ms = 0;   // since when its read waits for a replica in a cut; 0: it does not
-  bool lacked_lease = false;  // its next read has found its replica without a read lease
+  uint64_t stranded_ms = 0;    // since when its read waits for a replica in a cut; 0: it does not
+  bool awaited_lease = false;  // its next read has waited for its replica's read lease
+  bool lacks_lease = false;    // see Client::lacks_lease()
   // About the open transaction.
   std::string login_in_multi;   // its last AUTH or HELLO AUTH
   bool ask_after_exec = false;  // it may change the protocol or the name
@@ -256,6 +257,9 @@ struct Client {
     if (!extra_) extra_ = std::make_unique<ClientExtra>();
     return *extra_;
   }
+  // Whether its reads go to the primary because its replica has no read lease. This is decided when
+  // a read is routed, so it also holds for the reads that follow that one on its connection.
+  bool lacks_lease() const { return extra_ && extra_->lacks_lease; }
   // Its own connection has state in Redis that must last from one command to the next.
   bool holds_state() const {
     return transaction.active() || session.subscribed || session.monitoring || session.tracking ||

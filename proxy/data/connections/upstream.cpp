@@ -83,8 +83,6 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   if (backend_.wants_quorum(client) && !traits_.at_replica) {
     entry.strong = backend_.is_strong(client) && reads_data(client, entry);
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);
-    if (client.extra_ && std::exchange(client.extra_->lacked_lease, false))
-      entry.set_lacked_lease();
     keep_leased_reads(client, entry);
   }
   if (entry.write && backend_.pace().on()) backend_.pace().spend(client, bytes.size());

@@ -50,11 +50,9 @@ bool is_readonly_refusal(const Reply& reply) {
 }
 
 // Whether a busy primary has refused a read that a replica would have answered with a read lease.
-// A long script ends the leases. A pipeline follows its first read.
+// A long script ends the leases.
 bool is_busy_refusal(const Client& client, const Reply& reply) {
-  const bool follows = client.refused && !client.refused->replies.empty();
-  const Entry& first = follows ? client.refused->replies.front().entry : reply.entry;
-  return first.lacked_lease() && reply.entry.anywhere && error_in(reply).starts_with("-BUSY ");
+  return client.lacks_lease() && reply.entry.anywhere && error_in(reply).starts_with("-BUSY ");
 }
 
 // For a reply whose request will not be repeated. A followed primary that steps down keeps its

@@ -85,10 +85,8 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
 void note_move(Entry& entry, Cause cause, uint32_t now_us) {
   if (cause == Cause::kRefused) {
     entry.refused = true;
-  } else if (cause == Cause::kNoReadLease) {
-    entry.set_lacked_lease();
-  } else if (cause != Cause::kReplicaFailed && cause != Cause::kRedisFull &&
-             cause != Cause::kNotOpened && entry.moves < kMovesMax) {
+  } else if (cause != Cause::kReplicaFailed && cause != Cause::kNoReadLease &&
+             cause != Cause::kRedisFull && cause != Cause::kNotOpened && entry.moves < kMovesMax) {
     ++entry.moves;
   }
   if (cause == Cause::kReadStranded || cause == Cause::kRefused) entry.start_us = now_us;
@@ -113,6 +111,7 @@ void reroute_client(Backend& backend, Cause cause, Upstream& from, Client& clien
   const bool stays = &to == &from && (cause == Cause::kLost || cause == Cause::kBroken ||
                                       cause == Cause::kReadStranded);
   client.owed.move_to(&to);
+  if (cause == Cause::kNoReadLease) client.extra().lacks_lease = true;
   for (const Salvaged& each : requests) {
     if (each.entry.queues_evalsha()) to.load_lost_script(each.bytes);
   }

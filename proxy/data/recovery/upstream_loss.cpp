@@ -96,6 +96,10 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
                      .unheard_ms = worker_.now_ms() - heard_ms_};
   const auto& cluster = worker_.settings().cluster;
   if (worker_.process().link && cluster) rules.silence_ms_max = cluster->redis_silence_ms;
+  rules.lacks_lease = [this](ClientRef ref) {
+    const Client* const client = worker_.client(ref);
+    return client != nullptr && client->lacks_lease();
+  };
   std::vector<Salvaged> all = salvage(queue_, rules);
   hand_over_.on_emptied();
   for (const Salvaged& each : all) {

@@ -225,7 +225,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
     }
     note_reader(client);
     if (leases_.applies(client) && !in_flight && wait_for_lease(client, pick)) [[unlikely]] {
-      client.extra().lacked_lease = true;
+      client.extra().awaited_lease = true;
       return nullptr;
     }
     if (!goes_to_replica(pick) && !in_flight && wait_for_replica(client, pick)) return nullptr;
@@ -245,9 +245,11 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   }
   client.waited = false;
   worker_.metrics().count_read(reason);
-  if (reason == Reason::kNoLease || (client.extra_ && client.extra_->lacked_lease)) [[unlikely]] {
-    worker_.metrics().unleased_reads.add();
-    client.extra().lacked_lease = !goes_to_replica(pick);  // the read's entry takes this over
+  if (reason == Reason::kNoLease || client.extra_) [[unlikely]] {
+    ClientExtra& extra = client.extra();
+    const bool lacked = std::exchange(extra.awaited_lease, false) || reason == Reason::kNoLease;
+    if (lacked) worker_.metrics().unleased_reads.add();
+    extra.lacks_lease = lacked && !goes_to_replica(pick);
   }
   if (!goes_to_replica(pick)) {
     if (row.place == azimuth::Place::kAnywhere && reason != Reason::kPrimaryOnly) {
