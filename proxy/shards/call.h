@@ -42,11 +42,17 @@ enum class Via : uint8_t {
   kNotifying,
   kQuestions,  // For azimuth's own queries, which must not wait behind a paused write (copies.h).
   kReplica,    // A READONLY connection to a replica (read_router.h).
+  // Carries the kReplica calls of heavy clients, under the proofs of the kReplica connection.
+  kReplicaBulk,
   // A connection for PUBLISH at the home server. It is abandoned soon after the home server
   // changes.
   kPublish,
   kOwn,  // A connection dedicated to one client.
 };
+constexpr bool is_bulk(Via via) { return via == Via::kBulk || via == Via::kReplicaBulk; }
+constexpr bool leads_to_replica(Via via) {
+  return via == Via::kReplica || via == Via::kReplicaBulk;
+}
 
 // A callback that receives a command's reply instead of the client. `last` is the command's last
 // call.

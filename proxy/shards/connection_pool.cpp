@@ -30,7 +30,7 @@ bool is_needless(ShardConnection& connection, size_t idle_max, uint64_t now_ms) 
       idle_ms > (via == Via::kReplica ? kSparingIdleMsMax : kSurplusIdleMsMax)) {
     return true;
   }
-  if (via == Via::kBulk && idle_ms > kDedicatedIdleMsMax) return true;
+  if (is_bulk(via) && idle_ms > kDedicatedIdleMsMax) return true;
   if (via == Via::kOwn) {
     if (connection.is_old() || connection.server().full) return true;
     const bool surplus = connection.account().at(connection.server()).idle.size() > idle_max;
@@ -68,13 +68,14 @@ ShardConnection* ConnectionPool::make(Account& account, Server& server, Via via)
   return connection;
 }
 
-ShardConnection* ConnectionPool::bulk(Account& account, Server& server, uint64_t since_ms) {
-  if (ShardConnection* const known = account.shared(server, Via::kBulk))
-    return known->ready() && known->ready_ms() < since_ms ? known : nullptr;
+ShardConnection* ConnectionPool::bulk(Account& account, Server& server, Via via,
+                                      uint64_t since_ms) {
+  if (ShardConnection* const known = account.shared(server, via))
+    return known->opened_ms() < since_ms ? known : nullptr;
   const uint64_t now_ms = shards_.worker().now_ms();
   if (account.identity->lone || now_ms < account.at(server).bulk_due_ms) return nullptr;
   account.at(server).bulk_due_ms = now_ms + kSurplusIdleMsMax;
-  if (ShardConnection* const fresh = shared(account, server, Via::kBulk)) mark_dirty(*fresh);
+  if (ShardConnection* const fresh = shared(account, server, via)) mark_dirty(*fresh);
   return nullptr;
 }
 
@@ -192,8 +193,10 @@ void ClientConnections::follow_login() {
 ShardConnection* ClientConnections::for_call(const Call& call) {
   const bool alone = alone_ || resends_alone_;
   if (call.via == Via::kOwn || (alone && call.via == Via::kShared)) return own(*call.server);
-  if (heavy_since_ms_ != 0 && call.via == Via::kShared) [[unlikely]] {
-    if (auto* const bulk = shards_.connections().bulk(*account_, *call.server, heavy_since_ms_))
+  if (heavy_since_ms_ != 0 && (call.via == Via::kShared || call.via == Via::kReplica))
+      [[unlikely]] {
+    const Via via = call.via == Via::kShared ? Via::kBulk : Via::kReplicaBulk;
+    if (auto* bulk = shards_.connections().bulk(*account_, *call.server, via, heavy_since_ms_))
       return bulk;
   }
   Account& account = call.via == Via::kQuestions ? Account::own(shards_.worker()) : *account_;

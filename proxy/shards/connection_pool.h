@@ -82,9 +82,9 @@ class ConnectionPool {
     if (connection == nullptr) connection = make(account, server, via);
     return connection;
   }
-  // Returns the bulk connection if it was ready before `since_ms` of the worker's clock, and else
-  // null. Dials one for later calls if there is none.
-  ShardConnection* bulk(Account& account, Server& server, uint64_t since_ms);
+  // Returns the bulk connection of kind `via` if it took calls before `since_ms` of the worker's
+  // clock, and else null. Dials one for later calls if there is none.
+  ShardConnection* bulk(Account& account, Server& server, Via via, uint64_t since_ms);
   ShardConnection* lend(Account& account, Server& server, ClientConnections& borrower);
   ShardConnection* open_feed(Account& account, Server& server, ConnectionListener& listener);
   // Returns a connection from lend() to the pool. The connection must have no state left in Redis.

@@ -85,11 +85,11 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
   server_.full = is_full(reply);
   if (greeting == Greeting::kAccepted) {
     connector_.on_ready();
-    ready_ms_ = worker_.now_ms();
-    if (via_ == Via::kBulk) shards_.servers().note_new_route();
+    if (via_ == Via::kBulk) open_to_heavy_clients();
     server_.retry_at_ms = 0;
     worker_.metrics().upstream_connects.add();
     mark_dirty();
+    if (via_ == Via::kReplicaBulk) share_proofs();
   } else if (greeting == Greeting::kUnavailable) {
     fail(error_text(reply));
   } else {
@@ -100,9 +100,28 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
     connector_.set_refusal(greeting == Greeting::kNeedsLogin ? std::string(kNoAuthReply) : reply);
     refused_ms_ = worker_.now_ms();
     const bool of_login = greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin;
-    if (!of_login || via_ == Via::kBulk || via_ == Via::kReplica) return close();
+    if (!of_login || is_bulk(via_) || leads_to_replica(via_)) return close();
     settle_refusal();
   }
+}
+
+void ShardConnection::open_to_heavy_clients() {
+  opened_ms_ = worker_.now_ms();
+  shards_.servers().note_new_route();
+}
+
+// Proofs and rights are known only for the process behind the kReplica connection. If that one
+// answers after this one has connected, both lead to the same process.
+void ShardConnection::share_proofs() {
+  ShardConnection* const usual = account_->shared(server_, Via::kReplica);
+  if (usual == nullptr) return close();
+  const std::string readonly = own_request({"READONLY"});
+  say(readonly);
+  usual->say(readonly, [usual, made_ms = made_ms_](std::string_view reply) {
+    ShardConnection* const bulk = usual->account_->shared(usual->server_, Via::kReplicaBulk);
+    if (bulk == nullptr || bulk->made_ms_ != made_ms) return;
+    reply.starts_with('+') ? bulk->open_to_heavy_clients() : bulk->close();
+  });
 }
 
 // Finds out why the login was refused. If the home server refuses it too, the password has expired.
@@ -359,7 +378,7 @@ void ShardConnection::on_tick(uint64_t now_ms) {
   renew_login();
   // An offline replica misses ACL changes, so the user's rights must be compared again.
   if (replica && !server_.online) replica->readable = false;
-  if (via_ == Via::kReplica && is_late(now_ms) && has_calls()) {
+  if (leads_to_replica(via_) && is_late(now_ms) && has_calls()) {
     account_->at(server_).failed_ms = now_ms;
     return close();
   }
@@ -393,7 +412,7 @@ void ShardConnection::give_up(std::string_view why) {
   }
   if (!ready()) {
     worker_.metrics().upstream_connect_failures.add();
-    if (via_ == Via::kBulk) return close();  // the shared connection shows whether the server lives
+    if (is_bulk(via_)) return close();  // the shared connection shows whether the server lives
     server_.retry_at_ms = worker_.now_ms() + kRedialMs;
     shards_.servers().forget_moves();
   }
@@ -434,9 +453,9 @@ void ShardConnection::close() {
 // connection would do the same to the primary's shared connection, which carries writes.
 void ShardConnection::return_call(Call& call, bool sent) {
   const uint64_t age_ms = (worker_.now_us() - call.start_us) / 1000;
-  call.suspect = sent && via_ != Via::kReplica &&
+  call.suspect = sent && !leads_to_replica(via_) &&
                  (broken_ || may_have_stalled(age_ms, worker_.now_ms() - heard_ms_));
-  if (sent && broken_ && (via_ == Via::kShared || via_ == Via::kBulk || via_ == Via::kReplica))
+  if (sent && broken_ && (via_ == Via::kShared || via_ == Via::kBulk || leads_to_replica(via_)))
     call.pipeline->connections().set_suspected(true);
   call.pipeline->on_lost(call, sent && !defective(Defect::kSentCallRepeats));
 }

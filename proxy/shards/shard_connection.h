@@ -70,8 +70,8 @@ class ShardConnection final : public ServerConnection {
   size_t outstanding() const { return unsent_.size() + sent_.size(); }
   size_t bytes_held() const { return sizeof *this + out_.bytes_held() + aside_.capacity(); }
   uint64_t made_ms() const { return made_ms_; }
-  // When the handshake ended, by the worker's clock; 0 before that.
-  uint64_t ready_ms() const { return ready_ms_; }
+  // When a bulk connection began to take calls, by the worker's clock; UINT64_MAX before that.
+  uint64_t opened_ms() const { return opened_ms_; }
   // When the server last sent something, or the connection was made or left its idle state.
   uint64_t heard_ms() const { return heard_ms_; }
   // Whether the server has changed its address since this connection was made. The peer may then be
@@ -127,6 +127,8 @@ class ShardConnection final : public ServerConnection {
   void mark_dirty() override;
   void start_handshake() override;
   void on_greeting(Greeting greeting, const std::string& reply) override;
+  void open_to_heavy_clients();
+  void share_proofs();
   void renew_login();
   void await_secret(const std::string& why) override;
   bool takes_login_reply(std::string_view frame);
@@ -144,7 +146,7 @@ class ShardConnection final : public ServerConnection {
   void give_up(std::string_view why);
   void return_call(Call& call, bool sent);
   FileUse file_use() const override {
-    return via_ == Via::kOwn || via_ == Via::kBulk ? FileUse::kDedicated : FileUse::kShared;
+    return via_ == Via::kOwn || is_bulk(via_) ? FileUse::kDedicated : FileUse::kShared;
   }
   void on_no_descriptor(const std::string& reply) override;
 
@@ -153,7 +155,7 @@ class ShardConnection final : public ServerConnection {
   Server& server_;
   const Via via_;
   const uint64_t made_ms_;
-  uint64_t ready_ms_ = 0;
+  uint64_t opened_ms_ = UINT64_MAX;
   bool has_written_ = false;  // The connection has carried a write.
   uint64_t paused_ms_ = 0;  // When the connection first stopped reading because a client was slow.
   // When this server refused the login. From then on, the connection waits to learn whether the

@@ -199,9 +199,8 @@ def a_heavy_client_steps_aside(mode: Mode) -> None:
     key, primaries = "{one}:heavy", with_role(mode, "master")
     with mode.connect() as client:
         check_steps_aside(primaries, client, ["SET", key, 1], [["SET", key, "v" * 4000]] * 50)
-        if mode.name != "shards":  # a shard's replica has no bulk connection
-            assert client.cmd("SETRANGE", key, 200_000, "v") == 200_001
-            check_steps_aside(with_role(mode, "slave") or primaries, client, ["STRLEN", key], [["GET", key]])
+        assert client.cmd("SETRANGE", key, 200_000, "v") == 200_001
+        check_steps_aside(with_role(mode, "slave") or primaries, client, ["STRLEN", key], [["GET", key]])
 
 
 def downloads(clients: list[Client], primaries: Primaries) -> None:
