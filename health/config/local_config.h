@@ -207,7 +207,7 @@ class LocalConfig {
   void begin_process();
   bool hides_file(const Name& name) const;
   bool shows_edit(const Name& name, const Item& item) const;
-  void judge_restart(const Name& name, const Item& item);
+  void judge_restart(const Name& name, const Item& item, bool added);
   void refile(Kind kind, bool restarted);
   void find_rules(const Name& name, const std::string& description, Reading& reading,
                   const std::function<void(const Value&)>& take);

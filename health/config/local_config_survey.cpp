@@ -207,12 +207,9 @@ void LocalConfig::begin_process() {
   if (!appends() && aof_.holds()) {
     events_.push_back({"aof_not_loaded", aof_not_loaded("this node"), LogLevel::kWarn});
   }
-  // The old file held no value for an added directive, so any value counts as an edit.
-  for (const std::string& added : take_added_()) {
-    const Name name{Kind::kSetting, added};
-    if (record_.find(name) != nullptr) memory_.set(name, &Memory::Entry::filed, std::uint64_t{0});
-  }
-  for (const auto& [name, item] : record_.items()) judge_restart(name, item);
+  const std::set<std::string> added = take_added_();
+  for (const auto& [name, item] : record_.items())
+    judge_restart(name, item, name.kind == Kind::kSetting && added.contains(name.text));
   if (!due_.empty()) {
     events_.push_back({"config_restoring", std::to_string(due_.size()) +
                                                " of the cluster's users, settings and scripts"});
@@ -251,15 +248,17 @@ bool LocalConfig::shows_edit(const Name& name, const Item& item) const {
          (memory_.version() != "6.0" || !reads_back(*item.value, has + "\n&*", version_));
 }
 
-void LocalConfig::judge_restart(const Name& name, const Item& item) {
+void LocalConfig::judge_restart(const Name& name, const Item& item, bool added) {
   Memory::Entry entry = memory_.get(name);
+  // The old file held no value for an added directive, so any value counts as an edit.
+  if (added) entry.filed = 0;
   const std::uint64_t hash = present_hash(name);
   const bool read = name.kind == Kind::kSetting || name.kind == Kind::kUser;
   const bool unknown = name.kind == Kind::kUser && !why_no_users_.empty();
   // After an upgrade of Redis, the remembered hashes of users and settings cannot be compared with
   // the present ones. The new version describes the same file differently, and has other defaults.
   const bool upgraded = read && !entry.kept && version_ != memory_.version();
-  const bool unsaved = entry.filed != entry.seen || item.revised != item.ordered;
+  const bool unsaved = !added && (entry.filed != entry.seen || item.revised != item.ordered);
   // A user that is defined in users_dir is always applied again after a restart. Redis's startup
   // arguments may have been made from an outdated version of that user's files.
   const Name files{Kind::kUserFiles, name.text};

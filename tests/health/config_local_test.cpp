@@ -37,6 +37,9 @@ class Primary {
   std::string version = "7.0.15";
   std::vector<std::string> set_users;  // the users that ACL SETUSER was sent for
   int direct_changes = 0;
+  std::string hz = "10";
+  int rewrites = 0;
+  std::set<std::string> added;  // the directives that the operator has added to redis.conf
 
   Primary() { restart_azimuth(); }
 
@@ -52,7 +55,7 @@ class Primary {
 
   void restart_redis() {
     users = file;
-    loads_ = 0;
+    loads_ = rewrites = 0;
     run_id_ += '+';
     reconnect();
   }
@@ -68,6 +71,7 @@ class Primary {
     memory_.read(in);
     local_ = std::make_unique<LocalConfig>(record_, memory_, events_,
                                            [](const config::Name&) { return false; });
+    local_->learn_edits_from([this] { return std::exchange(added, {}); });
     local_->allow(LocalConfig::Allowed::kAll);
     local_->on_connected();
   }
@@ -127,9 +131,16 @@ class Primary {
     Reply reply;
     if (command == Command{"CONFIG", "GET", "aclfile"}) {
       reply = pair_reply("aclfile", text_reply("users.acl"));
+    } else if (command == Command{"CONFIG", "GET", "*"} ||
+               command == Command{"CONFIG", "GET", "hz"}) {
+      reply = pair_reply("hz", text_reply(hz));
+    } else if (command[0] == "CONFIG" && command[1] == "SET") {
+      hz = command[3];
     } else if (command[0] == "INFO") {
       reply.text = "redis_version:" + version + "\r\nrun_id:" + run_id_ +
                    "\r\ncmdstat_acl|load:calls=" + std::to_string(loads_) + ",failed_calls=0" +
+                   "\r\ncmdstat_config|rewrite:calls=" + std::to_string(rewrites) +
+                   ",failed_calls=0" +
                    "\r\ncmdstat_acl|setuser:calls=" + std::to_string(direct_changes) + "\r\n";
     } else if (command == Command{"ACL", "USERS"}) {
       for (const auto& each : users) reply.elements.push_back(text_reply(each.first));
@@ -255,6 +266,21 @@ TEST_CASE("an upgraded Redis gets a saved user again, unless its file was edited
   member.work();
   CHECK(member.set_users == Command{"changed"});
   CHECK(member.users == member.file);
+}
+
+TEST_CASE("an added directive overrides an earlier CONFIG SET, also in an upgraded Redis") {
+  Primary member;
+  member.work();
+  member.order({config::Kind::kSetting, "hz"}, "50");
+  REQUIRE(member.hz == "50");
+  member.rewrites = GENERATE(0, 1);
+  member.work();
+  member.version = GENERATE("7.0.15", "8.8.0");
+  member.added = {"hz"};
+  member.hz = "20";
+  member.restart_redis();
+  member.work();
+  CHECK(member.hz == "20");
 }
 
 }  // namespace azimuth::config_local_test
