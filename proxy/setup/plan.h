@@ -38,7 +38,8 @@ struct RedisChoice {
   RedisSettings link = {};  // only the TLS settings are used
   // An existing Redis's directives `bind`, `dir` and `tls-*`, which say how clients can reach it.
   RedisConf access = {};
-  DirectClients::ByHost sentinel_connections = {};
+  // Unset if Redis refuses CLIENT LIST.
+  std::optional<DirectClients::ByHost> sentinel_connections = DirectClients::ByHost();
 };
 
 // Describes the Redis from which the new member will replicate. The new member's own Redis must

@@ -38,11 +38,11 @@ struct Found {
   Findings rights;
   std::vector<std::string> lazy_free_off;
   RedisConf access;
-  DirectClients clients;
+  std::optional<DirectClients::ByHost> sentinels;
   std::string or_own;  // kOrOwn, or empty where that advice does not apply
 
   RedisChoice choice(const RedisOptions& options) const {
-    return {address, {}, login, closed, {}, lazy_free_off, options.link, access, clients.sentinels};
+    return {address, {}, login, closed, {}, lazy_free_off, options.link, access, sentinels};
   }
   std::string name() const { return "the Redis at " + to_string(address); }
   bool is_replica() const { return info.text("role") != "master"; }
@@ -136,6 +136,20 @@ RedisConf access_directives(merge::Redis& redis) {
   return conf;
 }
 
+// Whether the process that was found also answers at `other`.
+bool also_answers_at(const Endpoint& other, const Found& found, const RedisSettings& link) {
+  const SocketAddress address = must(address_to_dial(other));
+  const TlsTarget tls = tls_towards(other, link);
+  const auto open = [&](RedisSocket& socket) { return socket.open(address, tls); };
+  try {
+    merge::Redis redis(blocking_server(found.name(), {}, open, seconds(5), found.login.username,
+                                       found.login.password));
+    return redis.info().text("run_id") == found.info.text("run_id");
+  } catch (const merge::Failure&) {
+    return false;
+  }
+}
+
 // Connects to Redis and fills in `found`. Returns nullopt if --redis was not given and nothing
 // listens at the default address. Throws on other failures.
 std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
@@ -159,8 +173,9 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
         found.lazy_free_off.emplace_back(name);
     }
     found.access = access_directives(redis);
-    found.clients =
-        read_direct_clients(redis.reply_to({"CLIENT", "LIST"}).text.value_or(""), {}, false);
+    const merge::Reply list = redis.reply_to({"CLIENT", "LIST"});
+    if (!list.error)
+      found.sentinels = read_direct_clients(list.text.value_or(""), {}, false).sentinels;
     return found;
   } catch (const ConnectionFailure& failure) {
     why = failure.what();
@@ -214,6 +229,9 @@ std::optional<Found> existing_redis(const RedisOptions& options, const Found& wa
     return std::nullopt;
   }
   check_fit(*found);
+  const Endpoint loopback = tcp_endpoint("127.0.0.1", found->address.port);
+  if (options.prefers_loopback && also_answers_at(loopback, *found, options.link))
+    found->address = loopback;
   return found;
 }
 

@@ -20,9 +20,10 @@ struct RedisOptions {
   std::string address;  // --redis, as an address or URL; if empty, 127.0.0.1:6379 is tried
   bool own = false;     // --own-redis: start a new Redis even if one is running
   std::string user, password_file;
-  bool may_be_own = true;  // whether messages may suggest --own-redis
-  Login usual_login;       // used if the operator gives neither a user nor a password
-  RedisSettings link;      // only the TLS settings are used
+  bool may_be_own = true;         // whether messages may suggest --own-redis
+  bool prefers_loopback = false;  // use 127.0.0.1 instead of `address`, if that is the same process
+  Login usual_login;              // used if the operator gives neither a user nor a password
+  RedisSettings link;             // only the TLS settings are used
 };
 
 // Returns the password that `file` holds.

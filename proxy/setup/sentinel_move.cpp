@@ -68,9 +68,8 @@ SentinelMove::SentinelMove(const Options& given, bool founds) : options_(given) 
   std::string server_name = given.move.tls_server_name;
   if (redis.address.empty()) {
     const Endpoint known = local_server_of(group_, founds);
-    // Loopback is preferred, so that Redis can later be closed to the network.
-    const Endpoint loopback = tcp_endpoint("127.0.0.1", known.port);
-    redis.address = to_string(is_free(loopback) ? known : loopback);
+    redis.address = to_string(known);
+    redis.prefers_loopback = true;  // so that Redis can later be closed to the network
     if (server_name.empty()) server_name = known.host;
     if (given.advertise.empty() && !is_loopback(known)) options_.advertise = known.host;
   }
@@ -124,8 +123,13 @@ void SentinelMove::check(const Plan& plan, const Settings& settings, const Home&
                     " could use it. Guard that port as you guard Redis's, and add --no-password");
     }
   }
+  if (!plan.redis.sentinel_connections && !options_.force) {
+    throw Refusal(
+        "Redis refuses CLIENT LIST, so azimuth cannot see whether Sentinels still run. Allow that "
+        "command, or stop them and add --force");
+  }
   // A Sentinel has two connections to each server: one for commands, and one that subscribes.
-  DirectClients::ByHost running = plan.redis.sentinel_connections;
+  DirectClients::ByHost running = plan.redis.sentinel_connections.value_or(DirectClients::ByHost());
   std::size_t votes = 0;
   for (auto& [host, count] : running) {
     count = (count + 1) / 2;

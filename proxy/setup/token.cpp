@@ -147,9 +147,9 @@ std::string to_text(const Token& token) {
 
 Result<Token> parse_token(std::string_view given) {
   const std::string again = ": `azimuth token` on a member prints it again";
-  std::string text(given);
+  // The user may have pasted the whole `azimuth join` line, with the options of a move behind it.
+  std::string text(given.substr(0, given.find(" --sentinel-conf", given.find(kJoinTokenPrefix))));
   std::erase_if(text, [](unsigned char c) { return std::isspace(c) != 0; });
-  // Skip any text before the prefix, since the user may have pasted the whole `azimuth join` line.
   const std::size_t begin = text.find(kJoinTokenPrefix);
   if (begin == std::string::npos) {
     return unfit("that is not a token of azimuth's, which begins with " +

@@ -168,18 +168,21 @@ def interrupt_init(machine: Machine, when: Callable[[], Any]) -> str:
 def sentinels_with_a_password(stage: Stage) -> None:
     with reader_at(stage, "abcd") as reader:
         site = Site(reader, {"password": "s3cret"}, {"password": "watch"})
-        site.start("requirepass s3cret\nmasterauth s3cret\nuser watcher on >few +ping +info +multi +exec\n",
+        site.start("requirepass s3cret\nmasterauth s3cret\nuser watcher on >few +ping +info +multi +exec\n"
+                   "user blind on >dark ~* &* +@all -client|list\n",
                    "requirepass watch\nsentinel auth-pass shop s3cret\n")
         a, b, c = site.servers
         refuses(a, "check", CONF, saying=rf"\A[^\n]*is a sentinel.conf[^\n]*--sentinel-conf {CONF}\n\Z", code=2)
         refuses(a, "check", "/etc/redis/redis.conf", saying=r"\A[^\n]*is a redis.conf[^\n]*\n\Z", code=2)
         refuses(a, *INIT, saying="refuses that password", REDISCLI_AUTH="wrong")
         refuses(a, *INIT, "--user", "watcher", saying="lacks rights.*--user NAME", REDISCLI_AUTH="few")
+        refuses(a, *INIT, "--user", "blind", saying="refuses CLIENT LIST.*--force", REDISCLI_AUTH="dark")
         refuses(b, *INIT, saying=f"primary is {a.address}:6379: run `azimuth init` on that machine")
         refuses(a, *INIT, saying=f"Sentinels still run at.*{c.address}.*at most 1 running")
         refuses(a, *INIT, "--force", saying="stop this machine's Sentinel")
         site.move({})
         assert not any(site.admits(machine, 26379, {}) for machine in site.servers)
+        assert "127.0.0.1:6379" in a.settings.read_text()
 
 
 @only_azimuth
@@ -224,6 +227,18 @@ def a_redis_without_a_password_and_a_sentinel_that_is_down(stage: Stage) -> None
         refuses(site.primary, *INIT, saying=f"reaches {site.primary.address}:6380.*--no-password")
         site.move({CONF: f"{CONF} --no-password", "REDISCLI_AUTH=$(sudo cat /etc/azimuth/redis.password)": "UNUSED=1"})
         assert all(machine.ask("PING", host="127.0.0.2") is None for machine in site.servers)
+
+
+@only_azimuth
+def another_redis_on_loopback_is_left_alone(stage: Stage) -> None:
+    with reader_at(stage, "ab") as reader:
+        a = Site(reader, {}, {}).primary
+        a.start("redis-server", "--bind", "127.0.0.1", "--save", "").says("Ready to accept")
+        a.start("redis-server", "--bind", a.address, "--requirepass", "s3cret", "--dir", "/var/lib").says("Ready to accept")
+        assert a.ask("SET", "k", 1, host=a.address, port=6379, password="s3cret") == "OK"
+        (a.root / CONF[1:]).write_text(f"sentinel monitor shop {a.address} 6379 2\nsentinel auth-pass shop s3cret\n")
+        a.run("azimuth", *INIT)
+        assert a.ask("INCR", "k", host=a.address, password="s3cret") == 2
 
 
 @only_azimuth

@@ -41,8 +41,9 @@ TEST_CASE("a token carries the key, the login, the addresses and the cluster's s
   first.cluster->prefer = {"a", "b"};
 
   first.merge.keys = {"cache:*", "!\"x"};
-  const Token token =
-      *parse_token("sudo azimuth join " + to_text(*token_of(first, plan.key)) + "\n");
+  const std::string line = "sudo azimuth join " + to_text(*token_of(first, plan.key));
+  CHECK(parse_token(line + " --sentinel-conf /etc/redis/sentinel.conf\n").ok());
+  const Token token = *parse_token(line + "\n");
   CHECK(token.cluster == "orders");
   CHECK(token.key.view() == plan.key.view());
   CHECK(token.nodes == std::vector{plan.advertise, plan.seeds[0]});
