@@ -67,8 +67,11 @@ void LeaseGrantor::on_report(Instant now, std::string_view node, Position applie
   const auto found = applicants_.find(node);
   if (found == applicants_.end() || applied.epoch != epoch_) return;
   Applicant& member = found->second;
-  // A report that is ahead of the quorum is owed from now on, so it counts as punctual.
-  if (applied.offset > std::max(member.reported, copied_)) owe(member, now, applied.offset);
+  // A report that is ahead of the quorum is owed from now on, so it counts as punctual. When a wait
+  // begins, the quorum's offset is outdated, so the report must also cover a recent ROLE.
+  const bool is_current = now < member.asked + kGrantorHeardFor && applied.offset >= member.owed;
+  if (is_current && applied.offset > std::max(member.reported, copied_))
+    owe(member, now, applied.offset);
   member.reported = std::max(member.reported, applied.offset);
   if (member.owed_since == kNever || member.reported < member.owed) return;
   const Duration delay = now - std::exchange(member.owed_since, kNever);
@@ -96,6 +99,7 @@ std::optional<std::uint64_t> LeaseGrantor::grant(Instant now, std::string_view n
   const auto found = applicants_.find(node);
   if (found == applicants_.end() || written.epoch != epoch_) return std::nullopt;
   Applicant& member = found->second;
+  if (member.owed_since == kNever) member.owed = written.offset;
   if (now < member.barred_until || now > member.owed_since + kReportLateAfter) return std::nullopt;
   // Further writes may have been acknowledged since Redis has answered.
   const std::uint64_t floor = std::max(written.offset, safe_);

@@ -80,7 +80,7 @@ class LeaseGrantor {
     std::deque<Granted> leases;  // the oldest first; floors and ends only grow
     Instant asked;
     std::uint64_t reported = 0;
-    // The member has not reported `owed`, which the quorum has had since `owed_since`.
+    // What a punctual report must reach, and since when the quorum has had that; kNever if unknown.
     std::uint64_t owed = 0;
     Instant owed_since = kNever;
     // After a late report, the member gets no lease until `barred_until`. A punctual report

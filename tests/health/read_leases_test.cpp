@@ -93,6 +93,10 @@ TEST_CASE_METHOD(Granting, "I17: a late member gets no read lease") {
     safe(1030, 30);
     back_ms = 1165;
   }
+  SECTION("for a second, if its report is the first of all but lags behind the primary") {
+    CHECK_FALSE(ask(1020, 30));
+    report(1030, 25);
+  }
   SECTION("for much longer, if it is late again after a time without reads") {
     safe(6000, 20);
     CHECK(ask(6000, 20));
