@@ -170,7 +170,7 @@ struct ClientExtra {
   uint64_t configured_ms = 0;
   uint16_t reads_behind_loss = 0;  // of its socket, that may still bring such writes (loss.h)
   uint64_t stranded_ms = 0;    // since when its read waits for a replica in a cut; 0: it does not
-  bool awaited_lease = false;  // its next read has waited for its replica's read lease
+  bool awaited_lease = false;  // its next read has found its replica without a read lease
   bool lacks_lease = false;    // see Client::lacks_lease()
   // About the open transaction.
   std::string login_in_multi;   // its last AUTH or HELLO AUTH
@@ -257,8 +257,8 @@ struct Client {
     if (!extra_) extra_ = std::make_unique<ClientExtra>();
     return *extra_;
   }
-  // Whether its reads go to the primary because its replica has no read lease. This is decided when
-  // a read is routed, so it also holds for the reads that follow that one on its connection.
+  // Whether its reads go to the primary because its replica has no read lease. The first request
+  // after a drain decides this, also for the reads that follow it on its connection.
   bool lacks_lease() const { return extra_ && extra_->lacks_lease; }
   // Its own connection has state in Redis that must last from one command to the next.
   bool holds_state() const {

@@ -83,6 +83,8 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   if (backend_.wants_quorum(client) && !traits_.at_replica) {
     entry.strong = backend_.is_strong(client) && reads_data(client, entry);
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);
+    if (client.extra_ && client.owed.count() == 1)
+      client.extra_->lacks_lease = std::exchange(client.extra_->awaited_lease, false);
     keep_leased_reads(client, entry);
   }
   if (entry.write && backend_.pace().on()) backend_.pace().spend(client, bytes.size());

@@ -247,9 +247,10 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   worker_.metrics().count_read(reason);
   if (reason == Reason::kNoLease || client.extra_) [[unlikely]] {
     ClientExtra& extra = client.extra();
-    const bool lacked = std::exchange(extra.awaited_lease, false) || reason == Reason::kNoLease;
+    const bool lacked = extra.awaited_lease || reason == Reason::kNoLease;
     if (lacked) worker_.metrics().unleased_reads.add();
-    extra.lacks_lease = lacked && !goes_to_replica(pick);
+    extra.awaited_lease = lacked && !goes_to_replica(pick);  // Upstream::forward takes this over
+    extra.lacks_lease = false;
   }
   if (!goes_to_replica(pick)) {
     if (row.place == azimuth::Place::kAnywhere && reason != Reason::kPrimaryOnly) {
