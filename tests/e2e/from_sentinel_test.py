@@ -234,7 +234,7 @@ def another_redis_on_loopback_is_left_alone(stage: Stage) -> None:
     with reader_at(stage, "ab") as reader:
         a = Site(reader, {}, {}).primary
         a.start("redis-server", "--bind", "127.0.0.1", "--save", "").says("Ready to accept")
-        a.start("redis-server", "--bind", a.address, "--requirepass", "s3cret", "--dir", "/var/lib").says("Ready to accept")
+        a.redis("--bind", a.address, "--requirepass", "s3cret")
         assert a.ask("SET", "k", 1, host=a.address, port=6379, password="s3cret") == "OK"
         (a.root / CONF[1:]).write_text(f"sentinel monitor shop {a.address} 6379 2\nsentinel auth-pass shop s3cret\n")
         a.run("azimuth", *INIT)
