@@ -121,20 +121,37 @@ void keep_clients_local(Plan& plan) {
   if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
 }
 
-// Adapts the listeners copied from the inviter (the member that printed the token) to this
-// machine's addresses. With --base-port, also shifts their ports.
+// Returns this machine's host for a listener of the inviter (the member that printed the token).
+// A plaintext listener moves to this machine's advertised address only if it is on the inviter's
+// advertised address, because it could otherwise be exposed to another network.
+std::string host_for(const Listener& listener, const Plan& plan, const Token& token) {
+  const Endpoint& address = listener.address;
+  if (is_loopback(address) || is_wildcard(address)) return address.host;
+  const auto numeric = [&](const Endpoint& name) {
+    return likely_address_of(name, plan.peer).value_or(name).host;
+  };
+  const bool may_move = numeric(address) == numeric(token.nodes.front()) ||
+                        listener.lines.find("tls_cert_file") != std::string::npos;
+  if (may_move && is_this_machine(plan.advertise)) return plan.advertise.host;
+  say("The other member listens on " + to_string(address) +
+      ", and this machine's counterpart is unknown, so it uses loopback. To serve other machines, "
+      "correct the addresses under [[listen]] in " +
+      printable(plan.paths.settings()) + ", and restart azimuth.");
+  return "127.0.0.1";
+}
+
+// Adapts the listeners copied from the inviter to this machine's addresses. With --base-port, also
+// shifts their ports.
 void move_listeners(Plan& plan, const Token& token, int shift) {
-  const Endpoint& inviter = token.nodes.front();
-  const Endpoint numeric = likely_address_of(inviter, plan.peer).value_or(inviter);
-  for (Listener& each : std::exchange(plan.listeners, {})) {
+  std::vector<Listener> copied = std::exchange(plan.listeners, {});
+  for (Listener& each : copied) each.address.host = host_for(each, plan, token);
+  // A Sentinel port must not send the clients of other machines to a port on loopback.
+  const bool stays_local = std::ranges::all_of(copied, [](const Listener& each) {
+    return is_loopback(each.address) || each.lines.find(kSentinelProtocol) != std::string::npos;
+  });
+  for (Listener& each : copied) {
     Endpoint& address = each.address;
-    // A plaintext listener moves to this machine's advertised address only if the inviter's
-    // listener is on the inviter's advertised address. Otherwise use loopback, because the
-    // advertised address could expose the listener to another network.
-    const bool may_move = address.host == inviter.host || address.host == numeric.host ||
-                          each.lines.find("tls_cert_file") != std::string::npos;
-    if (!is_loopback(address) && !is_wildcard(address))
-      address.host = may_move ? plan.advertise.host : "127.0.0.1";
+    if (stays_local && !is_loopback(address)) address.host = "127.0.0.1";
     address.port = static_cast<std::uint16_t>(address.port + shift);
     check_free(address, false);
     // Several of the inviter's addresses may have become loopback.
