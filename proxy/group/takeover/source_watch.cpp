@@ -9,7 +9,6 @@
 #include "conf/defects.h"
 #include "conf/limits.h"
 #include "proxy/base/log.h"
-#include "session/info_fields.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -19,6 +18,9 @@ constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // large enough for CLI
 constexpr std::size_t kSourceUsersMax = std::size_t{16} * 1024;
 constexpr const char* kSourceFenceName = "min-replicas-to-write";
 constexpr const char* kSourceFence = "999999";
+// Covers the members' catch-up and the first election.
+constexpr const char* kSourcePauseMs = "3000";
+constexpr std::size_t kThoroughQuestions = 3;
 constexpr std::size_t kUsersRefusalBytesMax = 160;
 constexpr Duration kRecordPauseMin = milliseconds(100);
 constexpr Duration kRecordPauseMax = seconds(30);
@@ -34,6 +36,15 @@ std::string sign_of_startup(std::string_view info) {
   }
   const auto used = fields.keyspace();
   return sign + std::to_string(used.empty() ? 0 : used.rbegin()->first);
+}
+
+// Compares two INFO replies of one server. A write changes both fields. Either alone would not do:
+// pings and the Sentinels' messages move the offset, and a snapshot resets the count.
+bool has_data_changed(const InfoFields& before, const InfoFields& after) {
+  const auto differs = [&](std::string_view key) {
+    return before.has(key) && before.text(key) != after.text(key);
+  };
+  return differs("master_repl_offset") && differs("rdb_changes_since_last_save");
 }
 
 // Returns the login, TLS settings and limits for polling a Redis during a takeover.
@@ -86,8 +97,6 @@ void SourceWatch::set_login(const RedisSettings& source) {
 }
 
 std::vector<std::string> SourceWatch::source_questions(bool thorough) {
-  asked_for_ = hooks_.wants_end();
-  asks_fence_ = wants_fence_ && !fence_result_;
   std::vector questions{thorough ? question_of({"INFO"}) : question_of({"INFO", "replication"})};
   if (thorough) {
     questions.push_back(question_of({"CONFIG", "GET", kSourceFenceName}));
@@ -97,23 +106,45 @@ std::vector<std::string> SourceWatch::source_questions(bool thorough) {
     for (const auto& command : config::startup_questions())
       questions.push_back(question_of(command));
   }
-  if (asks_fence_) {
-    questions.push_back(question_of({"CONFIG", "SET", kSourceFenceName, kSourceFence}));
-  } else if (asked_for_ != 0) {
-    questions.push_back(question_of({"CLIENT", "LIST"}));
-  }
+  routine_questions_ = questions.size();
+  add_takeover_questions(questions);
   return questions;
+}
+
+// In both steps, INFO follows the command that stops writes, so that it reports the final state.
+void SourceWatch::add_takeover_questions(std::vector<std::string>& questions) {
+  asked_for_ = hooks_.wants_end();
+  asks_fence_ = wants_fence_ && !fence_result_;
+  const auto ask = [&](const std::vector<std::string>& words) {
+    questions.push_back(question_of(words));
+  };
+  if (asks_fence_) {
+    ask({"CONFIG", "SET", kSourceFenceName, kSourceFence});
+    ask({"INFO"});
+  } else if (asked_for_ != 0) {
+    if (may_pause_) ask({"CLIENT", "PAUSE", kSourcePauseMs, "WRITE"});
+    paused_ = paused_ || may_pause_;
+    ask({"INFO"});
+    ask({"CLIENT", "LIST"});
+    return;
+  }
+  if ((asks_fence_ || !may_pause_) && std::exchange(paused_, false)) ask({"CLIENT", "UNPAUSE"});
+}
+
+void SourceWatch::allow_pause(bool allowed) {
+  may_pause_ = allowed;
+  if (paused_ && !allowed) poll();
 }
 
 void SourceWatch::on_source(const PolledServer::Round& round) {
   trouble_.clear();
   address_ = source_.address();
   apply_info(state_, round.replies.front());
-  // Only a poll that includes config::startup_questions() has more than four replies.
-  const bool has_startup = round.replies.size() > 4;
+  const std::span routine = std::span(round.replies).first(routine_questions_);
+  const bool has_startup = routine.size() > kThoroughQuestions;
   if (has_startup) {
-    std::vector<ParsedReply> replies(round.replies.size() - 3);
-    std::transform(round.replies.begin() + 3, round.replies.end(), replies.begin(), parsed_reply);
+    std::vector<ParsedReply> replies(routine.size() - kThoroughQuestions);
+    std::ranges::transform(routine.subspan(kThoroughQuestions), replies.begin(), parsed_reply);
     startup_ = startup_in(replies);
   }
   if (round.thorough) {
@@ -125,14 +156,22 @@ void SourceWatch::on_source(const PolledServer::Round& round) {
     // A loading Redis refuses ACL LIST but still has its users, so keep the previous list.
     if (UserRules users = users_in(round.replies[2]); !users.empty()) users_ = std::move(users);
   }
+  on_takeover_replies(std::span(round.replies).subspan(routine_questions_));
+  hooks_.on_news();
+}
+
+void SourceWatch::on_takeover_replies(std::span<const std::string> replies) {
   if (asks_fence_) {
-    const ParsedReply reply = parsed_reply(round.replies.back());
+    const ParsedReply reply = parsed_reply(replies[0]);
     fence_result_ = reply.kind == ParsedReply::Kind::kError ? reply.text : "";
+    changed_before_fence_ = has_data_changed(info_at_end_, InfoFields(replies[1]));
   } else if (asked_for_ != 0) {
-    hooks_.on_end(asked_for_, parsed_reply(round.replies.back()),
+    const std::string& info = replies[replies.size() - 2];
+    apply_info(state_, info);
+    info_at_end_ = InfoFields(info);
+    hooks_.on_end(asked_for_, parsed_reply(replies.back()),
                   std::exchange(listed_for_, asked_for_) == asked_for_);
   }
-  hooks_.on_news();
 }
 
 void SourceWatch::compare(const config::Startup& local) {

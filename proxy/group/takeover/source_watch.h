@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -19,12 +20,16 @@
 #include "proxy/base/reply_parser.h"
 #include "proxy/group/config/config_keeper.h"
 #include "proxy/group/redis/polled_server.h"
+#include "session/info_fields.h"
 
 namespace azimuth {
 
 // Polls the source for its state and its users. After a takeover, SourceWatch fences the source,
-// which makes the source refuse writes. Invariant: fencing is the only change that this class makes
-// to the source.
+// which makes the source refuse writes. Between the final offset and the fence, it pauses the
+// source's writes, because the cluster would not get them.
+//
+// Invariant: fencing is the only lasting change that this class makes to the source. The pause ends
+// by itself, so a member that dies leaves the source usable.
 class SourceWatch {
  public:
   struct Hooks {
@@ -58,14 +63,24 @@ class SourceWatch {
   // The source's ACL users. The result is empty until the source has answered ACL LIST.
   const UserRules& users() const { return users_; }
 
+  // While `allowed`, a poll for the final offset first pauses the source's writes. A call with
+  // false ends that pause, and so does the fence.
+  void allow_pause(bool allowed);
   // Makes the next poll fence the source. fence_result() is unset until the source replies. It then
   // holds the error, or an empty string on success.
   void fence() { wants_fence_ = true; }
   const std::optional<std::string>& fence_result() const { return fence_result_; }
+  // Whether the source's data changed between the final offset and the fence. That can happen if
+  // the source has refused the pause, or if the pause has run out.
+  bool changed_before_fence() const { return changed_before_fence_; }
+  // Call if the offset that this member has read is not the final one after all.
+  void forget_end() { info_at_end_ = {}; }
 
  private:
   std::vector<std::string> source_questions(bool thorough);
+  void add_takeover_questions(std::vector<std::string>& questions);
   void on_source(const PolledServer::Round& round);
+  void on_takeover_replies(std::span<const std::string> replies);
   void on_source_trouble(Contact contact, const std::string& why);
 
   const Hooks hooks_;
@@ -83,8 +98,12 @@ class SourceWatch {
   bool fenced_ = false;
   std::uint64_t asked_for_ = 0;  // the result of wants_end() for the poll in progress
   std::uint64_t listed_for_ = 0;
+  std::size_t routine_questions_ = 0;  // how many of this poll's questions precede the takeover's
+  bool may_pause_ = false, paused_ = false;
   bool wants_fence_ = false, asks_fence_ = false;
   std::optional<std::string> fence_result_;
+  InfoFields info_at_end_;  // the source's INFO with the final offset; empty if there is none
+  bool changed_before_fence_ = false;
   UserRules users_;
 };
 

@@ -142,6 +142,12 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   if (takeover_.committed() || (adopted_ && progress_.committed)) save_progress();
   if (takeover_.holds() && ports_.empty()) ports_ = watch_->own_ports();
   if (!takeover_.holds()) ports_.clear();
+  // A member that went back to the source has forwarded further writes before its next attempt.
+  for (const auto& [node, notice] : takeover_.notices()) {
+    if (notice.attempt > takeover_.own().attempt) watch_->forget_end();
+  }
+  watch_->allow_pause((takeover_.holds() || takeover_.committed()) &&
+                      !takeover_.own().terms.keep_source);
   steer_redis(abstains() && adopted_);
   if (const std::optional<TakeoverNotice> notice = takeover_.take_notice(now)) {
     for (const std::string& node : seen.others)
@@ -475,11 +481,16 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
             ? " refuses writes now (min-replicas-to-write 999999), and can be stopped"
             : " could not be made to refuse writes (" + why.substr(0, why.find(", with args")) +
                   "): stop it, since the cluster does not get its writes");
+    if (watch_->changed_before_fence()) {
+      report_.text += ". But first save its data: it changed during the takeover, so the cluster ";
+      report_.text += "may lack the last writes of clients that went straight to it";
+    }
   }
   if (!progress_.over && !save_progress()) {
     log_warning("source_not_marked", {{"advice", "remove [source] from the settings"}});
   }
-  log_info("source", {{"stage", report_.stage}, {"text", report_.text}});
+  log_event(watch_->changed_before_fence() ? LogLevel::kWarn : LogLevel::kInfo, "source",
+            {{"stage", report_.stage}, {"text", report_.text}});
   if (reply_)
     std::exchange(reply_, {})(took_part ? "" : "a cluster has been founded without this member");
   retired_ = std::move(watch_);

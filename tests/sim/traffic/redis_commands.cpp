@@ -320,6 +320,8 @@ std::string RedisSession::client(const Words& words) {
   const std::string& verb = words.at(1);
   if (verb == "GETNAME") return name_.empty() ? nil() : resp::bulk(name_);
   if (verb == "LIST") return text("");
+  // Only a takeover pauses a server, and no simulated client writes straight to its source.
+  if (verb == "PAUSE" || verb == "UNPAUSE") return kOkBytes;
   if (verb == "TRACKING" || verb == "CACHING") return track(words);
   if (verb == "SETNAME" && words.size() == 3) {
     if (words[2].find(' ') != std::string::npos)
