@@ -129,6 +129,10 @@ NodeReport Control::status_without_secrets() {
   node.io = name_of(kIoNames, process_.rings.empty() ? Io::kEpoll : Io::kIoUring);
   node.uptime_s = board_.uptime_s();
   node.listen = front_door_.listening();
+  for (size_t i = 0; i < node.listen.size(); ++i) {
+    const ListenSettings& each = settings_->listen[i];
+    if (each.protocol != Protocol::kSentinel) node.durability[node.listen[i]] = each.durability;
+  }
   node.certificates = certificates_.expiries(*settings_);
   node.draining = shutdown_.begun();
   node.not_ready_reason = why_not_ready();

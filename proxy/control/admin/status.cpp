@@ -416,6 +416,8 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   document["workers"] = node.workers;
   document["io"] = node.io;
   document["listen"] = node.listen;
+  for (const auto& [address, durability] : node.durability)
+    document["durability"][address] = to_string(durability);
   document["redis"] = node.redis ? redis_json(*node.redis) : Json(nullptr);
   document["members"] = array_of(node.members, member_json);
   document["cluster"] = node.cluster ? cluster_json(*node.cluster) : Json(nullptr);

@@ -252,6 +252,14 @@ Rows node_rows(const Json& status) {
   return rows;
 }
 
+std::string durability_line(const Json& by_address) {
+  std::vector<std::string> parts;
+  for (const auto& each : by_address.items())
+    parts.push_back(text_of(by_address, each.key().c_str()) + " at " +
+                    without_controls(each.key()));
+  return joined(parts);
+}
+
 void add_cluster_rows(const Json& status, Rows& rows) {
   const Json& cluster = member(status, "cluster");
   const auto add = [&](const char* label, const std::string& text) {
@@ -271,6 +279,7 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   add("prefer", text_of(cluster, "prefer"));
   for (const std::string& each : texts_of(member(cluster, "config"), "limits")) add("config", each);
   for (const std::string& each : texts_of(cluster, "bypass")) add("bypass", each);
+  add("acks", durability_line(member(status, "durability")));
   add("writes", slowness_of(member(cluster, "back_pressure")));
   if (cluster.contains("fresh_reads")) {
     add("reads", is_true(cluster, "fresh_reads")

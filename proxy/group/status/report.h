@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/consistency.h"
 #include "conf/names.h"
 #include "conf/position.h"
 #include "health/base/impairment.h"
@@ -311,8 +312,9 @@ struct NodeReport {
   uint32_t workers = 0;
   std::string_view io;  // "epoll" or "io_uring"
   uint64_t uptime_s = 0;
-  std::vector<std::string> listen;  // the addresses on which the node listens
-  std::optional<RedisFacts> redis;  // unset if this node has no Redis
+  std::vector<std::string> listen;               // the addresses on which the node listens
+  std::map<std::string, Durability> durability;  // by address, without the Sentinel ports
+  std::optional<RedisFacts> redis;               // unset if this node has no Redis
   std::vector<CertificateExpiry> certificates;
   std::vector<MemberStatus> members;
   std::optional<ClusterReport> cluster;
