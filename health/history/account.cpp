@@ -218,7 +218,8 @@ std::pair<Fate, std::string> doubt_about(const Succession& change, const FactSet
             former + " stopped in order, so only writes that its files lacked can be lost"};
   }
   return {Fate::kUnknown,
-          "unknown: the last writes of " + former + " may be lost, and no member has reported any"};
+          "unknown: the last writes of " + former +
+              " may be lost, although no member has found a write that the data lacks"};
 }
 
 void add_outcome(const Succession& change, const std::vector<Succession>& all, const FactSet& facts,
