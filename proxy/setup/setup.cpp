@@ -27,6 +27,7 @@
 #include "proxy/control/run.h"
 #include "proxy/group/status/report.h"
 #include "proxy/net/tls_context.h"
+#include "proxy/setup/copied_listeners.h"
 #include "proxy/setup/home.h"
 #include "proxy/setup/launch.h"
 #include "proxy/setup/prompt.h"
@@ -47,11 +48,6 @@ constexpr Duration kPatience = seconds(30);
 constexpr Duration kSourcePatience = seconds(4);
 // Replaces kPatience while a joining node receives gossip from no other node.
 constexpr Duration kGossipPatience = seconds(10);
-
-void say(const std::string& text) {
-  std::puts(text.c_str());
-  std::fflush(stdout);
-}
 
 // --- building the plan ---------------------------------------------------------------------------
 
@@ -119,61 +115,6 @@ SentinelPort sentinel_in(const std::string& option) {
 
 void keep_clients_local(Plan& plan) {
   if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
-}
-
-// Returns this machine's host for a listener of the inviter (the member that printed the token).
-// A plaintext listener moves to this machine's advertised address only if it is on the inviter's
-// advertised address, because it could otherwise be exposed to another network.
-std::string host_for(const Listener& listener, const Plan& plan, const Token& token) {
-  const Endpoint& address = listener.address;
-  if (is_loopback(address) || is_wildcard(address)) return address.host;
-  const auto numeric = [&](const Endpoint& name) {
-    return likely_address_of(name, plan.peer).value_or(name).host;
-  };
-  const bool may_move = numeric(address) == numeric(token.nodes.front()) ||
-                        listener.lines.find("tls_cert_file") != std::string::npos;
-  if (may_move && is_this_machine(plan.advertise)) return plan.advertise.host;
-  say("The other member listens on " + to_string(address) +
-      ", and this machine's counterpart is unknown, so it uses loopback. To serve other machines, "
-      "correct the addresses under [[listen]] in " +
-      printable(plan.paths.settings()) + ", and restart azimuth.");
-  return "127.0.0.1";
-}
-
-// Adapts the listeners copied from the inviter to this machine's addresses. With --base-port, also
-// shifts their ports.
-void move_listeners(Plan& plan, const Token& token, int shift) {
-  std::vector<Listener> copied = std::exchange(plan.listeners, {});
-  for (Listener& each : copied) each.address.host = host_for(each, plan, token);
-  // A Sentinel port must not send the clients of other machines to a port on loopback.
-  const bool stays_local = std::ranges::all_of(copied, [](const Listener& each) {
-    return is_loopback(each.address) || each.lines.find(kSentinelProtocol) != std::string::npos;
-  });
-  for (Listener& each : copied) {
-    Endpoint& address = each.address;
-    if (stays_local && !is_loopback(address)) address.host = "127.0.0.1";
-    address.port = static_cast<std::uint16_t>(address.port + shift);
-    check_free(address, false);
-    // Several of the inviter's addresses may have become loopback.
-    if (find_by(plan.listeners, &Listener::address, address) == nullptr)
-      plan.listeners.push_back(each);
-  }
-}
-
-// Adapts `address`, the DNS listener of the member that printed the token, to this machine, and
-// adds `shift` to its port. Returns why this machine cannot use that listener, or "" on success.
-std::string move_dns(Endpoint& address, const Plan& plan, const Token& token, int shift) {
-  constexpr std::uint16_t kFirstUnprivilegedPort = 1024;
-  const Endpoint& inviter = token.nodes.front();
-  if (address.host == inviter.host) {
-    address.host = plan.advertise.host;
-  } else if (!is_loopback(address) && !is_wildcard(address)) {
-    return "it listens on " + address.host + ", and this machine's counterpart is unknown";
-  }
-  if (address.port < kFirstUnprivilegedPort)
-    return "port " + std::to_string(address.port) + " needs CAP_NET_BIND_SERVICE";
-  address.port = static_cast<std::uint16_t>(address.port + shift);
-  return is_free(address) ? "" : "this machine cannot listen on " + to_string(address);
 }
 
 // Throws if the new node and `other` would gossip in different address families.
@@ -504,12 +445,7 @@ int run_join(const Options& given) {
   const int shift =
       options.base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
   if (!move) move_listeners(plan, token, shift);
-  const std::string no_dns = plan.dns ? move_dns(plan.dns->address, plan, token, shift) : "";
-  if (!no_dns.empty()) {
-    plan.dns.reset();
-    say("The other member's [dns] is not copied: " + no_dns +
-        ". Add it by hand if this node is to answer DNS.");
-  }
+  move_dns(plan, token, shift);
   plan.seeds = {survey.answered};
   std::vector<std::string> replids;
   for (const NodeRecord& node : survey.nodes) {
