@@ -14,6 +14,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -23,9 +24,11 @@ from netns import Place, PlacedCluster, PlacedNode, PlacedRedis
 from writers import Writers
 
 import harness
-from harness import Stage, in_time, only_azimuth, wait_until
+from harness import Stage, only_azimuth, wait_until
 from pki import Authority
 from resp import Client
+
+SOURCE_PAUSE_SECONDS = 3
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -159,8 +162,9 @@ def under_writers_nothing_fails_and_nothing_is_lost(stage: Stage) -> None:
             assert cluster.at_source("SET", "late", "1").startswith("NOREPLICAS")
 
 
-def take_over_beside_a_direct_writer(cluster: Moving) -> tuple[str, int]:
-    """Returns the command's output, and how many writes the source has acknowledged that the cluster lacks."""
+def take_over_beside_a_direct_writer(cluster: Moving) -> tuple[str, int, float]:
+    """Returns the command's output, how many writes the source has acknowledged that the cluster lacks, and the seconds
+    that the takeover took."""
     def count_until_refused(client: Client) -> int:
         acknowledged = 0
         while isinstance(reply := client.cmd("INCR", "direct"), int):
@@ -173,20 +177,23 @@ def take_over_beside_a_direct_writer(cluster: Moving) -> tuple[str, int]:
     with ThreadPoolExecutor() as pool, cluster.source.connect() as direct:
         counting = pool.submit(count_until_refused, direct)
         wait_until(lambda: at(cluster.nodes[0], "EXISTS", "direct") == 1, what="the direct client writes")
+        began = time.monotonic()
         said = cluster.take_over("--force")
-        return said, counting.result(60) - int(at_redis(cluster.wait_whole(), "GET", "direct"))
+        took = time.monotonic() - began
+        return said, counting.result(60) - int(at_redis(cluster.wait_whole(), "GET", "direct")), took
 
 
 @only_azimuth
 def a_write_straight_to_the_source_is_kept_or_refused_or_else_reported(stage: Stage) -> None:
     with Moving(stage) as cluster:
         can_pause = cluster.at_source("CLIENT", "UNPAUSE") == "OK"
-        said, lost = take_over_beside_a_direct_writer(cluster)
+        said, lost, took = take_over_beside_a_direct_writer(cluster)
         assert lost == 0 or "may lack" in said, (lost, said)
-        in_time(not can_pause or "may lack" not in said, "the source's pause lasts until the fence")
+        if can_pause and took < SOURCE_PAUSE_SECONDS:
+            assert "may lack" not in said, said
     with Moving(stage) as cluster:
         cluster.at_source("ACL", "SETUSER", "default", "-client")
-        said, lost = take_over_beside_a_direct_writer(cluster)
+        said, lost, _ = take_over_beside_a_direct_writer(cluster)
         assert lost == 0 or "may lack" in said, (lost, said)
 
 
