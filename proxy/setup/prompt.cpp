@@ -26,9 +26,4 @@ std::string read_secret(const std::string& prompt) {
   return read ? std::string(line.data(), std::strcspn(line.data(), "\r\n")) : std::string();
 }
 
-void say(const std::string& text) {
-  std::puts(text.c_str());
-  std::fflush(stdout);
-}
-
 }  // namespace azimuth::setup

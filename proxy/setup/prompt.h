@@ -8,7 +8,4 @@ namespace azimuth::setup {
 // Reads a line from standard input. On a terminal, shows `prompt` and turns off echo.
 std::string read_secret(const std::string& prompt);
 
-// Prints a line for the operator at once, even into a pipe.
-void say(const std::string& text);
-
 }  // namespace azimuth::setup

@@ -102,7 +102,7 @@ void SentinelMove::adapt(Plan& plan) const {
     if (port == "0") continue;
     const Endpoint at = must<Mistake>(parse_endpoint("0.0.0.0:" + port), "the Sentinel's port: ");
     for (Listener& each : listeners_like(conf_, tcp_endpoint(host, at.port), tls)) {
-      each.lines += kSentinelProtocol;
+      each.lines += "protocol = \"sentinel\"\n";
       plan.listeners.push_back(std::move(each));
     }
   }

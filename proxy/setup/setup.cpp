@@ -27,7 +27,6 @@
 #include "proxy/control/run.h"
 #include "proxy/group/status/report.h"
 #include "proxy/net/tls_context.h"
-#include "proxy/setup/copied_listeners.h"
 #include "proxy/setup/home.h"
 #include "proxy/setup/launch.h"
 #include "proxy/setup/prompt.h"
@@ -48,6 +47,11 @@ constexpr Duration kPatience = seconds(30);
 constexpr Duration kSourcePatience = seconds(4);
 // Replaces kPatience while a joining node receives gossip from no other node.
 constexpr Duration kGossipPatience = seconds(10);
+
+void say(const std::string& text) {
+  std::puts(text.c_str());
+  std::fflush(stdout);
+}
 
 // --- building the plan ---------------------------------------------------------------------------
 
@@ -115,6 +119,44 @@ SentinelPort sentinel_in(const std::string& option) {
 
 void keep_clients_local(Plan& plan) {
   if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
+}
+
+// Adapts the listeners copied from the inviter (the member that printed the token) to this
+// machine's addresses. With --base-port, also shifts their ports.
+void move_listeners(Plan& plan, const Token& token, int shift) {
+  const Endpoint& inviter = token.nodes.front();
+  const Endpoint numeric = likely_address_of(inviter, plan.peer).value_or(inviter);
+  for (Listener& each : std::exchange(plan.listeners, {})) {
+    Endpoint& address = each.address;
+    // A plaintext listener moves to this machine's advertised address only if the inviter's
+    // listener is on the inviter's advertised address. Otherwise use loopback, because the
+    // advertised address could expose the listener to another network.
+    const bool may_move = address.host == inviter.host || address.host == numeric.host ||
+                          each.lines.find("tls_cert_file") != std::string::npos;
+    if (!is_loopback(address) && !is_wildcard(address))
+      address.host = may_move ? plan.advertise.host : "127.0.0.1";
+    address.port = static_cast<std::uint16_t>(address.port + shift);
+    check_free(address, false);
+    // Several of the inviter's addresses may have become loopback.
+    if (find_by(plan.listeners, &Listener::address, address) == nullptr)
+      plan.listeners.push_back(each);
+  }
+}
+
+// Adapts `address`, the DNS listener of the member that printed the token, to this machine, and
+// adds `shift` to its port. Returns why this machine cannot use that listener, or "" on success.
+std::string move_dns(Endpoint& address, const Plan& plan, const Token& token, int shift) {
+  constexpr std::uint16_t kFirstUnprivilegedPort = 1024;
+  const Endpoint& inviter = token.nodes.front();
+  if (address.host == inviter.host) {
+    address.host = plan.advertise.host;
+  } else if (!is_loopback(address) && !is_wildcard(address)) {
+    return "it listens on " + address.host + ", and this machine's counterpart is unknown";
+  }
+  if (address.port < kFirstUnprivilegedPort)
+    return "port " + std::to_string(address.port) + " needs CAP_NET_BIND_SERVICE";
+  address.port = static_cast<std::uint16_t>(address.port + shift);
+  return is_free(address) ? "" : "this machine cannot listen on " + to_string(address);
 }
 
 // Throws if the new node and `other` would gossip in different address families.
@@ -445,7 +487,12 @@ int run_join(const Options& given) {
   const int shift =
       options.base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
   if (!move) move_listeners(plan, token, shift);
-  move_dns(plan, token, shift);
+  const std::string no_dns = plan.dns ? move_dns(plan.dns->address, plan, token, shift) : "";
+  if (!no_dns.empty()) {
+    plan.dns.reset();
+    say("The other member's [dns] is not copied: " + no_dns +
+        ". Add it by hand if this node is to answer DNS.");
+  }
   plan.seeds = {survey.answered};
   std::vector<std::string> replids;
   for (const NodeRecord& node : survey.nodes) {

@@ -42,43 +42,25 @@ std::string lines_of(Settings settings, std::string_view table, std::size_t inde
   return text;
 }
 
-// A listener that logs in to Redis on behalf of its clients is not copied, because the token does
-// not hold the password for that login.
-bool can_copy(const ListenSettings& listener) {
-  return listener.address.kind == Endpoint::Kind::kTcp && !listener.logs_in();
-}
-
-// Returns true if the ports for Redis and Sentinel clients are all on a wildcard address, or all on
-// loopback.
-bool has_uniform_reach(const std::vector<ListenSettings>& listeners) {
-  const auto all_are = [&](auto is) {
-    return std::ranges::all_of(listeners, [&](const ListenSettings& each) {
-      return !can_copy(each) || each.protocol == Protocol::kRest || is(each.address);
-    });
-  };
-  return all_are(is_wildcard) || all_are(is_loopback);
-}
-
-// Describes the member's listeners in `token`.
+// Describes the member's listeners in `token`. Omits any listener that logs in to Redis on behalf
+// of its clients, because the token does not hold the password for that login.
 void add_listeners(const Settings& settings, Token& token) {
   const bool has_password = !token.login.password.empty();
   const bool has_tls = std::ranges::any_of(
       settings.listen, [](const ListenSettings& each) { return !each.tls_cert_file.empty(); });
+  // `token.sentinel` has no field for a password. So a Sentinel listener with a password goes into
+  // `token.listeners` instead.
   const bool guards_sentinel = !settings.sentinel.password.empty();
-  // `token.open` and `token.sentinel` can express no certificate, password or address. Addresses
-  // matter only if Redis has a password, because the new member otherwise listens on loopback.
-  const bool lists_all =
-      has_tls || guards_sentinel || (has_password && !has_uniform_reach(settings.listen));
   if (guards_sentinel) token.shared += kSentinelTable + lines_of(settings, "sentinel", 0, {});
   for (std::size_t i = 0; i < settings.listen.size(); ++i) {
     const ListenSettings& each = settings.listen[i];
     const bool is_open_sentinel = each.protocol == Protocol::kSentinel && !guards_sentinel;
     if (is_open_sentinel) token.sentinel.name = settings.sentinel.name;
     if (!has_tls && has_password && each.protocol == Protocol::kResp)
-      token.open |= is_wildcard(each.address);
-    if (!lists_all) {
+      token.open |= !is_loopback(each.address);
+    if (!has_tls && !guards_sentinel) {
       if (is_open_sentinel) token.sentinel.port = each.address.port;
-    } else if (can_copy(each)) {
+    } else if (each.address.kind == Endpoint::Kind::kTcp && !each.logs_in()) {
       Endpoint address = each.address;
       if (!has_password && !each.is_guarded()) address.host = "127.0.0.1";
       token.listeners.push_back(

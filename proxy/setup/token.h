@@ -24,9 +24,6 @@ namespace azimuth::setup {
 // If ClusterTerms::shared has a [sentinel] table, it is the last, and begins with this text.
 inline constexpr const char* kSentinelTable = "\n[sentinel]\n";
 
-// This line is among the Listener::lines of a Sentinel port.
-inline constexpr const char* kSentinelProtocol = "protocol = \"sentinel\"\n";
-
 struct Login {
   std::string username, password;  // both are empty if no login is needed
 };
@@ -50,8 +47,8 @@ struct ClusterTerms {
   SentinelPort sentinel;
   std::string admin_password;  // empty if there is no admin password
   // The inviting member's listeners. Filled only if that member has a TLS listener or a Sentinel
-  // password, or listens on particular addresses. These listeners then replace the default client
-  // port, Token::open and `sentinel.port`.
+  // password. These listeners then replace the default client port, Token::open and
+  // `sentinel.port`.
   std::vector<Listener> listeners;
   std::optional<Listener> dns;  // the inviting member's [dns] table
   PeerSettings links;           // only `plaintext` and the certificates' paths are used
@@ -61,7 +58,7 @@ struct ClusterTerms {
 struct Token : ClusterTerms {
   std::vector<Endpoint> nodes;  // the members' peer ports, starting with the inviting member's
   Login login;                  // the login that azimuth uses at every member's Redis
-  bool open = false;            // clients may come to any address without TLS
+  bool open = false;            // clients may come from the network without TLS
   bool configured = false;      // true if the operator has configured the inviting member's Redis
 };
 

@@ -134,23 +134,12 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
 
 
 @only_azimuth
-def a_member_that_joins_listens_on_no_more_addresses_than_its_inviter(stage: Stage) -> None:
+def the_status_of_a_new_member_shows_the_durability_that_it_has_copied(stage: Stage) -> None:
     with Machines(stage) as machines:
-        a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
-        a.run("azimuth", "init", "--sentinel", "shop", "--durability", "quorum")
-        written = a.settings.read_text()
-        narrowed = written.replace("0.0.0.0:6380", f"{a.address}:6380")
-        a.settings.write_text(narrowed.replace("0.0.0.0:26379", "127.0.0.1:26379"))
-        assert "Voters: a, b." in b.run("azimuth", "join", token_in(a.run("azimuth", "token")))
-        assert b.ask("PING", host=b.address).startswith("NOAUTH") and b.ask("PING") is None
-        assert re.search(rf"(?m)^acks +quorum at {b.address}:6380$", b.run("azimuth", "status"))
-        assert b.ask("PING", port=26379) == "PONG" and b.ask("PING", port=26379, host=b.address) is None
-
-        a.settings.write_text(written.replace("0.0.0.0:6380", "192.0.2.1:6380"))
-        assert "192.0.2.1:6380, and this machine's counterpart is unknown" in c.run(
-            "azimuth", "join", token_in(a.run("azimuth", "token")))
-        for port in (6380, 26379):
-            assert c.ask("PING", port=port) and c.ask("PING", port=port, host=c.address) is None
+        a, b = machines.add("a"), machines.add("b")
+        token = token_in(a.run("azimuth", "init", "--sentinel", "shop", "--durability", "quorum"))
+        assert "Voters: a, b." in b.run("azimuth", "join", token)
+        assert re.search(r"(?m)^acks +quorum at 0.0.0.0:6380$", b.run("azimuth", "status"))
 
 
 def install_certificate(machine: Machine, identity: pki.Identity) -> None:

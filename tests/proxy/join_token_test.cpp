@@ -123,23 +123,6 @@ TEST_CASE("a token hands a Sentinel on with its password, and never without") {
   CHECK(next.sentinel == first.sentinel);
 }
 
-TEST_CASE("a token opens no port on more addresses than the inviting member does") {
-  Plan plan = sample_plan();
-  plan.sentinel = {"shop", 26379};
-  Settings first = settings_of(plan);
-  ListenSettings& narrowed = first.listen.at(GENERATE(0U, 1U));
-  narrowed.address.host = GENERATE("fd00::1", "::1");
-  const Token token = *parse_token(to_text(*token_of(first, plan.key)));
-  CHECK(token.open == (narrowed.protocol == Protocol::kSentinel));
-  CHECK(token.sentinel.port == 0);
-  plan.sentinel = token.sentinel;
-  plan.listeners = token.listeners;
-  const Settings next = settings_of(plan);
-  CHECK(std::ranges::equal(next.listen, first.listen, {}, &ListenSettings::address,
-                           &ListenSettings::address));
-  CHECK(next.sentinel == first.sentinel);
-}
-
 TEST_CASE("a token of a release without listeners in it is read") {
   const Result<Token> token = parse_token(
       "azimuth1-BG1haW4gty_eksjd7pps3BEzqSaXIJLnPLX7pj8MZl40blzmmugBDjEwLjAuMC4xOjI3MzgwAAJwdwEAAAA"
