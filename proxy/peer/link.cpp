@@ -92,9 +92,11 @@ void Link::on_readable() {
   const ssize_t n = ::recv(socket_.fd(), wire.data(), wire.size(), 0);
   if (n <= 0) {
     if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR)) return;
-    // Who connects and goes without a word is a probe of the port, or was in a crowd.
-    const bool stranger = state_ == State::kSecuring && timeouts_.ever_heard();
-    return die(stranger ? LinkFault::kUnsafe : LinkFault::kClosed,
+    // A peer may die during the handshake, so a close says nothing about its key. The exception is
+    // an acceptor without TLS, which has no alerts: it refuses a key by closing after its greeting.
+    const bool refused = state_ == State::kSecuring && opener_ && links_.settings().plaintext &&
+                         timeouts_.ever_heard();
+    return die(refused ? LinkFault::kUnsafe : LinkFault::kClosed,
                n == 0 ? "closed by the peer" : std::strerror(errno));
   }
   timeouts_.on_bytes(links_.now_ms());

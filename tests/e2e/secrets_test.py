@@ -100,7 +100,9 @@ def a_new_cluster_key_is_taken_up_in_any_order_and_the_old_one_ends(stage: Stage
             give_key(sidecar, new)
             wait_until(lambda: all(keys_of(node) == (keys_of(fresh)[0], []) for node in cluster.nodes), 60, "one key")
         harness.in_time(cluster.agreed() == before, "there was an election")
-        assert not [line for node in cluster.nodes for line in node.events("link_lost") if "fault=unsafe" in line]
+        refused = [(node.id, line) for node in cluster.nodes for line in node.events("link_lost")
+                   if "fault=unsafe" in line]
+        assert not refused, refused
         assert all(new not in node.log() and old not in node.log() for node in cluster.nodes)
         with late.client() as client:
             assert client.cmd("AZIMUTH", "TOKEN", token) == "OK"

@@ -21,9 +21,23 @@ TEST_CASE("I9: a peer with another key gets nothing and says nothing") {
   CHECK(user.delivered == 0);
   CHECK(user.opens == 0);
   REQUIRE(pair.loop.until([&] { return pair.far.metrics.links_unsafe.get() == 1; }));
+  CHECK(pair.near.metrics.links_unsafe.get() == 1);
   CHECK(pair.host.users.empty());
   CHECK(pair.far.metrics.links.get() == 0);
   CHECK(pair.far.metrics.links_accepted.get() == 0);
+}
+
+TEST_CASE("a peer that dies during the handshake is not reported to have another key") {
+  const bool plaintext = GENERATE(false, true);
+  Pair pair({}, plaintext);
+  const SecureChannelMaker maker(kKey, {}, plaintext);
+  Raw raw(pair.far.address);
+  REQUIRE(pair.loop.until([&] { return ::send(raw.fd, "", 0, MSG_NOSIGNAL) == 0; }));
+  raw.say(maker.make(true)->wire());
+  REQUIRE(pair.loop.until([&] { return !raw.closed() && !raw.heard.empty(); }));
+  ::shutdown(raw.fd, SHUT_WR);
+  REQUIRE(pair.loop.until([&] { return raw.closed(); }));
+  CHECK(pair.far.metrics.links_unsafe.get() == 0);
 }
 
 TEST_CASE("a peer of another cluster with the same key is refused") {
