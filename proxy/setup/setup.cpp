@@ -509,6 +509,10 @@ int run_join(const Options& given) {
   if (move) {
     move->adapt(plan);
     move->check(plan, complete(plan), home);
+  } else if (token.narrowed && is_wildcard(plan.clients)) {
+    say("The other member listens on particular addresses, but this one will listen on all. To "
+        "restrict it, edit [[listen]] in " +
+        printable(plan.paths.settings()) + ", and restart azimuth.");
   }
   return carry_out(options, home, plan, [&](const Json& status) {
     if (status.is_null()) return;

@@ -60,6 +60,9 @@ void add_listeners(const Settings& settings, Token& token) {
       token.open |= !is_loopback(each.address);
     if (!has_tls && !guards_sentinel) {
       if (is_open_sentinel) token.sentinel.port = each.address.port;
+      const bool is_copied =
+          is_open_sentinel || (each.protocol == Protocol::kResp && !is_loopback(each.address));
+      token.narrowed |= is_copied && !is_wildcard(each.address);
     } else if (each.address.kind == Endpoint::Kind::kTcp && !each.logs_in()) {
       Endpoint address = each.address;
       if (!has_password && !each.is_guarded()) address.host = "127.0.0.1";
@@ -137,7 +140,8 @@ std::string to_text(const Token& token) {
   }
   out.boolean(token.dns.has_value());
   if (token.dns) write_listener(out, *token.dns);
-  if (token.durability == Durability::kQuorum) out.boolean(true);
+  out.boolean(token.durability == Durability::kQuorum);
+  out.boolean(token.narrowed);
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
   std::ranges::replace(text, '+', '-');
@@ -192,6 +196,7 @@ Result<Token> parse_token(std::string_view given) {
   }
   if (!in.at_end() && in.boolean()) token.dns = read_listener(in);
   if (!in.at_end() && in.boolean()) token.durability = Durability::kQuorum;
+  token.narrowed = !in.at_end() && in.boolean();
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);
   }

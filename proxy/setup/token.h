@@ -60,6 +60,7 @@ struct Token : ClusterTerms {
   Login login;                  // the login that azimuth uses at every member's Redis
   bool open = false;            // clients may come from the network without TLS
   bool configured = false;      // true if the operator has configured the inviting member's Redis
+  bool narrowed = false;        // one of the inviting member's ports is on particular addresses
 };
 
 // Builds the join token of the member with these settings. The token lists up to three nodes: the

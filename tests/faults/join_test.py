@@ -134,12 +134,16 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
 
 
 @only_azimuth
-def the_status_of_a_new_member_shows_the_durability_that_it_has_copied(stage: Stage) -> None:
+def a_new_member_copies_the_durability_and_says_if_it_listens_on_more_addresses(stage: Stage) -> None:
     with Machines(stage) as machines:
-        a, b = machines.add("a"), machines.add("b")
+        a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
         token = token_in(a.run("azimuth", "init", "--sentinel", "shop", "--durability", "quorum"))
-        assert "Voters: a, b." in b.run("azimuth", "join", token)
+        said = b.run("azimuth", "join", token)
+        assert "Voters: a, b." in said and "will listen on all" not in said, said
         assert re.search(r"(?m)^acks +quorum at 0.0.0.0:6380$", b.run("azimuth", "status"))
+
+        a.settings.write_text(a.settings.read_text().replace("0.0.0.0:6380", f"{a.address}:6380"))
+        assert "will listen on all" in c.run("azimuth", "join", "--no-start", token_in(a.run("azimuth", "token")))
 
 
 def install_certificate(machine: Machine, identity: pki.Identity) -> None:
