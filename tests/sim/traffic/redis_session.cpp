@@ -43,6 +43,8 @@ const RedisSession::Row& RedisSession::row_of(const Words& words) {
   static constexpr Row kCommands[] = {
       {"GET", &Self::read, kNeedsData, 1},
       {"SET", &Self::write, kWrites | kNeedsData, 1},
+      // Only a merge's clock record has a DEL, and no user may use its key.
+      {"DEL", &Self::unknown, kWrites | kNeedsData, 1},
       {"ROLE", &Self::describe, kAdmin},
       {"INFO", &Self::describe, kAdmin},
       {"ACL", &Self::control, kAdmin},
