@@ -186,6 +186,7 @@ def take_over_beside_a_direct_writer(cluster: Moving) -> tuple[str, int, float]:
 @only_azimuth
 def a_write_straight_to_the_source_is_kept_or_refused_or_else_reported(stage: Stage) -> None:
     with Moving(stage) as cluster:
+        assert cluster.at_source("CONFIG", "SET", "min-replicas-max-lag", "0") == "OK"  # which disables a fence
         can_pause = cluster.at_source("CLIENT", "UNPAUSE") == "OK"
         said, lost, took = take_over_beside_a_direct_writer(cluster)
         assert lost == 0 or "may lack" in said, (lost, said)
@@ -328,7 +329,8 @@ def other_data_and_a_refused_psync_are_named_and_a_lost_source_can_be_left(stage
         node.end()
         node.start()
         cluster.wait_refusal("--without-source")
-        assert "could not be made to refuse writes" in cluster.take_over("--without-source")
+        said = cluster.take_over("--without-source")
+        assert "could not be made to refuse writes" in said and "may lack" in said, said
         assert at(node, "APPEND", "k", "!") == 6
 
 

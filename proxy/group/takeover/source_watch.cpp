@@ -38,13 +38,15 @@ std::string sign_of_startup(std::string_view info) {
   return sign + std::to_string(used.empty() ? 0 : used.rbegin()->first);
 }
 
-// Compares two INFO replies of one server. A write changes both fields. Either alone would not do:
-// pings and the Sentinels' messages move the offset, and a snapshot resets the count.
-bool has_data_changed(const InfoFields& before, const InfoFields& after) {
-  const auto differs = [&](std::string_view key) {
-    return before.has(key) && before.text(key) != after.text(key);
+// Whether two INFO replies of one server prove that it ran no write between them. Pings and the
+// Sentinels' messages move the offset too, so the count of changes is a second proof. A snapshot
+// resets that count.
+bool proves_no_write(const InfoFields& before, const InfoFields& after) {
+  const auto same = [&](std::string_view key) {
+    return before.has(key) && before.text(key) == after.text(key);
   };
-  return differs("master_repl_offset") && differs("rdb_changes_since_last_save");
+  return same("master_repl_offset") ||
+         (same("rdb_changes_since_last_save") && same("rdb_last_save_time"));
 }
 
 // Returns the login, TLS settings and limits for polling a Redis during a takeover.
@@ -120,6 +122,7 @@ void SourceWatch::add_takeover_questions(std::vector<std::string>& questions) {
   };
   if (asks_fence_) {
     ask({"CONFIG", "SET", kSourceFenceName, kSourceFence});
+    ask({"CONFIG", "SET", "min-replicas-max-lag", "10"});  // Redis's default; 0 disables the fence
     ask({"INFO"});
   } else if (asked_for_ != 0) {
     if (may_pause_) ask({"CLIENT", "PAUSE", kSourcePauseMs, "WRITE"});
@@ -164,7 +167,8 @@ void SourceWatch::on_takeover_replies(std::span<const std::string> replies) {
   if (asks_fence_) {
     const ParsedReply reply = parsed_reply(replies[0]);
     fence_result_ = reply.kind == ParsedReply::Kind::kError ? reply.text : "";
-    changed_before_fence_ = has_data_changed(info_at_end_, InfoFields(replies[1]));
+    fenced_at_end_ =
+        fence_result_->empty() && proves_no_write(info_at_end_, InfoFields(replies[2]));
   } else if (asked_for_ != 0) {
     const std::string& info = replies[replies.size() - 2];
     apply_info(state_, info);

@@ -70,9 +70,9 @@ class SourceWatch {
   // holds the error, or an empty string on success.
   void fence() { wants_fence_ = true; }
   const std::optional<std::string>& fence_result() const { return fence_result_; }
-  // Whether the source's data changed between the final offset and the fence. That can happen if
-  // the source has refused the pause, or if the pause has run out.
-  bool changed_before_fence() const { return changed_before_fence_; }
+  // Whether the source is fenced, and provably ran no write after the final offset. It can run one
+  // if it has refused the pause, or if the pause has run out.
+  bool fenced_at_end() const { return fenced_at_end_; }
   // Call if the offset that this member has read is not the final one after all.
   void forget_end() { info_at_end_ = {}; }
 
@@ -103,7 +103,7 @@ class SourceWatch {
   bool wants_fence_ = false, asks_fence_ = false;
   std::optional<std::string> fence_result_;
   InfoFields info_at_end_;  // the source's INFO with the final offset; empty if there is none
-  bool changed_before_fence_ = false;
+  bool fenced_at_end_ = false;
   UserRules users_;
 };
 

@@ -481,15 +481,16 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
             ? " refuses writes now (min-replicas-to-write 999999), and can be stopped"
             : " could not be made to refuse writes (" + why.substr(0, why.find(", with args")) +
                   "): stop it, since the cluster does not get its writes");
-    if (watch_->changed_before_fence()) {
-      report_.text += ". But first save its data: it changed during the takeover, so the cluster ";
-      report_.text += "may lack the last writes of clients that went straight to it";
-    }
+  }
+  const bool may_lack_writes = took_part && !terms.keep_source && !watch_->fenced_at_end();
+  if (may_lack_writes) {
+    report_.text += ". But first save its data: the cluster may lack the last writes of clients ";
+    report_.text += "that went straight to it";
   }
   if (!progress_.over && !save_progress()) {
     log_warning("source_not_marked", {{"advice", "remove [source] from the settings"}});
   }
-  log_event(watch_->changed_before_fence() ? LogLevel::kWarn : LogLevel::kInfo, "source",
+  log_event(may_lack_writes ? LogLevel::kWarn : LogLevel::kInfo, "source",
             {{"stage", report_.stage}, {"text", report_.text}});
   if (reply_)
     std::exchange(reply_, {})(took_part ? "" : "a cluster has been founded without this member");
