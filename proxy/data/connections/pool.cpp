@@ -172,7 +172,11 @@ Identity* Pool::known(const Identity* identity) {
 }
 
 void Pool::adopt(Client& client, Identity& identity) {
-  if (client.identity != nullptr) --client.identity->clients;
+  if (client.identity != nullptr) {
+    // Once unused, an identity keeps this flag, which decides how soon its connections close.
+    set_lone(*client.identity);
+    --client.identity->clients;
+  }
   client.identity = &identity;
   ++identity.clients;
   set_lone(identity);
