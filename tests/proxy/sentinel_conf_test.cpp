@@ -1,9 +1,8 @@
 #include "proxy/setup/sentinel_conf.h"
 
-#include <catch2/catch.hpp>
-
 #include "conf/text.h"
 #include "proxy/base/script_name.h"
+#include "tests/catch.h"
 
 namespace azimuth::sentinel_conf_test {
 

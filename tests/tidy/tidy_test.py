@@ -138,6 +138,13 @@ def check_include_law():
                 find(where, f"{room}/ does not touch the world, and <{name}> is not in tidy's list of pure headers")
 
 
+def check_catch_is_included_in_one_place():
+    """Only tests/catch.h knows the headers of both versions of Catch2."""
+    for path in sources(["tests"]):
+        if "#include <catch2/" in text_of(path) and relative(path) != "tests/catch.h":
+            find(relative(path), "include tests/catch.h, which works with Catch2 2 and 3")
+
+
 def check_inside_the_rooms():
     """Inside health/ and proxy/ includes have one direction. In proxy/, files and classes have a size limit."""
     for path in sources(["health", "proxy"]):
