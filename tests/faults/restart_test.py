@@ -276,6 +276,8 @@ def after_a_stop_of_all_the_first_write_reaches_a_disk(stage: Stage) -> None:
             node.process.terminate()
         for node in cluster.nodes:
             assert node.process.wait(40) == 0
+            # The power cut is to come while full copies and AOF rewrites still run.
+            node.redis.command += ["--rdb-key-save-delay", "1000000"]
         boot(cluster.nodes)
         primary = cluster.wait_primary()
         cluster.write(primary, "after", "the start")
