@@ -13,7 +13,7 @@ namespace Catch {
 using Matchers::EndsWith;
 using Matchers::StartsWith;
 // NOLINTNEXTLINE(readability-identifier-naming): the library's name
-inline auto Contains(const std::string& text) { return Matchers::ContainsSubstring(text); }
+inline auto Contains(const auto&... args) { return Matchers::ContainsSubstring(args...); }
 }  // namespace Catch
 #else
 #include <catch2/catch.hpp>
