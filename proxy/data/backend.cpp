@@ -226,7 +226,7 @@ void Backend::enter(Client& client) {
 
 void Backend::leave(Client& client) {
   disown_requests(worker_, client);
-  --std::exchange(client.identity, nullptr)->clients;
+  pool_.release(client);
   floors_.leave_scope(client);
 }
 

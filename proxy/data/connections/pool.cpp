@@ -171,12 +171,14 @@ Identity* Pool::known(const Identity* identity) {
   return nullptr;
 }
 
+void Pool::release(Client& client) {
+  // Once unused, an identity keeps this flag, which decides how soon its connections close.
+  set_lone(*client.identity);
+  --std::exchange(client.identity, nullptr)->clients;
+}
+
 void Pool::adopt(Client& client, Identity& identity) {
-  if (client.identity != nullptr) {
-    // Once unused, an identity keeps this flag, which decides how soon its connections close.
-    set_lone(*client.identity);
-    --client.identity->clients;
-  }
+  if (client.identity != nullptr) release(client);
   client.identity = &identity;
   ++identity.clients;
   set_lone(identity);

@@ -44,6 +44,8 @@ class Pool {
   // Returns `identity` if it still exists, else null.
   Identity* known(const Identity* identity);
   void adopt(Client& client, Identity& identity);
+  // Takes the client from its identity, which it must have.
+  void release(Client& client);
   // Call when the client's protocol or database has changed. Moves the client to the matching
   // identity.
   void renew_identity(Client& client);
