@@ -330,7 +330,7 @@ def other_data_and_a_refused_psync_are_named_and_a_lost_source_can_be_left(stage
         node.start()
         cluster.wait_refusal("--without-source")
         said = cluster.take_over("--without-source")
-        assert "could not be made to refuse writes" in said and "may lack" in said, said
+        assert "could not be made to refuse writes" in said and "may lack" in said and "straight" not in said, said
         assert at(node, "APPEND", "k", "!") == 6
 
 

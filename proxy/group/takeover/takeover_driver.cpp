@@ -484,8 +484,8 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
   }
   const bool may_lack_writes = took_part && !terms.keep_source && !watch_->fenced_at_end();
   if (may_lack_writes) {
-    report_.text += ". But first save its data: the cluster may lack the last writes of clients ";
-    report_.text += "that went straight to it";
+    report_.text += ". But first save its data: the cluster may lack its last writes";
+    if (!terms.without_source) report_.text += " from clients that went straight to it";
   }
   if (!progress_.over && !save_progress()) {
     log_warning("source_not_marked", {{"advice", "remove [source] from the settings"}});
