@@ -100,6 +100,18 @@ def over_shards(stage: Stage) -> None:
 
 @only_azimuth
 @harness.needs(redis=(6, 2))
+def the_first_user_leaves_no_connection_behind_once_there_are_many(stage: Stage) -> None:
+    redis = stage.redis()
+    front = stage.azimuth(redis, workers=1)
+    add_users(redis.connect())
+    first, *others = [logged_in(front.connect, user) for user in USERS[:20]]
+    first.close()
+    wait_until(lambda: b" user=pod0 " not in ask(redis, "CLIENT", "LIST"), 25, "the connection is closed")
+    expect(others[0].cmd("GET", "k"), None)
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
 def a_second_client_does_not_wait_behind_a_paused_write(stage: Stage) -> None:
     redis = stage.redis()
     front, direct = stage.azimuth(redis, workers=1), redis.connect()
