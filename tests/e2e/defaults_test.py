@@ -9,6 +9,7 @@ A session is a group of client connections that see each other's writes.
 # load: 25 s, 30 % of a core
 # checks: tsan --only i4_a_read_behind_a_message
 import contextlib
+import re
 import time
 from typing import Any
 
@@ -175,14 +176,22 @@ def deferred_reads_stay_behind_a_write_that_redis_refuses_for_now(stage: Stage) 
     with Cluster(stage, regions=True) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
+
+        def incrs(counter: str) -> int:
+            found = re.search(rf"\b{counter}=(\d+)", primary.redis_info("cmdstat_incr") or "")
+            return int(found[1]) if found else 0
+
         with near.client() as client, primary.redis.connect() as direct:
             for _ in range(3):
                 reads_next_door(client)
                 client.cmd("GET", "k")
+                ran, refused = incrs("calls"), incrs("rejected_calls")
                 with lagging(primary.redis):
                     send_apart(near, client, incr, get)
                     assert direct.cmd("CONFIG", "SET", "min-replicas-to-write", 9) == "OK"
-                near.status()  # the node most likely has the refusal after this round trip
+                # Until the node has the refusal, a second write may rightly overtake the first (I7).
+                wait_until(lambda: incrs("calls") > ran or incrs("rejected_calls") >= refused + 2,
+                           what="the node has repeated the write, or it has run")
                 client.send_raw(incr + get)
                 first = client.read()
                 assert client.read_n(3) == [b"%d" % first, first + 1, b"%d" % (first + 1)]
