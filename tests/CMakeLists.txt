@@ -62,7 +62,8 @@ function(azimuth_unit room labels)
   # All files are one unit, so each has a namespace of its own.
   set_target_properties(unit_${room} PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
   if(room STREQUAL "proxy")  # real sockets and timers
-    azimuth_build_entry(unit_${room} 600 ${compiler_share})
+    # It compiles before the small programs, because its tests mostly wait and should not run alone at the end.
+    azimuth_build_entry(unit_${room} 630 ${compiler_share})
     set(scheduling NEEDS unit_${room} SECONDS 100 SHARE 50)
   else()
     add_dependencies(small_programs unit_${room})

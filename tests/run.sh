@@ -6,8 +6,8 @@ usage() {
   cat <<'TEXT'
 usage: tests/run.sh [checks | quick | full | BUILD] [OPTIONS OF ctest]
 
-(nothing)  the suite, on the build that ships: unit tests, tests/e2e and tests/faults
-checks     what only other builds and tools show: sanitizers, simulator, other servers, packaging, linters
+(nothing)  the suite, on the build that ships: unit tests, and most of tests/e2e and tests/faults
+checks     the longest programs, sanitizers, the simulator, other servers, packaging and linters
 quick      the suite without tests/faults, and the house rules
 full       all of these, every program under ASan, and the long runs: many rounds, the upgrade, other systems, arm64
 BUILD      what can run in release, dev, tsan or fuzz, without the long runs

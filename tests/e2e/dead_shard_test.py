@@ -4,6 +4,7 @@ Azimuth queues (holds) the commands for an unavailable primary for up to cluster
 a primary has been dead or refusing commands for that long, further commands for it must fail without waiting.
 """
 # load: 40 s, 35 % of a core
+# checks: release
 import json
 import subprocess
 from typing import Any

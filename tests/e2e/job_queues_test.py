@@ -4,6 +4,7 @@
 While no primary is available, azimuth queues (holds) commands for up to the hold timeout, cluster.hold_timeout_ms.
 """
 # load: 65 s, 85 % of a core
+# checks: release
 # full: release --jobs 10000 --kills 5
 import contextlib
 import hashlib

@@ -3,6 +3,7 @@
 must print the same transcript. The modules are installed beside the binary, never into the source.
 Exits 77 when npm can reach no registry and no modules are there from an earlier time."""
 # load: 85 s, 50 % of a core
+# checks: release
 # checks: release --tls
 import difflib
 import json

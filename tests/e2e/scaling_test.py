@@ -3,6 +3,7 @@
 No pod may ever found a second cluster.
 """
 # load: 120 s, 25 % of a core
+# checks: release
 # checks: dev --only from_one_pod without_the_api
 import os
 import subprocess

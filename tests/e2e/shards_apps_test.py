@@ -3,6 +3,7 @@
 Job queues use a hash tag, and other applications run unchanged. Cluster-aware clients are tested too.
 """
 # load: 35 s, 60 % of a core
+# checks: release
 import subprocess
 
 import node_modules

@@ -3,6 +3,7 @@
 It also tests trusting a server by the fingerprint of its certificate.
 """
 # load: 55 s, 65 % of a core
+# checks: release
 # checks: dev --only is_renewed begin_as command_that anybody refused_token fingerprint
 # checks: tsan --only is_renewed_over_shards
 # full: release --seconds 120 --only keeps_working

@@ -1,6 +1,7 @@
 """Zone-aware tunnels: a zone's second replica feeds from its first, as far as `quorum` leaves it, and goes straight to the
 primary when that one is lost."""
 # load: 95 s, 20 % of a core
+# checks: release
 # checks: dev --only the_second_of off_means head_dies without_its_link is_chained within_its_zone
 import os
 import re

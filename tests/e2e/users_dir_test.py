@@ -4,6 +4,7 @@ The folder changes like a mounted Kubernetes Secret, so each member sees an upda
 `--requirepass` from the Secret's content at the time of its start. `--previous` is an earlier release's binary.
 """
 # load: 55 s, 40 % of a core
+# checks: release
 # checks: dev --only twice faulty opened says_so
 # checks: release --server valkey-9 --only come_change stopped rolling echo
 # full: release --server redis-8.8

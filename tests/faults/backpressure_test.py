@@ -4,6 +4,7 @@ The whole run, with a minute of it and its plots, is tests/bench/backpressure.py
 tests/health/back_pressure_test.cpp.
 """
 # load: 60 s, 40 % of a core
+# checks: release
 import signal
 import threading
 import time

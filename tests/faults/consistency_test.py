@@ -3,6 +3,7 @@
 At each level the judges of consistency.py find nothing; where nothing is promised the same judges do.
 """
 # load: 100 s, 50 % of a core
+# checks: release
 import itertools
 import signal
 import os

@@ -1,7 +1,7 @@
 """Tests network links with high latency and packet loss, using default settings. Clients may be slower, but must stay
 connected and read nothing stale (I4 in session/invariants.md)."""
 # load: 170 s, 20 % of a core
-# run: --seconds 10
+# checks: release --seconds 10
 # full: release --seconds 120
 import argparse
 import concurrent.futures

@@ -9,6 +9,7 @@ The merge applies the minority side's writes at the majority's primary once the 
 discards go to the conflict log.
 """
 # load: 25 s, 80 % of a core
+# checks: release
 # full: release --cuts 10
 import argparse
 import contextlib

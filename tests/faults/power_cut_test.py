@@ -4,6 +4,7 @@ Once the last voter is back, the cluster must serve clients again without an ope
 sidecar that kept running. It must have every write that was on the last primary's disk.
 """
 # load: 105 s, 25 % of a core
+# checks: release
 # full: release --rounds 20 --only all_come_back
 import os
 import shutil

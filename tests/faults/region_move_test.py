@@ -1,6 +1,7 @@
 """Tests a cluster with a distant region. Moving the primary to that region must disconnect no client. The distant
 members must answer an operator's commands, and their slow full resyncs must not delay the resync of a voter."""
 # load: 45 s, 40 % of a core
+# checks: release
 import os
 import re
 import threading

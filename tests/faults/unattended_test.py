@@ -7,6 +7,7 @@ Several clusters sit through each of these waits side by side. The test of the m
 upgrade, and runs only with `--previous`.
 """
 # load: 90 s, 30 % of a core
+# checks: release
 # checks: release --previous last --only a_minute
 import argparse
 import contextlib

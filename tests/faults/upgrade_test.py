@@ -1,6 +1,7 @@
 """Tests upgrading a cluster's Redis servers one by one. The difficulty is that an older server cannot load a full
 resync from a newer one."""
 # load: 60 s, 35 % of a core
+# checks: release
 # checks: release --newer redis-8.8 --only quorum_writers future
 import argparse
 import os
