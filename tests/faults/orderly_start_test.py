@@ -34,7 +34,7 @@ def check_resumed(cluster: Cluster, primary: ClusterNode) -> None:
     with_quorum(primary, ["SET", "after", "the start"])
     for node in cluster.nodes:
         wait_until(lambda: ask(node, "GET", "after") == b"the start", what="the write arrives")
-    assert primary.redis_info("sync_full") == "0"
+    assert primary.redis_info("sync_full") == "0", primary.redis.log()[-4000:].decode()
 
 
 @contextlib.contextmanager
