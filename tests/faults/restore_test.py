@@ -164,7 +164,9 @@ def a_file_that_does_not_load_changes_nothing(stage: Stage) -> None:
 
         refused(saved_file(1, "DEBUG POPULATE 400 zeros 100000")[0].read_bytes(), "needs more than the maxmemory")
         wait_seen_whole(cluster)
-        refused(unchecked[:len(whole) // 2] + unchecked[-9:], "its log says why", "keeps its old data")
+        # The cut falls inside a value of 100 bytes. Between two keys, it would leave a valid file.
+        in_a_value = whole.index(b"new1500") + 50
+        refused(unchecked[:in_a_value] + unchecked[-9:], "its log says why", "keeps its old data")
         if replica.redis_role() == "down":
             replica.redis.restart()
         wait_seen_whole(cluster)
