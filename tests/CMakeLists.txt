@@ -36,7 +36,7 @@ endfunction()
 # The suite leaves no processor time over. Without a share, its unit tests would compile and run alone at the end.
 set(compiler_share "")
 if(build STREQUAL "release")
-  set(compiler_share SHARE 75)
+  set(compiler_share SHARE 100)
 endif()
 
 # Small programs that are built together, so that no core waits.

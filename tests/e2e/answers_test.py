@@ -5,6 +5,7 @@ A node is the azimuth process beside one Redis. The tests compare random reads a
 node. They also cover state that Redis does not replicate, and client-side caches.
 """
 # load: 40 s, 50 % of a core
+# checks: release
 # checks: dev --only scripts_run a_cache whoever what_is_read
 import hashlib
 import os

@@ -3,6 +3,7 @@
 It also covers the changes that azimuth must refuse.
 """
 # load: 36 s, 25 % of a core
+# checks: release
 # checks: dev
 # checks: tsan --only any_node two_operators
 # full: release --users 10000 --only many_users

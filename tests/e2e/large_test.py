@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Large values, slow readers, leavers and idle crowds: memory stays bounded, others go on."""
 # load: 55 s, 35 % of a core
+# checks: release
 # checks: dev
 import os
 import re

@@ -6,6 +6,7 @@ Tests are named MODE_SCENARIO.
 The tests of a mode share its processes, which are reset between tests.
 """
 # load: 125 s, 40 % of a core
+# checks: release
 # checks: release --server valkey-9 --only lock_library
 # full: dev --long
 import importlib

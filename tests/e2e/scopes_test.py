@@ -1,5 +1,6 @@
 """Sessions that span connections (I4): a pool's, a user's, a client name's, a node's; and what ends with them."""
 # load: 55 s, 45 % of a core
+# checks: release
 # checks: tsan --only on_all_workers i4_workers_that_read i4_a_loss_is_told
 import contextlib
 import os

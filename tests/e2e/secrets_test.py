@@ -1,5 +1,6 @@
 """Tests that a running azimuth picks up a changed cluster key, certificate or password file without a reload signal."""
 # load: 50 s, 35 % of a core
+# checks: release
 # checks: dev --only a_new_cluster_key renewed_certificates a_new_password_waits
 # full: tsan
 import json

@@ -4,6 +4,7 @@ This covers the slot map, the status pages, the server mode that clients see, an
 is the primary that checks logins and answers commands without keys.
 """
 # load: 30 s, 35 % of a core
+# checks: release
 # checks: tsan --only every_view the_map_follows
 import random
 import subprocess

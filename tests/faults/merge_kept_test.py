@@ -1,6 +1,7 @@
 """Tests what azimuth saves before a full resync overwrites a member's Redis. It must save data that no other member
 has, and must save nothing otherwise (I5 and I10 in session/invariants.md)."""
 # load: 50 s, 28 % of a core
+# checks: release
 # checks: release --server redis-8.8 --only a_crash
 # full: release --server valkey-9
 import os

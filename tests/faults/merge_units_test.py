@@ -6,6 +6,7 @@ The loser is the side of a split whose writes are merged, and the winner is the 
 is "filed" if it goes to the conflict log instead of being merged.
 """
 # load: 40 s, 40 % of a core
+# checks: release
 # checks: release --server redis-6.0 --only go_on_transferring
 # checks: release --server redis-8.8 --only by_their_rules
 import glob
