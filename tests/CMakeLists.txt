@@ -34,9 +34,12 @@ endfunction()
 # --- Unit tests: one program a room ---
 
 # The suite leaves no processor time over. Without a share, its unit tests would compile and run alone at the end.
+# The compiler needs one core. Its share is larger because the other programs take more than their marks say.
 set(compiler_share "")
+set(unit_share "")
 if(build STREQUAL "release")
-  set(compiler_share SHARE 100)
+  set(compiler_share SHARE 150)
+  set(unit_share SHARE 75)
 endif()
 
 # Small programs that are built together, so that no core waits.
@@ -67,7 +70,7 @@ function(azimuth_unit room labels)
     set(scheduling NEEDS unit_${room} SECONDS 100 SHARE 50)
   else()
     add_dependencies(small_programs unit_${room})
-    set(scheduling NEEDS small_programs IDLE SECONDS 100 ${compiler_share})
+    set(scheduling NEEDS small_programs IDLE SECONDS 100 ${unit_share})
   endif()
   azimuth_entry(unit.${room} LABELS ${labels} ${scheduling} COMMAND $<TARGET_FILE:unit_${room}>)
 endfunction()
