@@ -11,15 +11,19 @@ namespace azimuth {
 std::optional<ResumePlan> ResumePlanner::plan(const RedisOrder& order, const LocalRedis& redis,
                                               bool has_backlog, std::span<const Fork> forks) {
   if (!redis.alive || redis.diverged) return std::nullopt;
-  const bool parked = redis.primary == kParkedPrimary;
+  // Redis may be neither parked nor a primary any more, and still hold just what it has loaded: it
+  // may have been told to follow the last epoch, whose leader has restarted and serves no replica.
+  const bool has_own_id = std::ranges::count(forks, redis.replid, &Fork::replid) == 0;
+  // Under an id of its own, a Redis without a backlog may have taken writes that no offset counts.
+  const bool never_synced =
+      !redis.master && !has_backlog && (!has_own_id || redis.primary == kParkedPrimary);
   ResumePlan next{redis.replid, redis.offset, redis.replid};
-  if (order.kind == OrderKind::kLead && parked && !has_backlog) return next;
+  if (order.kind == OrderKind::kLead && never_synced) return next;
   if (order.kind != OrderKind::kFollow) return std::nullopt;
 
   // With a backlog, any change since the load would have moved the offset.
-  const bool is_as_loaded = redis.master && has_backlog &&
-                            std::cmp_equal(redis.offset + 1, redis.second_offset) &&
-                            std::ranges::count(forks, redis.replid, &Fork::replid) == 0;
+  const bool is_as_loaded = !redis.loading && has_backlog && has_own_id &&
+                            std::cmp_equal(redis.offset + 1, redis.second_offset);
   if (is_as_loaded) next.new_replid = redis.replid2;
   // Such a Redis has forgotten which database the stream had selected. So it may resume only where
   // the primary's own stream begins, since that selects one anew.
@@ -28,7 +32,7 @@ std::optional<ResumePlan> ResumePlanner::plan(const RedisOrder& order, const Loc
     const bool is_level = redis.offset == fork->begin;
     next.pings = redis.offset + kStreamPing.size() == fork->begin;
     if (is_as_loaded && (is_level || next.pings)) return renamed_ = next;
-    if (parked && next.pings) return next;
+    if (never_synced && next.pings) return next;
     if (is_level) return std::nullopt;
   }
   // For the same reason, it gives the id back if another primary has come before it could resume.

@@ -4,6 +4,7 @@ and members that load snapshots take no full copy."""
 # full: release --server redis-8.8
 # full: release --server valkey-9
 import contextlib
+import socket
 import time
 from collections.abc import Iterator
 
@@ -109,6 +110,24 @@ def separate_servers_resume_from_their_snapshots_though_one_lacks_a_ping(stage: 
         shut_down([second, primary])
         boot([primary, first, second])
         check_resumed(cluster, primary)
+
+
+@only_azimuth
+def separate_servers_resume_after_they_have_followed_a_leader_in_vain(stage: Stage) -> None:
+    """A restarted leader announces its last epoch for a moment, and its members may follow that."""
+    with Cluster(stage, redis=(*OLD_RDB, *NO_PINGS)) as cluster:
+        primary = cluster.wait_whole()
+        with_quorum(primary, ["SET", "before", "the stop"])
+        replicas = settle(cluster, primary)
+        shut_down([*replicas, primary])
+        with socket.socket() as refusing:
+            refusing.bind(("127.0.0.1", 0))
+            for node in replicas:
+                node.redis.restart()
+                assert ask(node, "REPLICAOF", *refusing.getsockname()) == "OK"
+                node.start()
+            boot([primary])
+            check_resumed(cluster, primary)
 
 
 @only_azimuth
