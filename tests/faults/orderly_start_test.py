@@ -120,13 +120,14 @@ def separate_servers_resume_after_they_have_followed_a_leader_in_vain(stage: Sta
         with_quorum(primary, ["SET", "before", "the stop"])
         replicas = settle(cluster, primary)
         shut_down([*replicas, primary])
+        boot([primary])
+        wait_until(lambda: primary.events("re_election"), what="the leader sees that its Redis has restarted")
         with socket.socket() as refusing:
             refusing.bind(("127.0.0.1", 0))
             for node in replicas:
                 node.redis.restart()
                 assert ask(node, "REPLICAOF", *refusing.getsockname()) == "OK"
                 node.start()
-            boot([primary])
             check_resumed(cluster, primary)
 
 
