@@ -131,6 +131,19 @@ def assert_shows_weeks(page, changes):
     assert counts == [[6, 6], [7, 7], "Primaries of the last 21 days"], counts
 
 
+def assert_keeps_the_last_resort_open(page, now):
+    """Hands the page the real outage with other findings before it, and then without them."""
+    outage = next(each for each in now["notices"] if each["last_resort"])
+    other = {**outage, "last_resort": ""}
+    states = [{**now, "notices": [other] * before + [outage, other]} for before in (2, 0, 1, 0)]
+    kept = page.value(f"""import('./live/verdict.js').then(({{showVerdict}}) => {json.dumps(states)}.map((each) => {{
+        showVerdict(each);
+        return [document.activeElement.matches('.last-resort[open] summary'),
+                document.querySelectorAll('#verdict .notice').length];
+    }}))""")
+    assert kept == [[True, len(each["notices"])] for each in states], kept
+
+
 @only_azimuth
 def the_history_and_an_outage_read_at_once(stage):
     with cluster_in(stage, "abc", text="lease_ms = 3000") as cluster:
@@ -173,6 +186,7 @@ def the_history_and_an_outage_read_at_once(stage):
             page.wait(lambda: not page.count("#until-the-next-refresh"), "a refresh")
             assert "azimuth member lost" in page.value("document.body.innerText")
             assert_fits_a_phone(stage, page, "last-resort-phone")
+            assert_keeps_the_last_resort_open(page, document(first, "now"))
 
 
 @only_azimuth

@@ -33,11 +33,22 @@ export const dot = (tone = '') => h('span', { class: `dot ${tone}` });
 /** @type {(...parts: Child[]) => Child[]} */
 export const dotted = (...parts) => parts.filter(Boolean).map((part, i) => [i > 0 && ' · ', part]);
 
+// Brings `child` to this index by adding or removing siblings before it. Moving it would take the focus away.
+/** @type {(parent: Element, child: Element, index: number) => void} */
+function align(parent, child, index) {
+  let at = [...parent.childNodes].indexOf(child);
+  for (; at > index; --at) child.previousSibling?.remove();
+  for (; at < index; ++at) child.before(new Text());
+}
+
 // Gives `parent` these children by changing only what differs. That keeps the focus, selected text,
-// open folds and a screen reader's place.
+// open folds and a screen reader's place. Children are matched by position, except the first one with an id.
 /** @type {(parent: Element, ...children: Child[]) => void} */
 export function update(parent, ...children) {
   const wanted = present(children).map((child) => (child instanceof Node ? child : new Text(child)));
+  const named = wanted.find((child) => child instanceof Element && child.id);
+  const kept = named instanceof Element && parent.children.namedItem(named.id);
+  if (kept) align(parent, kept, wanted.indexOf(named));
   wanted.forEach((fresh, i) => {
     const old = parent.childNodes[i];
     if (!old) parent.append(fresh);

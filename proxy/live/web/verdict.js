@@ -21,7 +21,8 @@ const clauses = (text) => text.replace(/ \((with systemd: `[^`]+`)\)(?=;|$)/, ';
 
 /** @type {(each: Notice, label: string) => Element} */
 function notice(each, label) {
-  return h('div', {class: `notice panel ${each.tone}`},
+  // The id keeps the last resort open while other findings come and go. Only an outage has one.
+  return h('div', {class: `notice panel ${each.tone}`, ...(each.last_resort && {id: 'outage'})},
       h('dl', {}, h('dt', {class: 'level'}, label), h('dd', {class: 'why'}, prose(each.text)),
         h('dt', {}, 'To do'), h('dd', {class: 'step'}, clauses(each.step))),
       each.last_resort && h('details', {class: 'last-resort'},
