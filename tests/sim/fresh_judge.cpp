@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <string>
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
@@ -14,7 +15,10 @@ void FreshJudge::on_turn(std::size_t machine) {
   const NodeSetup& self = world_.node(machine).setup();
   const GroupView& view = world_.node(machine).view();
   if (view.leader.empty()) return;
-  const bool gets_vote = self.votes && view.electorate.voters.size() < kVotersMax;
+  // The primary region that an operator has named overrules a member's cluster.voter.
+  const std::string& named = view.electorate.region;
+  const bool is_to_vote = self.member && !named.empty() ? self.region == named : self.votes;
+  const bool gets_vote = is_to_vote && view.electorate.voters.size() < kVotersMax;
   const bool is_exempt = (!gets_vote && !view.electorate.has(self.id)) ||
                          world_.node(world_.index_of(view.leader)).setup().region != self.region;
   Time& until = exempt_until_[machine];
