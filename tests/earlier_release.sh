@@ -2,7 +2,7 @@
 # Builds the binary of an earlier release from git history, for the upgrade tests.
 set -euo pipefail
 
-LAST_RELEASE=1b61eae7164c14f688f3d12c1eb6aae14366eeed # 0.5.0
+LAST_RELEASE=cb3bea99f17d1d915cc0aad0f4081479af326efc # 0.6.0
 
 usage() {
   cat <<'TEXT'
