@@ -106,6 +106,7 @@ enum class Defect : std::uint8_t {
   kConfirmationIgnored,  // the confirmation of a SUBSCRIBE raises no floor
   kLoginAmongPushes,     // a wrong password is sent on a connection that gets pushes
   kReturnProvesNoLoss,   // the history trusts a former primary that returns without a tail
+  kMergedUnasked,        // a former primary's writes are merged although nobody has asked for it
   // Read leases (I19).
   kReadLeaseNoMargin,       // the leader allows nothing for the drift of clocks
   kReadLeaseFromGrant,      // the holder counts a lease from the answer's arrival

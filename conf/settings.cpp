@@ -416,6 +416,12 @@ SessionScope session_scope(const Settings& settings, const ListenSettings& liste
   return has_own_redis(settings) ? SessionScope::kConnection : SessionScope::kNode;
 }
 
+std::optional<std::vector<std::string>> merged_keys(const Settings& settings) {
+  if (settings.merge.keys) return settings.merge.keys;
+  if (!settings.cluster || settings.cluster->partition == Partition::kPause) return std::nullopt;
+  return std::vector<std::string>{"*"};
+}
+
 bool votes(const Settings& settings) noexcept {
   if (!settings.cluster) return false;
   return settings.cluster->voter.value_or(settings.redis.has_value());

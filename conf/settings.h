@@ -209,7 +209,7 @@ struct ClusterSettings {
   std::uint32_t lease_ms = 1000;
   std::uint32_t probe_interval_ms = 200;
   std::uint32_t suspicion_ms = 600;
-  std::uint32_t redis_silence_ms = 5000;
+  std::optional<std::uint32_t> redis_silence_ms;  // unset: by what the process is seen to do
   std::optional<std::uint32_t> force_after_ms;  // 0: only an operator gives up who is away
   // The backlog of each member's Redis is sized by what is written in `backlog_outage_ms`.
   std::uint32_t backlog_outage_ms = 60'000;
@@ -236,7 +236,8 @@ struct HoldSettings {
 
 // The writes that only a former primary has.
 struct MergeSettings {
-  std::vector<std::string> keys = {"*"};  // what may be merged: selects() in conf/key_patterns.h
+  // What may be merged: selects() in conf/key_patterns.h. Unset: see merged_keys().
+  std::optional<std::vector<std::string>> keys;
 
   friend bool operator==(const MergeSettings&, const MergeSettings&) = default;
 };
@@ -338,6 +339,9 @@ std::string redis_directory(const Settings& settings);
 // cluster owns the replication; a member votes and a sidecar does not.
 bool allows_sync(const Settings& settings, const ListenSettings& listener) noexcept;
 bool votes(const Settings& settings) noexcept;
+// The patterns of the keys that this member merges: merge.keys if it is written, else all keys with
+// partition = "merge". Returns nothing if nobody has asked for merging.
+std::optional<std::vector<std::string>> merged_keys(const Settings& settings);
 // Never kByRole: a member's sessions are connections; a sidecar's is the node, since an application
 // with a pool of connections has it to itself.
 SessionScope session_scope(const Settings& settings, const ListenSettings& listener) noexcept;

@@ -86,6 +86,7 @@ std::string value_meant(const SettingRow& row, const Field& field, std::string_v
           [&](Endpoint*) { return quoted(address_of(row, bare)); },
           [&](std::optional<Endpoint>*) { return quoted(address_of(row, bare)); },
           [&]<class Element>(std::vector<Element>*) { return list_of(field, trimmed(typed)); },
+          [&](std::optional<std::vector<std::string>>*) { return list_of(field, trimmed(typed)); },
           [&](const ChoiceField& choice) { return quoted(nearest(bare, choice.names)); },
       },
       field);
@@ -418,6 +419,12 @@ std::optional<DocumentError> assign(const SettingRow& row, const Field& field,
             return wrong;
           },
           [&]<class Element>(std::vector<Element>* out) { return assign_list(row, value, *out); },
+          [&](std::optional<std::vector<std::string>>* out) {
+            std::vector<std::string> list;
+            auto wrong = assign_list(row, value, list);
+            if (!wrong) *out = std::move(list);
+            return wrong;
+          },
           [&](const ChoiceField& choice) { return at(value, assign_choice(row, value, choice)); },
       },
       field);
@@ -463,6 +470,7 @@ std::string unclear_patterns(const SettingRow& row, std::string_view text) {
 TomlValue override_value(const Field& field, std::string_view text) {
   const bool is_list = std::holds_alternative<std::vector<Endpoint>*>(field) ||
                        std::holds_alternative<std::vector<std::string>*>(field) ||
+                       std::holds_alternative<std::optional<std::vector<std::string>>*>(field) ||
                        std::holds_alternative<std::vector<FollowedNode>*>(field);
   const bool is_text = std::holds_alternative<std::string*>(field) ||
                        std::holds_alternative<Endpoint*>(field) ||

@@ -678,6 +678,7 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::redis_silence_ms>,
      .doc = "How long the primary's Redis may fail to answer, for example during a long script, "
             "before a failover starts. If Redis's process ends, azimuth notices at once.",
+     .sample = "60000",
      .range = {100, 600'000},
      .needs_restart = true},
     {.name = "cluster.force_after_ms",
@@ -798,9 +799,12 @@ constexpr SettingRow kRows[] = {
     // [merge]
     {.name = "merge.keys",
      .field = field<&Settings::merge, &MergeSettings::keys>,
-     .doc = "The keys whose writes may be merged, as up to 64 patterns in the syntax of KEYS. "
-            "Other writes go to the conflict log. A leading `!` excludes keys, so `[\"!bull:*\"]` "
-            "merges all others. `[]` merges nothing. Set the same on all members.",
+     .doc = "The keys whose writes are merged, as up to 64 patterns in the syntax of KEYS. Other "
+            "writes go to the conflict log. Name only keys that are safe to merge, such as "
+            "counters and logs. A leading `!` excludes keys, and `[]` merges nothing. If unset, "
+            "all keys are merged with `partition = \"merge\"`, and otherwise none. Set the same on "
+            "all members.",
+     .sample = "[\"views:*\", \"log:*\"]",
      .text = TextRule::kPattern},
 
     // [reads]

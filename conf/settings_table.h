@@ -30,7 +30,8 @@ struct ChoiceField {
 using Field = std::variant<std::monostate, std::string*, std::uint32_t*, std::uint64_t*, bool*,
                            std::optional<std::uint32_t>*, std::optional<bool>*, Endpoint*,
                            std::optional<Endpoint>*, std::vector<Endpoint>*,
-                           std::vector<std::string>*, std::vector<FollowedNode>*, ChoiceField>;
+                           std::vector<std::string>*, std::optional<std::vector<std::string>>*,
+                           std::vector<FollowedNode>*, ChoiceField>;
 
 // What a text may hold.
 enum class TextRule : std::uint8_t {

@@ -67,6 +67,11 @@ std::string element_text(const FollowedNode& node) {
   return "{address = " + endpoint_text(node.address) + ", zone = " + element_text(node.zone) + "}";
 }
 
+template <class Element>
+std::string list_text(const std::vector<Element>& list) {
+  return "[" + joined(list, ", ", [](const Element& each) { return element_text(each); }) + "]";
+}
+
 // A comment of whole words in lines of at most kSampleColumns.
 void add_comment(std::string& out, std::string_view text) {
   while (!text.empty()) {
@@ -200,9 +205,9 @@ std::string value_text(const SettingRow& row, const Field& field) {
           [](const std::optional<Endpoint>* endpoint) {
             return endpoint_text(endpoint->value_or(Endpoint{}));
           },
-          []<class Element>(const std::vector<Element>* list) {
-            const auto text_of = [](const Element& each) { return element_text(each); };
-            return "[" + joined(*list, ", ", text_of) + "]";
+          []<class Element>(const std::vector<Element>* list) { return list_text(*list); },
+          [](const std::optional<std::vector<std::string>>* list) {
+            return list->has_value() ? list_text(**list) : std::string();
           },
           [](const ChoiceField& choice) { return quoted(choice.names[*choice.index]); },
       },

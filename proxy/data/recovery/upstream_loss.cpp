@@ -95,7 +95,7 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
                      .at_primary = traits_.leased,
                      .unheard_ms = worker_.now_ms() - heard_ms_};
   const auto& cluster = worker_.settings().cluster;
-  if (worker_.process().link && cluster) rules.silence_ms_max = cluster->redis_silence_ms;
+  if (worker_.process().link && cluster) rules.silence_ms_max = cluster->redis_silence_ms.value_or(5000);
   rules.lacks_lease = [this](ClientRef ref) {
     const Client* const client = worker_.client(ref);
     return client != nullptr && client->lacks_lease();

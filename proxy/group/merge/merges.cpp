@@ -120,7 +120,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       quorum_only_(is_quorum_only(settings)),
       sides_{settings.cluster->partition == Partition::kMerge},
       pipe_(std::move(pipe)),
-      keys_(settings.merge.keys),
+      keys_(settings.merge.keys.value_or(std::vector<std::string>{"*"})),
       clock_records_(loop),
       reign_{{directory_, saved::kReign, kReignNotSavedEvent}, load_reign(directory_)},
       custody_(membership.saved ? reign_.stored : merge::Reign{}),

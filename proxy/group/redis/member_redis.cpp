@@ -37,7 +37,7 @@ void Bypass::describe(Instant now, const Gossip& gossip, ClusterReport& report) 
 MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster,
                          Lease& lease)
     : settings_(std::move(settings)),
-      silence_(milliseconds(cluster.redis_silence_ms)),
+      silence_(milliseconds(cluster.redis_silence_ms.value_or(5000))),
       backlog_{milliseconds(cluster.backlog_outage_ms), cluster.backlog_bytes_min,
                cluster.backlog_bytes_max},
       lease_(lease) {}
