@@ -49,8 +49,16 @@ void Members::ask_again(std::uint64_t id) {
   if (asked.answer && asked.answer->has_value()) return on_answer(open_.extract(id).mapped());
   world_.scheduler.after(kAgain, [this, id] { ask_again(id); });
   Node& node = world_.node(asked.machine);
-  if (node.running() && std::exchange(asked.boot, node.boot()) != node.boot())
-    asked.answer = node.ask(asked.wish.kind, asked.wish.node);
+  if (!node.running() || std::exchange(asked.boot, node.boot()) == node.boot()) return;
+  asked.follows_adds = follows_adds(asked.wish);
+  asked.answer = node.ask(asked.wish.kind, asked.wish.node);
+}
+
+bool Members::follows_adds(const Wish& wish) {
+  return std::ranges::all_of(adds_[wish.node], [&](std::uint64_t add) {
+    return add < wish.id && answers_.contains(add) &&
+           answers_[add].kind != OperationResult::Kind::kUnknown;
+  });
 }
 
 const std::string* Members::answer(std::uint64_t id) const {
@@ -65,12 +73,9 @@ void Members::on_answer(const Asked& asked) {
                "is told of " + wish.node + ": " + (why_not.empty() ? "done" : why_not));
   const GroupState* const state = world_.node(asked.machine).state();
   if (!why_not.empty() || state == nullptr) return;
-  // Somebody may have been asked to let it in meanwhile, or long before and is not answered yet.
-  const std::vector<std::uint64_t>& adds = adds_[wish.node];
-  const bool settled = std::all_of(adds.begin(), adds.end(), [&](std::uint64_t add) {
-    return add < wish.id && answers_.contains(add) &&
-           answers_[add].kind != OperationResult::Kind::kUnknown;
-  });
+  // A request to add the node that overlaps this one may take effect after it, even if that request
+  // began and was answered first.
+  const bool settled = asked.follows_adds && follows_adds(wish);
   // A sidecar keeps no electorate, so only the epoch that it follows shows its era.
   const std::uint64_t version = state->electorate.version;
   if (wish.kind == Wish::Kind::kRemove && settled)

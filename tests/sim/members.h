@@ -51,7 +51,10 @@ class Members {
     Time until = 0;
     std::uint64_t boot = 0;  // of the process that was asked last
     Node::Answer answer = {};
+    bool follows_adds = false;  // when that process was asked
   };
+  // Whether each request to add the node of `wish` is older than `wish`, and has a definite answer.
+  bool follows_adds(const Wish& wish);
   void ask_again(std::uint64_t id);
   void on_answer(const Asked& asked);
 
