@@ -14,12 +14,11 @@ import time
 
 import netns
 import redis.sentinel
-from followed import NAME, QUICK_SYNC, Follower, Sentinel, ask, info, replicate, wait_in_sync
+from followed import NAME, QUICK_SYNC, Follower, ask, replicate, wait_in_sync
 from harness import held, only_azimuth, wait_until
-from netns import Place, PlacedRedis, ip
+from netns import Place
 from resp import Closed
-
-OPEN = ("--protected-mode", "no")
+from watched import OPEN, Watched
 
 
 class Counter(threading.Thread):
@@ -73,62 +72,6 @@ class Counter(threading.Thread):
         number of disconnects."""
         return (1000 * (min(at for _, at in self.kept if at > promoted) - promoted),
                 sum(at > began for _, at in self.lost), sum(at > began for at in self.cuts))
-
-
-class Watched:
-    """Three machines, each with a Redis server and a Sentinel. The methods that inject faults are context managers,
-    which undo the fault on exit."""
-
-    def __init__(self, stage, hub):
-        places = [Place(hub, index) for index in range(3)]
-        self.servers = [stage._keep(PlacedRedis(each, *OPEN, *QUICK_SYNC, host=each.address)) for each in places]
-        replicate(*self.servers)
-        self.sentinels = [stage._keep(Sentinel(*OPEN, host=each.address)) for each in places]
-        for place, sentinel in zip(places, self.sentinels):
-            with place.net.inside():
-                sentinel.watch(self.servers[0], self.sentinels, 1000).start()
-
-    def named(self, without=None):
-        """Returns the server that all Sentinels name as a healthy primary, or None if there is none. The server
-        `without` is never returned, and the Sentinel on its machine is not asked."""
-        words = [ask(sentinel, "SENTINEL", "MASTER", NAME)
-                 for sentinel, server in zip(self.sentinels, self.servers) if server is not without]
-        words = {(int(each[each.index(b"port") + 1]), each[each.index(b"flags") + 1]) for each in words}
-        return next((each for each in self.servers if words == {(each.port, b"master")} and each is not without), None)
-
-    def settled(self):
-        primary = self.named()
-        known = all(len(ask(each, "SENTINEL", "REPLICAS", NAME)) == 2 for each in self.sentinels)
-        return primary if primary and known and str(info(primary)).count("state=online") == 2 else None
-
-    @contextlib.contextmanager
-    def kill(self, primary):
-        primary.kill()
-        yield
-        primary.restart()
-
-    @contextlib.contextmanager
-    def planned(self, primary):
-        self.sentinels[self.servers.index(primary) - 1].fail_over()
-        yield
-
-    @contextlib.contextmanager
-    def partition(self, primary):
-        """Cuts the primary off from the other servers. Clients still reach it."""
-        def routes(verb):
-            with primary.place.net.inside():
-                for each in set(self.servers) - {primary}:
-                    ip("route", verb, "blackhole", f"{each.host}/32")
-        routes("add")
-        yield
-        routes("del")
-
-    @contextlib.contextmanager
-    def unplugged(self, primary):
-        primary.place.unplug()
-        yield
-        with primary.place.hub.inside():
-            ip("link", "set", primary.place.cable, "up")
 
 
 def promoted_at(server):
