@@ -376,9 +376,10 @@ def check_troubleshooting_quotes_the_code():
 def check_reference_of_findings():
     names = in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp")
     for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp", "damaged_data.cpp", "fsync_finding.cpp",
-                 "overcommit_finding.cpp", "aof_findings.cpp", "size_findings.cpp", "set_aside_finding.cpp"):
+                 "overcommit_finding.cpp", "aof_findings.cpp", "size_findings.cpp", "set_aside_finding.cpp",
+                 "outdated_advice.cpp"):
         names += in_source(r'\b(?:problem_of|warning_of|split_at|found)\(\s*"(\w+)"', f"health/operations/{file}")
-    names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/group/group_mail.cpp")
+    names += in_source(r'\b(?:problem|warning)_of\)?\(\s*"(\w+)"', "proxy/group/group_mail.cpp")
     names += in_source(r'\bwarning_of\(\s*"(\w+)"', "proxy/group/follow/following.cpp")
     names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/live/copy_watch.cpp")
     told = listed(table_rows("reference/findings.md", "Findings of status and doctor"), column=1)
