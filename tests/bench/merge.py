@@ -11,10 +11,9 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
 
-from splits import Split, at_redis, wait_merge  # noqa: E402
+from splits import MergingCluster, Split, at_redis, wait_merge  # noqa: E402
 
 import harness  # noqa: E402
-from cluster import Cluster  # noqa: E402
 
 
 def repeated(count, *commands):
@@ -28,7 +27,7 @@ def in_one_script(count, call):
 
 
 def measure(stage, loser, winner, shared=()):
-    with Cluster(stage, text="backlog_bytes_min = 67108864") as cluster:
+    with MergingCluster(stage, text="backlog_bytes_min = 67108864") as cluster:
         at_redis(cluster.wait_whole(), *shared)
         split = Split(cluster).write(loser, winner)
         with split.winner.redis.connect() as client:

@@ -34,7 +34,7 @@ from load import Loop, Loops  # noqa: E402
 from loop_disk import LoopDisk, enter_mount_namespace  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 from sick_zones import HEALTHY, MEMBERS, PRIMARY, WithAzimuth, WithSentinel, World, measure_all  # noqa: E402
-from splits import wait_settled  # noqa: E402
+from splits import MERGE_ALL, losers_of, wait_settled  # noqa: E402
 from unsynced_test import new_rack  # noqa: E402
 
 ROUND_TRIP_MS = 2
@@ -56,6 +56,7 @@ class System(NamedTuple):
     durability: str = "async"
     redis_options: tuple[str, ...] = ()
     reads_at_replica: bool = False
+    text: str = ""  # further tables of azimuth's settings file
 
 
 AZIMUTH = {"azimuth, default settings": System(), "azimuth, `quorum`": System(durability="quorum")}
@@ -63,6 +64,7 @@ UNTUNED = {**AZIMUTH, "Sentinel, down-after 30 s (default)": System(30_000)}
 USUAL = {**UNTUNED, "Sentinel, down-after 1 s": System(1000)}
 FENCED = {"Sentinel, down-after 1 s, `min-replicas-to-write 1`, `min-replicas-max-lag 1`":
           System(1000, redis_options=("--min-replicas-to-write", "1", "--min-replicas-max-lag", "1"))}
+MERGING = {'azimuth, `merge.keys = ["*"]`': System(text=MERGE_ALL)}
 READERS = {"azimuth, default settings": System(), "plain Redis, at the primary": System(30_000),
            "plain Redis, at the local replica": System(30_000, reads_at_replica=True)}
 
@@ -97,20 +99,26 @@ def warm_up(load: Loops) -> None:
     time.sleep(random.uniform(2, 3))
 
 
-def losses(load: Loops, primary: Client) -> Figures:
-    """Stops the writers, and counts their acknowledged keys that are missing at the primary."""
+def losses(load: Loops, primary: Client, set_aside: set[bytes] | None = None) -> Figures:
+    """Stops the writers, and counts their acknowledged keys that are missing at the primary. `set_aside` holds the keys
+    that are open in the former primary's conflict log."""
     load.stop()
     acknowledged = {key for writer in load.clients for key in writer.acknowledged}
     with primary:
         kept = primary.cmd("KEYS", "key:*")
     assert isinstance(kept, list), kept
-    return {"acknowledged writes": len(acknowledged), "of which lost": len(acknowledged - set(kept))}
+    lost = acknowledged - set(kept)
+    figures: Figures = {"acknowledged writes": len(acknowledged), "of which lost": len(lost)}
+    if set_aside is not None:
+        figures |= {"lost, but set aside": len(lost & set_aside),
+                    "set aside, but never acknowledged": len(set_aside - acknowledged)}
+    return figures
 
 
 def three_zones(stage: Stage, system: System) -> World:
     options = list(system.redis_options)
     world: World = (WithSentinel(stage, options, system.down_after_ms) if system.down_after_ms
-                    else WithAzimuth(stage, options, listen=f'durability = "{system.durability}"\n'))
+                    else WithAzimuth(stage, options, listen=f'durability = "{system.durability}"\n', text=system.text))
     for zone in MEMBERS:
         world.lines.shape(zone, ROUND_TRIP_MS)
     return world
@@ -120,6 +128,7 @@ def lose_primary(stage: Stage, system: System, cut_s: float | None = None) -> Fi
     """Cuts the primary's zone off for `cut_s` seconds. Without `cut_s`, the primary's machine is lost for good."""
     world = three_zones(stage, system)
     inside, outside = (Writer(zone, partial(world.connect, zone)) for zone in (PRIMARY, HEALTHY))
+    set_aside = None
     with Loops([inside, outside]) as load:
         warm_up(load)
         harness.staged(world.primary() == PRIMARY, "the primary moved before the fault")
@@ -136,9 +145,10 @@ def lose_primary(stage: Stage, system: System, cut_s: float | None = None) -> Fi
                                    for redis in world.redis.values()) == 2, 90, "two replicas are in sync")
             if isinstance(world, WithAzimuth):
                 wait_settled(world.cluster)
+                set_aside = {line["key"].encode() for line in losers_of(world.cluster[PRIMARY], "--open", check=False)}
         goal = outside.done + 50
         wait_until(lambda: outside.done >= goal, 180, "writes go on")
-        lost = losses(load, world.redis[wait_until(world.primary)].connect())
+        lost = losses(load, world.redis[wait_until(world.primary)].connect(), set_aside)
     pauses = [end - start for start, end in itertools.pairwise(outside.acknowledged.values()) if end > began]
     return {"longest pause outside the primary's zone, s": max(pauses), **lost}
 
@@ -372,7 +382,7 @@ def read_own_write(stage: Stage, system: System) -> Figures:
 # so that the quick ones can run in parallel with them.
 ROWS: dict[str, tuple[Callable[[Stage, System], Figures], dict[str, System]]] = {
     **{f"unattended: {name}": (partial(come_back, *mishap), UNTUNED) for name, mishap in MISHAPS.items()},
-    **{f"the primary is cut off for {seconds} s": (partial(lose_primary, cut_s=seconds), USUAL | FENCED)
+    **{f"the primary is cut off for {seconds} s": (partial(lose_primary, cut_s=seconds), USUAL | FENCED | MERGING)
        for seconds in (40, 10)},
     "the primary's machine is lost": (lose_primary, USUAL),
     **{f"all members lose power, `appendfsync {policy}`": (partial(power_cut, appendfsync=policy), USUAL)

@@ -42,8 +42,8 @@ WARM_UP_S, FAULT_S, LAST_S, IDLE_S = 10, 40, 10, 20
 
 
 class WithAzimuth:
-    def __init__(self, stage: Stage, redis_options: list[str], listen: str = "") -> None:
-        self.lines = self.cluster = Zones(stage, sidecars=[SIDECAR], redis=redis_options, listen=listen)
+    def __init__(self, stage: Stage, redis_options: list[str], listen: str = "", text: str = "") -> None:
+        self.lines = self.cluster = Zones(stage, sidecars=[SIDECAR], redis=redis_options, listen=listen, text=text)
         self.disks = self.cluster.disks
         self.redis = {name: self.cluster[name].redis for name in MEMBERS}
         self.monitors = {name: self.cluster[name] for name in MEMBERS}
