@@ -146,8 +146,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.member }} of {{ $labels.job }} holds acknowledged writes that the data may lack"
-          description: "Run azimuth conflicts --open there, then apply or dismiss them. See incident.md in the manual."
+          summary: "{{ $labels.member }} of {{ $labels.job }} holds writes that the data may lack"
+          description: "Look at them there with azimuth conflicts --open, then apply some by --key or dismiss them. See incident.md in the manual."
 
       - alert: AzimuthShardDown
         expr: max by (job) (azimuth_shards_slots_served) < 16384

@@ -196,7 +196,7 @@ std::pair<Fate, std::string> doubt_about(const Succession& change, const FactSet
   const std::optional<Settled> settled = fact_at<Settled>(facts, change.at_stake().key());
   for (const Tail& tail : change.tails) {
     if (tail.state == Tail::State::kMerging)
-      return {Fate::kPending, "unknown until " + tail.member + " has merged its last writes"};
+      return {Fate::kPending, "unknown until " + tail.member + " has gone through its last writes"};
     if (tail.state == Tail::State::kUncounted)
       return {Fate::kUnknown, "only the log of " + tail.member + " says how its merge ended"};
   }

@@ -162,6 +162,7 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
   const std::string& value = *write.value;
   switch (write.kind) {
     case Kind::kNone:
+    case Kind::kPops:
       return;
     case Kind::kString:
       return commands.push_back({"SET", key, value, "KEEPTTL"});

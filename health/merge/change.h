@@ -38,6 +38,11 @@ inline constexpr std::array kAll = {kSuperseded,      kConflict,       kExcluded
                                     kUnknownCommand,  kRenumbered,     kFinished,   kNotCarried,
                                     kQuorumListeners, kUnacknowledged, kUnverified, kUnmerged,
                                     kInherited,       kRefused,        kTooLarge};
+
+// Returns the name that the reason `why` has in this release.
+constexpr std::string_view present_name(std::string_view why) {
+  return why == kUnacknowledged ? kQuorumListeners : why;
+}
 }  // namespace reason
 
 // The type of a key or of a Write. The numeric values are stored in files, so they must not change.
@@ -56,9 +61,10 @@ enum class Kind : std::uint8_t {
   kDump,     // any other type; `value` is what DUMP gave
   kTtl,      // `value` is the deadline in Unix milliseconds
   kCommand,  // `value` is an encoded command that belongs to no key
+  kPops,     // elements were removed by position or by range; there is no `value`
 };
-inline constexpr std::array<std::string_view, 10> kKindNames = {
-    "none", "string", "hash", "set", "zset", "list", "stream", "dump", "ttl", "command"};
+inline constexpr std::array<std::string_view, 11> kKindNames = {
+    "none", "string", "hash", "set", "zset", "list", "stream", "dump", "ttl", "command", "pops"};
 // Looks up a name from kKindNames, or a reply to TYPE. Returns kDump for an unknown name.
 Kind kind_named(std::string_view name);
 // Returns the Kind for the styles kHash, kSet and kZset, and kNone for all other styles.

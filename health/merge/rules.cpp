@@ -5,6 +5,7 @@
 #include "health/merge/rules.h"
 
 #include <algorithm>
+#include <charconv>
 #include <set>
 
 #include "conf/letters.h"
@@ -33,6 +34,12 @@ Write field_ttl_write(const std::string& key, const Write& write) {
     command = {"HPEXPIREAT", key, std::to_string(write.field_expires_ms)};
   command.insert(command.end(), {"FIELDS", "1", write.field});
   return {Kind::kCommand, write.field, encode(command)};
+}
+
+bool is_float(std::string_view text) {
+  double number = 0;
+  const char* const end = text.data() + text.size();
+  return !text.empty() && std::from_chars(text.data(), end, number).ptr == end;
 }
 
 class Planner {
@@ -67,18 +74,20 @@ class Planner {
     const bool gone = change_.type == Kind::kNone;
     if (gone && present_.type == Kind::kNone) return Verdict::kUnchanged;
     if (change_.maybe_same && is_same()) return Verdict::kUnchanged;
+    if (loser_.written == 0 && loser_.ttl == 0 && change_.withheld.empty())
+      return Verdict::kUnchanged;
+    // A deletion leaves no trace once the winner has deleted or set the key too.
+    if (gone && winner_.replaced >= std::max<Timestamp>(loser_.written, 1))
+      return Verdict::kSuperseded;
     if (!change_.withheld.empty()) {
       plan_.losses = losses_of(change_, change_.withheld);
       return Verdict::kSetAside;
     }
-    if (loser_.written == 0 && loser_.ttl == 0) return Verdict::kUnchanged;
-    if (gone && winner_.replaced >= loser_.written) return Verdict::kSuperseded;
     if (!merge_value()) {
       plan_.conflict = loser_.written != 0;
       plan_.losses = losses_of(change_, reason::kSuperseded);
-      const bool may_be_expiry = gone && (change_.maybe_expired || change_.maybe_evicted);
       for (Loss& loss : plan_.losses)
-        loss.unreplaced = !may_be_expiry && winner_.replaced < loser_.written;
+        loss.unreplaced = !replaces(winner_.replaced, std::max(loser_.written, loser_.ttl));
       // The loser's value is rejected. The loser's TTL is still merged if setting it was the latest
       // change on either side. But if one command set both (SET with EX), both are rejected.
       const Timestamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
@@ -250,6 +259,14 @@ class Planner {
            (write.kind == Kind::kHash || theirs.written != 0);
   }
 
+  // Whether the winner's write to a hash field may be a HINCRBYFLOAT or the field's expiry. Redis
+  // replicates those as HSET and HDEL.
+  bool may_be_no_overwrite(const Write& write) const {
+    if (write.kind != Kind::kHash) return false;
+    return !write.value || is_float(*write.value) ||
+           (present_.has_field_ttls && winner_.has_shrunk);
+  }
+
   void merge_part(Write write) {
     const Part theirs = winners_part(write);
     if (adds_up(write, theirs)) {
@@ -264,8 +281,8 @@ class Planner {
     const bool resets = theirs.written != 0 && theirs.only_incremented && outlived_the_loser();
     if (theirs.written >= write.timestamp || theirs.in_unit || (in_use && may_have_expired) ||
         resets) {
-      const bool is_replaced = theirs.written >= write.timestamp && !theirs.only_incremented;
-      const bool unreplaced = !may_have_expired && !is_replaced;
+      const bool unreplaced = theirs.only_incremented || may_be_no_overwrite(write) ||
+                              !replaces(theirs.written, write.timestamp);
       return supersede(std::move(write), unreplaced);
     }
     const Command current = part_read(key_, write.kind, write.field);
@@ -289,7 +306,7 @@ class Planner {
     if (write.ttl > changed && !(in_use && has_passed(write.field_expires_ms))) {
       return take(field_ttl_write(key_, write));
     }
-    plan_.lose(field_ttl_write(key_, write), reason::kSuperseded);
+    lose_ttl(field_ttl_write(key_, write), replaces(changed, write.ttl));
   }
 
   // Returns the time at which the field expires on the winner, in Unix milliseconds; 0 if it has no
@@ -383,13 +400,23 @@ class Planner {
     const bool is_unsure = present_.ahead && !present_.busy && wanted != 0;
     if (wanted != expires_ms_ || is_unsure) take(ttl_write(wanted));
     if (loser_.ttl != 0 && wanted != change_.expires_ms) {
-      plan_.lose(ttl_write(change_.expires_ms), reason::kSuperseded);
+      lose_ttl(ttl_write(change_.expires_ms), replaces(winner_.ttl, loser_.ttl));
     }
   }
 
   // --- the plan ----------------------------------------------------------------------------------
 
   void take(const Write& write) { append_commands(plan_.commands, key_, write); }
+
+  // Whether a client has certainly replaced, at the time `theirs`, what the loser wrote at `ours`.
+  bool replaces(Timestamp theirs, Timestamp ours) const {
+    return theirs >= ours && !winner_.replaced_in_doubt;
+  }
+
+  // Unlike a rejected value, a rejected TTL causes no conflict.
+  void lose_ttl(Write write, bool replaced) {
+    plan_.losses.push_back({std::move(write), std::string(reason::kSuperseded), false, !replaced});
+  }
 
   void supersede(Write write, bool unreplaced = false) {
     plan_.conflict = true;
@@ -459,6 +486,10 @@ std::vector<Loss> losses_of(const Change& change, std::string_view why) {
     const bool keeps_ttl = write.timestamp == 0 || !write.increment.empty();
     if (keeps_ttl && write.ttl != 0) losses.push_back({field_ttl_write(change.key, write), text});
   }
+  // Pops leave no value to log. Without a line, nothing would show that they are missing.
+  const bool has_popped = change.did.popped_shared() || change.did.trimmed != 0;
+  if (losses.empty() && has_popped && !change.withheld.empty())
+    losses.push_back({{Kind::kPops}, text});
   if (change.expires_ms != 0 || change.did.ttl > change.did.replaced) {
     losses.push_back({ttl_write(change.expires_ms), text});
   }

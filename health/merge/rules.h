@@ -22,8 +22,8 @@ struct Loss {
   Write write;
   std::string reason;
   bool of_winner = false;
-  // True if the write was superseded only because it cannot be combined with the winner's, as with
-  // an APPEND on both sides. No later write has replaced its value.
+  // True if the write was superseded, but no client is known to have replaced its value since. For
+  // example, both sides made an APPEND, or the key has expired at the winner.
   bool unreplaced = false;
 };
 

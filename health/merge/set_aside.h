@@ -8,7 +8,7 @@
 namespace azimuth {
 
 struct SetAside {
-  std::uint64_t writes = 0;  // the open writes in the conflict log
+  std::uint64_t writes = 0;  // the open writes in the conflict log, without those of a cache
   std::uint64_t files = 0;   // snapshots of all data, and damaged files of unmerged writes
 
   bool any() const { return writes != 0 || files != 0; }

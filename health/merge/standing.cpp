@@ -16,10 +16,8 @@ constexpr const char* kRangesTitle = "merged";
 LossStanding standing_of(const Loss& loss) {
   if (loss.reason == reason::kSuperseded)
     return loss.unreplaced ? LossStanding::kMissing : LossStanding::kReplaced;
-  for (const auto harmless : {reason::kRenumbered, reason::kFinished, reason::kQuorumListeners,
-                              reason::kUnacknowledged}) {
-    if (loss.reason == harmless) return LossStanding::kHarmless;
-  }
+  if (loss.reason == reason::kRenumbered || loss.reason == reason::kFinished)
+    return LossStanding::kHarmless;
   // The stream commands that a merge does not carry, such as XTRIM, add no data.
   const bool is_upkeep = loss.reason == reason::kNotCarried && loss.write.kind == Kind::kStream;
   return is_upkeep ? LossStanding::kHarmless : LossStanding::kMissing;

@@ -14,8 +14,8 @@ struct Loss;
 
 enum class LossStanding : std::uint8_t {
   kMissing,   // the write may have been acknowledged, and the data lacks it
-  kReplaced,  // a later write has replaced the value, as it would have without a failover
-  kHarmless,  // the write was never acknowledged, or the data lacks nothing without it
+  kReplaced,  // a client has replaced the value, as it would have without a failover
+  kHarmless,  // the data lacks nothing without the write
 };
 // A reason that this release does not know counts as kMissing.
 LossStanding standing_of(const Loss& loss);

@@ -30,6 +30,7 @@ void raise_to(Timestamp& timestamp, Timestamp least) { timestamp = std::max(time
 
 void replace(Touch& touch, Op op, Timestamp timestamp) {
   touch.deleted = touch.deleted || op == Op::kDelete;
+  touch.replaced_in_doubt = touch.replaced_in_doubt || op != Op::kReplace;
   touch.had_ttl = touch.had_ttl || (op == Op::kDelete && touch.ttl != 0);
   raise_to(touch.written, timestamp);
   touch.replaced = touch.written;
@@ -185,7 +186,10 @@ void Touches::replace_everywhere(const Effect& effect) {
   if (effect.op == Op::kFlush || effect.op == Op::kSwap) flush(kAllDatabases, kLatest);
   if (!effect.has_key()) return;
   for (const auto& [db, keys] : databases_) {
-    if (Touch* const touch = find(db, effect.key)) replace(*touch, Op::kReplace, kLatest);
+    Touch* const touch = find(db, effect.key);
+    if (touch == nullptr) continue;
+    replace(*touch, Op::kReplace, kLatest);
+    touch->replaced_in_doubt = true;
   }
 }
 

@@ -11,7 +11,7 @@ namespace azimuth {
 Finding writes_set_aside(const std::string& member, const SetAside& held) {
   std::vector<std::string> what;
   if (held.writes != 0) {
-    what.push_back(fmt::format("{} acknowledged {} that the data may lack", held.writes,
+    what.push_back(fmt::format("{} {} that the data may lack", held.writes,
                                held.writes == 1 ? "write" : "writes"));
   }
   if (held.files != 0) {
@@ -20,10 +20,11 @@ Finding writes_set_aside(const std::string& member, const SetAside& held) {
   }
   return warning_of(
       "writes_set_aside", member, member + " holds " + joined(what, ", and "),
-      fmt::format("at {}, list them with `azimuth conflicts --open`; then {}, or give them up with "
-                  "`azimuth conflicts --dismiss`",
+      fmt::format("at {}, look at them first with `azimuth conflicts --open`; then {}, and give up "
+                  "the rest with `azimuth conflicts --dismiss`",
                   member,
-                  held.writes != 0 ? "write them back with `azimuth conflicts --apply`"
+                  held.writes != 0 ? "write back the keys that you still want with `azimuth "
+                                     "conflicts --key PATTERN --apply`"
                                    : "copy what you need"));
 }
 

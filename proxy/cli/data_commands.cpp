@@ -165,13 +165,14 @@ int run_conflicts(const Command& command, const SettingsArguments& settings,
 
 void add_conflicts(Commands& commands) {
   Command& command =
-      commands.add("conflicts", "List or restore the writes that a merge did not keep");
+      commands.add("conflicts", "List or restore the writes that a former primary has set aside");
   command.examples = {"conflicts --open", "conflicts --key 'cart:*' --apply",
                       "conflicts --merge ID --restore | redis-cli --pipe"};
   command.notes =
       "It reads this node's conflict log. The former name, `azimuth losers`, still works.\n"
       "A unit, such as a transaction, is listed or restored whole if one of its lines matches.\n"
       "--restore leaves out the reason `inherited`, unless --reason asks for it.\n"
+      "--apply can bring back what clients have deleted since. Look first, and choose by --key.\n"
       "--apply and --dismiss ask the running node, and log in to Redis as `azimuth restore` does.";
   auto& settings = command.keep<SettingsArguments>();
   auto& wanted = command.keep<merge::LosersOptions>();

@@ -481,7 +481,7 @@ void Group::apply(const Settings& settings) {
   leadership_.set_tunnel_tree(clock_now(), cluster.tunnel_tree);
   leadership_.set_preference(clock_now(), {cluster.prefer, milliseconds(cluster.prefer_after_ms)});
   takeover_.set_settings(settings);
-  merges_.set_keys(settings.merge.keys.value_or(std::vector<std::string>{"*"}));
+  merges_.apply(settings);
 }
 
 bool Group::would_found_otherwise(const Settings& wanted) const {

@@ -50,7 +50,7 @@ constexpr Wording kWordings[] = {
     {"upstream_lost", Tone::kWarning, "Connections to Redis were lost", "at {}: {reason}"},
     {"redis_keeps_nothing", Tone::kWarning, "{} keeps no data on disk",
      "save and appendonly are off"},
-    {"merge_done", Tone::kPlain, "{} finished merging its last writes", ""},
+    {"merge_done", Tone::kPlain, "{} has gone through its last writes", ""},
     {"redis_up", Tone::kPlain, "{} reached Redis", "{addr}"},
     {"redis_down", Tone::kBad, "{} lost Redis", "{reason}"},
     {"redis_stuck", Tone::kBad, "{} gets no reply from Redis", "{reason}"},
@@ -111,13 +111,13 @@ void tell_merge_outcome(const LoggedEvent& logged, const std::string& node, Even
   };
   if (counts("missing")) {
     event.tone = Tone::kWarning;
-    event.title = node + " could not bring all of its last writes back";
-    event.detail = "`azimuth conflicts` lists those that were set aside";
+    event.title = node + " has set some of its last writes aside";
+    event.detail = "`azimuth conflicts --open` lists them";
   } else if (counts("replaced") || counts("set_aside")) {
-    event.detail = "some had been replaced by later writes, or were never acknowledged";
+    event.detail = "some had been replaced by later writes";
   } else {
     event.tone = Tone::kGood;
-    event.title = node + " brought its last writes back";
+    if (counts("taken") || counts("merged")) event.title = node + " brought its last writes back";
   }
 }
 

@@ -122,7 +122,7 @@ class Applier {
     if (!failure.empty()) {
       return report_failure(progress_, status_.id, failure, data_dir_ / kLosersName);
     }
-    log_event(status_.missing == 0 ? LogLevel::kInfo : LogLevel::kWarn, "merge_done",
+    log_event(warns_ ? LogLevel::kWarn : LogLevel::kInfo, "merge_done",
               {{"merge", status_.id},
                {"taken", count(Verdict::kTaken)},
                {"merged", count(Verdict::kMerged)},
@@ -141,10 +141,12 @@ class Applier {
   // replicas that have inherited its writes. The merge is over, so a failure only gets logged.
   void account() {
     status_.missing = count(Verdict::kSetAside);
+    warns_ = status_.missing != 0;
     try {
       const LosersTally tally = tally_losers(data_dir_, LosersLedger(data_dir_), status_.id);
       status_.replaced = tally.replaced;
       status_.missing = tally.open;
+      warns_ = tally.warned != 0;
       record_inheritance(data_dir_, {{}, {{split_.replid, split_.begin, split_.end}}});
     } catch (const Failure& failure) {
       log_warning("conflicts_not_counted", {{"reason", failure.what()}});
@@ -170,6 +172,7 @@ class Applier {
     at_fork_ = *fork == split_.begin;
     Winner winner(primary_.server, primary_.forks.back().replid, split_, spool, touches_, planner_,
                   losers_);
+    losers_.set_cache(winner.is_cache());
     merge_keys(winner);
     SpoolNotes notes = spool.notes();
     notes.finished = winner.offset();
@@ -205,7 +208,7 @@ class Applier {
     }
     winner.catch_up();
     losers_.sync();
-    if (!winner.has_tail() && count(Verdict::kSetAside) != 0) {
+    if (primary_.keys && !winner.has_tail() && count(Verdict::kSetAside) != 0) {
       throw LastingFailure(winner.why_no_tail());
     }
   }
@@ -214,6 +217,7 @@ class Applier {
     const bool timed = reader_.header().timed;
     const bool by_time = winner.read_history(timed);
     knows_history_ = true;
+    sees_winners_writes_ = winner.has_tail();
     if (winner.has_tail()) may_have_merged_more_ = false;
     if (timed && !by_time && winner.has_tail()) {
       log_warning("merge_untimed", {{"merge", status_.id},
@@ -248,11 +252,19 @@ class Applier {
       Change& change = batch_.emplace_back(Item{std::move(*next_)}).change;
       batch_bytes_ += weight_of(change);
       change.shift(shift_ms_);
-      if (change.withheld.empty() && !selects(primary_.keys, change.key)) {
-        change.withheld = reason::kExcluded;
-      }
-      if (!at_fork_) change.forget_pops();
+      if (change.withheld.empty() && !planner_.was_merged(change))
+        change.withheld = reason_to_withhold(change);
+      if (!at_fork_ && change.withheld.empty()) change.forget_pops();
     }
+  }
+
+  // Returns why `change` goes to the conflict log whatever the rules say, or "" if it may be
+  // merged.
+  std::string_view reason_to_withhold(const Change& change) const {
+    if (primary_.keys && !selects(*primary_.keys, change.key)) return reason::kExcluded;
+    if (knows_history_ && !sees_winners_writes_)
+      return change.maybe_same ? reason::kUnverified : reason::kUnmerged;
+    return primary_.keys ? std::string_view() : reason::kUnmerged;
   }
 
   // Returns how many items of the batch can be merged now. The remaining items begin a unit that is
@@ -364,11 +376,13 @@ class Applier {
   LosersFile losers_;
   std::uint64_t losers_published_ = 0;
   MergeStatus status_;
+  bool warns_ = false;  // the merge has left writes that need an operator
   KeyFilter superseded_;
   // True if the saved writes begin exactly at the fork. Only then can list pops be merged by
   // position.
   bool at_fork_ = true;
   bool knows_history_ = false;
+  bool sees_winners_writes_ = false;  // the primary's backlog reaches back to the fork
   // An earlier attempt has run, and the primary's stream has not shown how far that attempt got.
   bool may_have_merged_more_ = std::filesystem::exists(spool_path_);
   std::int64_t shift_ms_ = 0;

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,9 +17,11 @@ namespace azimuth::merge {
 
 struct Primary {
   Server server;
-  std::vector<Fork> forks;                // the primary's history, ending with its own epoch
-  std::size_t replicas = 0;               // how many replicas must also hold a write, for a quorum
-  std::vector<std::string> keys = {"*"};  // patterns of the keys to merge (the setting merge.keys)
+  std::vector<Fork> forks;   // the primary's history, ending with its own epoch
+  std::size_t replicas = 0;  // how many replicas must also hold a write, for a quorum
+  // The patterns of the keys to merge (merged_keys() in conf/settings.h). If unset, no key is
+  // written, and each write that the primary lacks goes to the conflict log as `unmerged` (I20).
+  std::optional<std::vector<std::string>> keys = {};
 };
 
 // Merges the tail in `file` into `primary`. If an attempt fails and a retry may help, throws

@@ -67,6 +67,7 @@ std::string to_line(const Loser& loser) {
   object["offset"] = loser.offset;
   object["reason"] = loser.loss.reason;
   if (loser.loss.unreplaced) object["replaced"] = false;
+  if (loser.of_cache) object["cache"] = true;
   return object.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
@@ -104,6 +105,7 @@ std::optional<Loser> loser_from(std::string_view line) {
     object.at("offset").get_to(loser.offset);
     object.at("reason").get_to(loser.loss.reason);
     loser.loss.unreplaced = !object.value("replaced", true);
+    loser.of_cache = object.value("cache", false);
     return loser;
   } catch (const std::exception&) {
     return std::nullopt;
@@ -159,7 +161,7 @@ LosersFile::LosersFile(std::filesystem::path data_dir, std::string merge_id,
 void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const Loss& loss,
                      UnitId unit) {
   if (!file_) open();
-  const std::string line = to_line({time_, merge_id_, db, key, offset, loss, unit});
+  const std::string line = to_line({time_, merge_id_, db, key, offset, loss, unit, of_cache_});
   if (known_.contains(line_hash(line))) return;
   if (file_->size() >= bytes_max_) make_room();
   file_->append(line + "\n");

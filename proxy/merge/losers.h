@@ -38,6 +38,8 @@ struct Loser {
   // Lines of one merge with the same number form one transaction. 0 means that the line stands
   // alone.
   UnitId unit = 0;
+  // The primary was a cache, which may evict any key. A missing write then raises no warning.
+  bool of_cache = false;
 };
 
 // Parses one line of the log. Returns nothing if the line is damaged.
@@ -87,6 +89,8 @@ class LosersFile {
   LosersFile(std::filesystem::path data_dir, std::string merge_id,
              std::uint64_t bytes_max = kLosersBytesMax);
 
+  // Sets `Loser::of_cache` for the lines that are added from now on.
+  void set_cache(bool is_cache) { of_cache_ = is_cache; }
   void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss, UnitId unit = 0);
   void add(const Change& change, const std::vector<Loss>& losses, UnitId unit = 0);
   // Blocks until all added lines are on disk.
@@ -113,6 +117,7 @@ class LosersFile {
   std::unique_ptr<OutputFile> file_;
   std::unordered_set<std::size_t> known_;     // hashes of this merge's lines in both files
   bool in_newer_ = false, in_older_ = false;  // whether each file has lines of this merge
+  bool of_cache_ = false;
   std::uint64_t added_ = 0;
 };
 

@@ -24,12 +24,6 @@
 namespace azimuth::merge {
 namespace {
 
-// Returns the current name of the reason `why`. Earlier releases logged kQuorumListeners under the
-// name kUnacknowledged.
-std::string_view present_name(std::string_view why) {
-  return why == reason::kUnacknowledged ? reason::kQuorumListeners : why;
-}
-
 // Matches like KEYS, but also accepts the shell's [!a] and [[:digit:]].
 bool matches_key(const std::string& pattern, const std::string& key) {
   const bool is_shells = pattern.find("[!") != pattern.npos || pattern.find("[:") != pattern.npos;
@@ -97,8 +91,8 @@ class LosersPrinter {
     if (inherited == 0) return;
     std::cerr << "azimuth conflicts: left out " << inherited
               << (inherited == 1 ? " line" : " lines")
-              << " with the reason inherited: another node merges such writes. If it never will, "
-                 "restore them with --reason inherited\n";
+              << " with the reason inherited: a former primary holds such writes. If it never "
+                 "returns, restore them with --reason inherited\n";
   }
 
   bool failed() const { return failed_; }
@@ -230,7 +224,7 @@ bool is_selected(const Loser& loser, const LosersOptions& wanted) {
   return (wanted.key.empty() || matches_key(wanted.key, loser.key)) &&
          (wanted.merge.empty() || wanted.merge == loser.merge) &&
          (wanted.reason.empty() ||
-          present_name(wanted.reason) == present_name(loser.loss.reason)) &&
+          reason::present_name(wanted.reason) == reason::present_name(loser.loss.reason)) &&
          (wanted.unit == 0 || wanted.unit == loser.unit) &&
          (wanted.db < 0 || wanted.db == loser.db || loser.db == kUnknownDb) &&
          loser.time >= wanted.since;

@@ -113,7 +113,7 @@ std::uint64_t keep_distinct(std::vector<WriteId>& ids) {
 
 LosersTally tally_losers(const std::filesystem::path& data_dir, const LosersLedger& ledger,
                          const std::string& merge_id, const std::stop_token& stop) {
-  std::vector<WriteId> open, replaced;
+  std::vector<WriteId> open, replaced, warned;
   bool has_inherited = false;
   LosersReader reader(data_dir);
   reader.check();
@@ -122,13 +122,14 @@ LosersTally tally_losers(const std::filesystem::path& data_dir, const LosersLedg
     if (!merge_id.empty() && (!line.loser || line.loser->merge != merge_id)) return;
     if (ledger.is_open(line)) {
       open.push_back(write_id(line));
+      if (!line.loser || !line.loser->of_cache) warned.push_back(open.back());
       has_inherited |= line.loser && line.loser->loss.reason == reason::kInherited;
     } else if (line.loser && standing_of(line.loser->loss) == LossStanding::kReplaced) {
       replaced.push_back(write_id(line));
     }
   };
   reader.each_line(count, merge_id);
-  return {keep_distinct(open), keep_distinct(replaced), has_inherited};
+  return {keep_distinct(open), keep_distinct(replaced), has_inherited, keep_distinct(warned)};
 }
 
 }  // namespace azimuth::merge

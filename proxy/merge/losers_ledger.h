@@ -69,6 +69,7 @@ std::uint64_t keep_distinct(std::vector<WriteId>& ids);
 struct LosersTally {
   std::uint64_t open = 0, replaced = 0;  // numbers of writes
   bool has_inherited = false;            // some open write is inherited
+  std::uint64_t warned = 0;              // the open writes, without those of a cache
 };
 // Counts the writes of `merge_id`, or all if it is empty. Throws Failure if the log cannot be read,
 // or if `stop` is requested.

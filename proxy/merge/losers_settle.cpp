@@ -51,12 +51,14 @@ std::string refusal_among(const std::vector<Reply>& replies) {
 
 // Returns why `loser` must not be applied whatever the primary holds, or "".
 std::string obstacle_in(const Loser& loser, const LosersOptions& wanted) {
-  const std::string& why = loser.loss.reason;
+  const std::string_view why = reason::present_name(loser.loss.reason);
   if (why == reason::kNotCarried) return "commands such as FLUSHDB and FUNCTION are never applied";
   if (loser.db == kUnknownDb && wanted.db < 0) return "its database is not known; add --db";
-  if (why == wanted.reason) return {};
+  if (why == reason::present_name(wanted.reason)) return {};
   if (why == reason::kInherited)
-    return "a former primary merges it on its return; if it never will, add --reason inherited";
+    return "a former primary holds it too; if that never returns, add --reason inherited";
+  if (why == reason::kQuorumListeners)
+    return "its client may have got an error and repeated it; add --reason quorum-listeners";
   if (why == reason::kExcluded) return "merge.keys excludes it; add --reason excluded";
   if (why == reason::kUnverified) return "it may only be old data; add --reason unverified";
   return {};

@@ -37,8 +37,8 @@ struct MergeStatus {
   std::uint64_t keys = 0, keys_left = 0;
   KeyCounts counts{};
   std::string reason = {};  // why the merge is waiting or has failed
-  // The writes that an ended merge has left in the conflict log: those that a later write has
-  // replaced, and the acknowledged ones that the data lacks.
+  // The writes that an ended merge has left in the conflict log: those that a client has replaced
+  // since, and those that the data lacks.
   std::uint64_t replaced = 0, missing = 0;
 
   bool under_way() const { return stage > Stage::kNone && stage < Stage::kDone; }

@@ -38,7 +38,8 @@ constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
 
 std::string how_to_restore(const std::string& options) {
-  return "`azimuth conflicts --merge " + options + " --apply` writes them back";
+  return "look at them first; `azimuth conflicts --merge " + options +
+         " --apply` writes them back, and --key chooses among them";
 }
 
 // One key of the tail.
@@ -78,6 +79,10 @@ void by_database(std::span<Source> sources, const auto& take) {
     take(sources.first(size));
     sources = sources.subspan(size);
   }
+}
+
+bool is_deletion(const Words& words) {
+  return equal_ignoring_case(words[0], "del") || equal_ignoring_case(words[0], "unlink");
 }
 
 // Makes a key count as replaced, so that its value is compared with the new primary's. The lowest
@@ -145,6 +150,11 @@ class Saver {
     Touches touches = Touches::of_loser(first_db_, keys_by(loser_.server));
     const Timestamp untimed = std::min(split_.epoch, kBeforeClockRecords - 1);
     each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
+      // A Redis that refuses writes deletes only keys that expire, or that it evicts.
+      if (!aof_ && offset > loser_.fenced_at.value_or(UINT64_MAX) && is_deletion(words)) {
+        expired_.emplace(words.back());
+        return;
+      }
       touches.add(words, offset, survey.timeline().at(offset, untimed));
       if (touches.bytes() > kTouchesBytesMax)
         throw LastingFailure("there are too many unreplicated writes");
@@ -358,7 +368,7 @@ class Saver {
   // themselves trigger expiries.
   void note_expiries(const Touches& touches) {
     const auto note = [&](const Words& words, std::uint64_t) {
-      if (!equal_ignoring_case(words[0], "del") && !equal_ignoring_case(words[0], "unlink")) return;
+      if (!is_deletion(words)) return;
       for (const auto& [db, keys] : touches.databases()) {
         if (keys.contains(words.back())) expired_.emplace(words.back());
       }
@@ -485,9 +495,10 @@ class Saver {
     const std::string why(ahead ? reason::kInherited : reason::kUnmerged);
     file_all(split_.fork, split_.end, why);
     if (losers_.lines() == 0) return;
-    const std::string text = "this Redis had writes that the primary lacks; " +
-                             std::string(ahead ? "unless a former primary merges them, " : "") +
-                             how_to_restore(split_.id() + " --reason " + why);
+    const std::string text =
+        "this Redis had writes that the primary lacks; " +
+        std::string(ahead ? "unless a former primary returns with them, " : "") +
+        how_to_restore(split_.id() + " --reason " + why);
     log_warning("writes_kept", {{"merge", split_.id()}, {"text", text}});
     progress_.update([&](MergeReport& report) {
       report.last = {.stage = Stage::kDone, .id = split_.id(), .reason = text};

@@ -20,9 +20,9 @@ struct FormerPrimary {
   std::string run_id;  // identifies the Redis process in which `split` was found
   Split split;
   // True if all listeners of this node use `quorum` durability. The tail's writes then go to the
-  // conflict log, since merging could apply them twice: clients got no success reply for these
-  // writes, and have retried them. (The exception is a client whose session or sidecar chose
-  // `async`.)
+  // conflict log, since merging could apply them twice: their clients have probably got an error,
+  // and have retried them. They stay open there, because some may have been acknowledged: to an
+  // `async` session or sidecar, or before a forced election.
   bool quorum_only = false;
   std::vector<EpochStart> history;  // the former primary's last epochs
   EpochStart successor;             // the epoch of the new primary
@@ -36,6 +36,8 @@ struct FormerPrimary {
   std::optional<Server> primary = {};
   std::string primary_replid = {};
   Origin origin = {};  // the data from which the cluster last began a new history
+  // The offset in `split.replid` after which the local Redis has refused all writes, if known.
+  std::optional<std::uint64_t> fenced_at = {};
 
   // Whether the cluster began a new history at a checkpoint that the local Redis may hold too.
   bool shares_origin() const {

@@ -287,6 +287,8 @@ bool Winner::read_history(bool timed) {
   return timed_until != 0;
 }
 
+bool Winner::is_cache() { return redis_->info().text("maxmemory_policy").starts_with("allkeys-"); }
+
 std::uint64_t Winner::offset() {
   const Reply role = redis_->ask({"ROLE"});
   if (role.elements.at(0).text != "master") throw Failure("the primary has changed");
@@ -408,8 +410,6 @@ void Winner::read(Items items, bool also_filed) {
   for (Item& item : items) {
     Change& change = item.change;
     if (item.done || planner_.was_merged(change)) continue;
-    if (!has_tail() && change.withheld.empty())
-      change.withheld = change.maybe_same ? reason::kUnverified : reason::kUnmerged;
     const bool has_room =
         items.size() <= kWatchedKeysMax || (needs_watch(change) && ++watched <= kWatchedKeysMax);
     item.present.busy = !has_room || busy_.contains(&touch_of(item));

@@ -55,7 +55,7 @@ class Winner {
   // Reads the primary's new writes, up to its present offset.
   void catch_up();
   // False if the primary's backlog no longer reaches back to the end of the spool. The primary's
-  // writes are then unknown, so every differing value goes to the conflict log.
+  // writes are then unknown, so the caller must withhold every change.
   bool has_tail() const { return feed_ != nullptr; }
   // If has_tail() is false, returns the cause and the remedy, for the operator.
   const std::string& why_no_tail() const { return why_no_tail_; }
@@ -67,6 +67,8 @@ class Winner {
   // on the items whose values the primary already has. One conflict sends the unit to the conflict
   // log.
   void compare(Items items);
+  // Whether the primary's policy lets it evict any key.
+  bool is_cache();
   // The primary's replication offset.
   std::uint64_t offset();
   // Measures how far the primary's clock is ahead of this machine's.

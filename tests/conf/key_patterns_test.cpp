@@ -73,19 +73,26 @@ TEST_CASE("a list selects what a plain pattern matches and no ! pattern does") {
 }
 
 TEST_CASE("merge.keys is read from the file and from overrides") {
-  CHECK(parsed(kWhole).merge.keys == Texts{"*"});
-  CHECK(parsed(kWhole + "[merge]\nkeys = []\n").merge.keys.empty());
+  CHECK(parsed(kWhole + "[merge]\nkeys = []\n").merge.keys == Texts{});
   CHECK(parsed(kWhole + "[merge]\nkeys = ['\\!a', \"\\u0000*\"]\n").merge.keys ==
         Texts{"\\!a", std::string("\0*"sv)});
   const auto set = [](const std::string& value) {
     return parsed(kWhole, {"merge.keys=" + value}).merge.keys;
   };
-  CHECK(set("[]").empty());
+  CHECK(set("[]") == Texts{});
   CHECK(set("{a}:*, !b*") == Texts{"{a}:*", "!b*"});
   CHECK(set("[ab]*") == Texts{"[ab]*"});
   CHECK(set(R"(["{a,b}:*", '!c,\*'])") == Texts{"{a,b}:*", "!c,\\*"});
   CHECK(diff(parsed(kWhole), parsed(kWhole, {"merge.keys=[]"})) ==
-        std::vector<SettingChange>{{"merge.keys", "[\"*\"]", "[]", false}});
+        std::vector<SettingChange>{{"merge.keys", "", "[]", false}});
+}
+
+TEST_CASE("keys are merged only if a setting asks for it") {
+  CHECK_FALSE(merged_keys(parsed(kCluster)).has_value());
+  CHECK_FALSE(merged_keys(parsed(annotated_defaults())).has_value());
+  CHECK(merged_keys(parsed(kCluster, {"merge.keys=views:*"})) == Texts{"views:*"});
+  CHECK(merged_keys(parsed(kCluster, {"cluster.partition=merge"})) == Texts{"*"});
+  CHECK(merged_keys(parsed(kCluster, {"cluster.partition=merge", "merge.keys=[]"})) == Texts{});
 }
 
 TEST_CASE("merge.keys refuses what is no pattern, or could be misread") {

@@ -321,7 +321,7 @@ TEST_CASE("a cluster has what it needs") {
   CHECK(parsed(kCluster + three).cluster->lease_ms == 1000);
   CHECK(parsed(kCluster + three).cluster->probe_interval_ms == 200);
   CHECK(parsed(kCluster + three).cluster->suspicion_ms == 600);
-  CHECK(parsed(kCluster + three).cluster->redis_silence_ms == 5000);
+  CHECK_FALSE(parsed(kCluster + three).cluster->redis_silence_ms.has_value());
   CHECK(parsed(kCluster + three).cluster->backlog_outage_ms == 60'000);
   CHECK(parsed(kCluster + three).cluster->backlog_bytes_max == 0);
   CHECK(errors_of(kCluster + three + "backlog_bytes_max = 268435456\n",

@@ -12,17 +12,28 @@ namespace azimuth::merge::write_back_test {
 namespace {
 
 // Merges the loser's write to the key "k" after the winner's, and judges the logged value.
-LossStanding standing_after(const Words& ours, const Words& theirs, Kind type = Kind::kString) {
+LossStanding standing_after(const Words& ours, const Words& theirs, Kind type = Kind::kString,
+                            const char* value = "1") {
   Touches loser = Touches::of_loser(0), winner = Touches::of_winner("id");
   winner.track(0, "k");
   loser.add(ours, 1, 3);
   winner.add({"SELECT", "0"}, 1, kLatest);
   winner.add(theirs, 2, kLatest);
   Change change = begin_change(0, "k", loser.track(0, "k"), type);
-  add_values(change, loser.track(0, "k"), {Reply{"1"}});
+  add_values(change, loser.track(0, "k"), {Reply{value}});
   const Plan plan = plan_merge(change, winner.track(0, "k"), {type, 0, 1000, {}, false}, "marker");
   REQUIRE(plan.losses.size() == 1);
   return standing_of(plan.losses[0]);
+}
+
+// Returns what is logged of a list that is not merged, and that holds `length` elements at the end.
+std::vector<Loss> unmerged_list(const std::vector<Words>& commands, const char* length) {
+  Touches loser = Touches::of_loser(0);
+  for (const Words& words : commands) loser.add(words, 1, 3);
+  Change change = begin_change(0, "k", loser.track(0, "k"), Kind::kList);
+  add_values(change, loser.track(0, "k"), {Reply{length}, Reply{}, Reply{}});
+  change.withheld = reason::kUnmerged;
+  return losses_of(change, reason::kUnmerged);
 }
 
 TEST_CASE("conflicts: only a write that replaces the value ends the need for attention") {
@@ -31,11 +42,31 @@ TEST_CASE("conflicts: only a write that replaces the value ends the need for att
   CHECK(standing_after({"INCR", "k"}, {"SET", "k", "2"}) == kReplaced);
   CHECK(standing_after({"APPEND", "k", "1"}, {"APPEND", "k", "2"}) == kMissing);
   CHECK(standing_after({"SET", "k", "1"}, {"INCR", "k"}) == kMissing);
-  const Words hset = {"HSET", "k", "f", "1"};
-  CHECK(standing_after(hset, {"HSET", "k", "f", "2"}, Kind::kHash) == kReplaced);
-  CHECK(standing_after(hset, {"HINCRBY", "k", "f", "2"}, Kind::kHash) == kMissing);
-  CHECK(standing_of({{}, "quorum-listeners"}) == kHarmless);
+  const Words hset = {"HSET", "k", "f", "ann"};
+  CHECK(standing_after(hset, {"HSET", "k", "f", "bob"}, Kind::kHash, "ann") == kReplaced);
+  CHECK(standing_after(hset, {"HINCRBY", "k", "f", "2"}, Kind::kHash, "ann") == kMissing);
   CHECK(standing_of({{}, "of a later release"}) == kMissing);
+}
+
+TEST_CASE("conflicts: no write is called harmless or replaced by a guess") {
+  using enum LossStanding;
+  // Redis replicates an expiry as DEL, INCRBYFLOAT as SET, and HINCRBYFLOAT as HSET.
+  CHECK(standing_after({"SET", "k", "1"}, {"DEL", "k"}) == kMissing);
+  CHECK(standing_after({"PERSIST", "k"}, {"DEL", "k"}, Kind::kHash) == kMissing);
+  CHECK(standing_after({"SET", "k", "1", "KEEPTTL"}, {"SET", "k", "2", "KEEPTTL"}) == kMissing);
+  CHECK(standing_after({"HSET", "k", "f", "1.5"}, {"HSET", "k", "f", "2"}, Kind::kHash, "1.5") ==
+        kMissing);
+  CHECK(standing_of({{}, "quorum-listeners"}) == kMissing);
+  CHECK(standing_of({{}, "unacknowledged"}) == kMissing);
+}
+
+TEST_CASE("conflicts: pops that are not merged leave a line, which is never applied") {
+  const std::vector<Loss> losses = unmerged_list({{"LPOP", "k"}}, "4");
+  REQUIRE(losses.size() == 1);
+  CHECK(losses[0].write.kind == Kind::kPops);
+  CHECK(standing_of(losses[0]) == LossStanding::kMissing);
+  CHECK(restore_commands("k", losses[0]).empty());
+  CHECK(unmerged_list({{"LPUSH", "k", "job"}, {"LPOP", "k"}}, "4").empty());
 }
 
 TEST_CASE("conflicts: an inherited write is settled only by a merge that held it") {

@@ -40,7 +40,7 @@ TEST_CASE("a token carries the key, the login, the addresses and the cluster's s
   first.cluster->partition = Partition::kMerge;
   first.cluster->prefer = {"a", "b"};
 
-  first.merge.keys = {"cache:*", "!\"x"};
+  first.merge.keys = std::vector<std::string>{"cache:*", "!\"x"};
   const std::string line = "sudo azimuth join " + to_text(*token_of(first, plan.key));
   CHECK(parse_token(line + " --sentinel-conf /etc/redis/sentinel.conf\n").ok());
   const Token token = *parse_token(line + "\n");

@@ -49,6 +49,19 @@ struct MergeFolder {
 using Names = std::vector<std::string>;
 Loss some_loss() { return {{Kind::kString, "", "value"}, "superseded"}; }
 
+TEST_CASE("merge: the writes of a cache are open, but raise no warning") {
+  const MergeFolder folder;
+  LosersFile log(folder.path, "m");
+  const Loss unmerged{{Kind::kString, "", "value"}, "unmerged"};
+  log.add(0, "before", 1, unmerged);
+  log.set_cache(true);
+  log.add(0, "cached", 2, unmerged);
+  log.sync();
+  const LosersTally tally = tally_losers(folder.path, LosersLedger(folder.path));
+  CHECK(tally.open == 2);
+  CHECK(tally.warned == 1);
+}
+
 TEST_CASE("merge: open writes form entries, and stay settled after damage and rotation") {
   const MergeFolder folder;
   LosersFile log(folder.path, "m");

@@ -268,8 +268,8 @@ void append_set_aside(Text& text, const NodeReport& node) {
   SetAsideByMember all = node.cluster->history->unresolved;
   for (const MemberStatus& each : node.members) all.try_emplace(each.id);
   text.family("azimuth_set_aside_writes",
-              "Acknowledged writes that are missing from the data, and wait in a member's conflict "
-              "log. Every node reports all members. Labels: member.");
+              "Writes that are missing from the data, and wait in a member's conflict log. Those "
+              "of a cache are left out. Every node reports all members. Labels: member.");
   for (const auto& [id, held] : all) text.sample(held.writes, {{"member", id}});
   text.family("azimuth_set_aside_files",
               "A member's snapshots and damaged files of unmerged writes, unless they are "

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <system_error>
 
+#include "conf/defects.h"
 #include "conf/quoted.h"
 #include "conf/split_epoch.h"
 #include "health/leadership/group_state.h"
@@ -117,14 +118,13 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
                PipeToPrimary pipe)
     : data_dir_(settings.node.data_dir),
       directory_(*membership.file),
-      quorum_only_(is_quorum_only(settings)),
       sides_{settings.cluster->partition == Partition::kMerge},
       pipe_(std::move(pipe)),
-      keys_(settings.merge.keys.value_or(std::vector<std::string>{"*"})),
       clock_records_(loop),
       reign_{{directory_, saved::kReign, kReignNotSavedEvent}, load_reign(directory_)},
       custody_(membership.saved ? reign_.stored : merge::Reign{}),
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
+  apply(settings);
   const std::optional<GroupState>& saved = membership.saved;
   if (saved && saved->leader == saved->node && !saved->forks.empty() &&
       saved->forks.back().epoch == saved->accepted) {
@@ -139,6 +139,11 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
   notes_.seen = std::exchange(past_.ended, {});
   if (saved && past_.history.empty()) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
+}
+
+void Merges::apply(const Settings& settings) {
+  quorum_only_ = is_quorum_only(settings);
+  keys_ = defective(Defect::kMergedUnasked) ? std::vector<std::string>{"*"} : merged_keys(settings);
 }
 
 RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
@@ -268,6 +273,9 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
   if (!led.empty() && redis.replid == led.back().replid) notes_.seen = {redis.replid, redis.offset};
   notes_.has_ended =
       notes_.seen.offset != 0 && (redis.fenced || redis.replid != notes_.seen.replid);
+  if (wanted.kind == OrderKind::kLead || (redis.alive && !redis.fenced)) notes_.fenced = {};
+  const bool stands = redis.done == OrderKind::kFence && redis.done_epoch != 0 && !redis.spared;
+  if (stands && notes_.fenced.replid != redis.replid) notes_.fenced = {redis.replid, redis.offset};
   if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
   // Do not wait for a running write of merge.past, because this thread must keep renewing the
   // primary's lease.
@@ -420,6 +428,7 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       notes_.seen.replid == split.replid ? notes_.seen.offset : 0,
       has_saved(split)};
   if (past_.origin.follows(custody_.reign().forks)) loser.origin = past_.origin;
+  if (notes_.fenced.replid == split.replid) loser.fenced_at = notes_.fenced.offset;
   const std::optional<Opener> open = opener_of_primary(sight);
   if (open && (!failures_.any() || awaits_primary(sight, rejoin_.found))) {
     loser.primary = server_at("the primary", sight.redis.settings(), stop_.get_token(), *open);

@@ -1,6 +1,6 @@
 // Keeps a member's Redis from being overwritten while it holds writes that the cluster lacks. These
-// writes are called the tail. This class saves the tail to a file, and merges it into the primary
-// (proxy/merge), on a temporary thread.
+// writes are called the tail. This class saves the tail to a file, and then merges it into the
+// primary or sets it aside, as the settings say. That runs on a temporary thread (proxy/merge).
 //
 // When a Redis with a tail is ordered to follow a primary, it is first fenced, so that it refuses
 // writes. Redis follows once its tail is saved and merged. If the merge takes too long, Redis
@@ -81,7 +81,8 @@ class Merges {
   // Whether writes are being timestamped for a merge. A write's timestamp is the time of its
   // on_written() call, so the caller should not delay those calls.
   bool times_writes() const { return clock_records_.wanted(); }
-  void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
+  // Takes reloaded settings. A running job keeps the former ones.
+  void apply(const Settings& settings);
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }
   // Whether this node has saved unreplicated writes (a tail) that are still to be merged.
@@ -120,9 +121,10 @@ class Merges {
     // True if this node should broadcast what it knows of the fork table's origin. A node that
     // knows a later origin replies with that origin, so the broadcast also serves as a request.
     bool tells = false;
-    merge::StreamEnd seen;   // the last offset seen of this node's writes as a primary
-    bool has_ended = false;  // Redis adds no more writes to the history in `seen`
-    std::string text;        // the content of merge.past
+    merge::StreamEnd seen;    // the last offset seen of this node's writes as a primary
+    bool has_ended = false;   // Redis adds no more writes to the history in `seen`
+    merge::StreamEnd fenced;  // where that history stood when Redis began to refuse writes
+    std::string text;         // the content of merge.past
     std::future<Outcome> writer;
   };
   enum class Job : std::uint8_t { kPromote, kSave, kSnapshot, kApply };
@@ -150,15 +152,14 @@ class Merges {
 
   const std::filesystem::path data_dir_;
   const StateFile& directory_;
-  const bool quorum_only_;
+  bool quorum_only_ = false;  // see FormerPrimary::quorum_only
   struct {
     // True with the setting partition = "merge", which lets each side of a split take writes.
     bool go_on;
     Instant apart_since = kNever;
   } sides_;
   const PipeToPrimary pipe_;
-  // The setting merge.keys. A reload can change the setting, so each job works on a copy.
-  std::vector<std::string> keys_;
+  std::optional<std::vector<std::string>> keys_;  // see merge::Primary::keys
   ClockRecordFeed clock_records_;
   merge::Progress progress_;
   merge::News news_;

@@ -96,7 +96,7 @@ SetAsideWatch::Seen SetAsideWatch::look(const std::filesystem::path& data_dir, c
   if (stamp == seen.stamp) return seen;
   const merge::LosersLedger ledger(data_dir);
   const merge::LosersTally tally = merge::tally_losers(data_dir, ledger, {}, stop);
-  return {stamp, tally.open, tally.has_inherited, ledger.open_files(), ledger.inheritance()};
+  return {stamp, tally.warned, tally.has_inherited, ledger.open_files(), ledger.inheritance()};
 }
 
 }  // namespace azimuth
