@@ -7,10 +7,10 @@
 
 namespace azimuth {
 
-// Two of Redis's settings are left out. Redis 6.0 would not start with lazyfree-lazy-user-flush.
+// Three of Redis's settings are left out. Redis 6.0 would not start with lazyfree-lazy-user-flush.
 // With replica-lazy-flush, a replica would load a full copy while its old data still takes memory.
-inline constexpr std::array<std::string_view, 4> kLazyFreeSettings = {
-    "lazyfree-lazy-expire", "lazyfree-lazy-eviction", "lazyfree-lazy-server-del",
-    "lazyfree-lazy-user-del"};
+// With lazyfree-lazy-eviction, Redis sees no memory come back for a large key, and evicts more.
+inline constexpr std::array<std::string_view, 3> kLazyFreeSettings = {
+    "lazyfree-lazy-expire", "lazyfree-lazy-server-del", "lazyfree-lazy-user-del"};
 
 }  // namespace azimuth

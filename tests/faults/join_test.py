@@ -225,7 +225,7 @@ def a_live_redis_and_its_replica_become_the_cluster(stage: Stage) -> None:
     with Machines(stage) as machines:
         a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
         a.redis("--requirepass", "s3cret", "--repl-diskless-sync-delay", "0",
-                "--lazyfree-lazy-expire", "no", "--lazyfree-lazy-eviction", "yes")
+                "--lazyfree-lazy-expire", "no", "--lazyfree-lazy-server-del", "yes", "--lazyfree-lazy-eviction", "no")
         b.redis("--requirepass", "s3cret", "--masterauth", "s3cret", "--replicaof", a.address, "6379")
         assert a.ask("SET", "k", "v", port=6379, password="s3cret") == "OK"
         wait_until(lambda: b.ask("GET", "k", port=6379, password="s3cret") == b"v", what="the replica has it")
@@ -234,7 +234,8 @@ def a_live_redis_and_its_replica_become_the_cluster(stage: Stage) -> None:
         refuses(b, "init", saying="is a replica of.*beside its primary", REDISCLI_AUTH="s3cret")
         refuses(a, "init", "--sentinel", "shop:6379", saying="stop this machine's Sentinel", REDISCLI_AUTH="s3cret")
         said = a.run("azimuth", "init", "--sentinel", "shop", REDISCLI_AUTH="s3cret")
-        assert "CONFIG SET lazyfree-lazy-expire yes" in said and "lazy-eviction" not in said, said
+        assert "CONFIG SET lazyfree-lazy-expire yes" in said, said
+        assert "lazy-server-del" not in said and "lazy-eviction" not in said, said
         assert "Using the Redis at 127.0.0.1:6379" in said, said
         token = token_in(said)
         second = a.start("azimuth", "init", "--dir", "/run/home/second", "--base-port", "6400", REDISCLI_AUTH="s3cret")

@@ -139,10 +139,20 @@ TEST_CASE("redis.conf: a requirepass that ACL SETUSER has overruled does not ret
 }
 
 TEST_CASE("redis.conf: a member frees keys in the background, unless its user says otherwise") {
-  const RedisConf conf = planned_conf({{"lazyfree-lazy-eviction", "no"}}, plan_of(true));
+  const RedisConf conf = planned_conf({{"lazyfree-lazy-user-del", "no"}}, plan_of(true));
   CHECK(value_in(conf, "lazyfree-lazy-expire") == "yes");
-  CHECK(value_in(conf, "lazyfree-lazy-eviction") == "no");
+  CHECK(value_in(conf, "lazyfree-lazy-user-del") == "no");
+  CHECK(value_in(conf, "lazyfree-lazy-eviction").empty());
   CHECK(value_in(planned_conf({}, plan_of(false)), "lazyfree-lazy-expire").empty());
+}
+
+TEST_CASE(
+    "redis.conf: an earlier release's lazy eviction ends, though CONFIG REWRITE has saved it") {
+  const Directive lazy = {"lazyfree-lazy-eviction", "yes"};
+  const RedisConf planned = planned_conf({}, plan_of(true)),
+                  before = planned_conf({lazy}, plan_of(true));
+  CHECK_FALSE(has(with_kept_changes(planned, before, before), lazy));
+  CHECK(has(with_kept_changes(before, before, before), lazy));  // the operator's own line stays
 }
 
 TEST_CASE("redis.conf: only a member's replication is azimuth's") {

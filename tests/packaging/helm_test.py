@@ -403,7 +403,8 @@ def redis_6_takes_the_arguments(_: Any) -> None:
     try:
         with server.start().connect() as client:
             assert client.cmd("CONFIG", "GET", "save")[1] == b"60 1"
-            assert client.cmd("CONFIG", "GET", "lazyfree-lazy-*")[1::2] == [b"yes"] * 4
+            for name, value in (("expire", b"yes"), ("server-del", b"yes"), ("user-del", b"yes"), ("eviction", b"no")):
+                assert client.cmd("CONFIG", "GET", f"lazyfree-lazy-{name}")[1] == value, name
             assert b"slave 104018739 0 0" in client.cmd("CONFIG", "GET", "client-output-buffer-limit")[1]
     finally:
         server.kill()

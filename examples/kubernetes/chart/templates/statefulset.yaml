@@ -110,7 +110,7 @@ spec:
             --appendonly, "yes",
             {{- end }}
             --dir, /data,
-            --lazyfree-lazy-expire, "yes", --lazyfree-lazy-eviction, "yes",
+            --lazyfree-lazy-expire, "yes",
             --lazyfree-lazy-server-del, "yes", --lazyfree-lazy-user-del, "yes",
             {{- if $maxmemory }}
             --maxmemory, "{{ $maxmemory }}",

@@ -333,7 +333,7 @@ spec:
             --save, "60", "1",
             --appendonly, "yes",
             --dir, /data,
-            --lazyfree-lazy-expire, "yes", --lazyfree-lazy-eviction, "yes",
+            --lazyfree-lazy-expire, "yes",
             --lazyfree-lazy-server-del, "yes", --lazyfree-lazy-user-del, "yes",
             --maxmemory, "468084326",
             --client-output-buffer-limit, replica, "104018739", "0", "0",
