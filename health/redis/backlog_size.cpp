@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <utility>
 
 namespace azimuth {
 
@@ -18,6 +19,16 @@ constexpr double kRiseMs = 5'000, kFallMs = 300'000;
 // The backlog shrinks once a quarter of its size has been enough for kPlentyFor.
 constexpr std::uint64_t kPlentyTimes = 4;
 constexpr Duration kPlentyFor = seconds(600);
+constexpr std::uint64_t kStockBacklogBytes = 1 * kMiB;
+// Redis is asked for its memory twice a second. So the data is expected to grow by several times
+// its recent growth, and most of the memory that is left then stays free for a sudden burst.
+constexpr double kRecentGrowthMs = 1'000, kExpectedGrowthTimes = 4;
+constexpr std::uint64_t kFreeMemoryParts = 3;
+constexpr Duration kCeilingRisesAfter = seconds(30);
+
+bool has_backlog_mark(std::uint64_t bytes) {
+  return std::has_single_bit(bytes + kBacklogMarkBytes);
+}
 
 // Returns the largest backlog that is allowed under `maxmemory`.
 std::uint64_t part_of(std::uint64_t maxmemory) {
@@ -53,7 +64,25 @@ void WriteRate::on_offset(Instant now, std::string_view replid, std::uint64_t of
   offset_ = offset;
 }
 
+void BacklogCeiling::on_memory(Instant now, const MemoryRoom& room) {
+  if (!room.below_maxmemory_bytes) {
+    *this = {};
+    return;
+  }
+  const auto data = static_cast<double>(room.data_bytes);
+  const double growth = std::max(0.0, data - earlier_data_bytes_.value_or(data));
+  const auto passed_ms = static_cast<double>((now - std::exchange(seen_at_, now)).ms);
+  earlier_data_bytes_ = data - growth * std::exp(-passed_ms / kRecentGrowthMs);
+  const std::uint64_t free = *room.below_maxmemory_bytes;
+  const auto expected = static_cast<std::uint64_t>(growth * kExpectedGrowthTimes);
+  const std::uint64_t bytes = std::bit_floor((free - std::min(free, expected)) / kFreeMemoryParts);
+  if (bytes > bytes_ && now - lowest_at_ < kCeilingRisesAfter) return;
+  bytes_ = bytes;
+  lowest_at_ = now;
+}
+
 void BacklogSizer::forget() {
+  ceiling_ = {};
   size_ = floor_ = wanted_ = size_before_wait_ = 0;
   plenty_since_ = kNever;
   inherited_ = false;
@@ -64,11 +93,13 @@ void BacklogSizer::on_size(std::uint64_t bytes, bool resizable) {
   const std::uint64_t most = rules_.most != 0 ? rules_.most : kUsualBacklogBytesMax;
   // Builds before the release of 0.6.0 marked their sizes as 2^n - 1.
   const bool is_round = std::has_single_bit(bytes) || std::has_single_bit(bytes + 1);
-  const bool was_written = bytes == found_ && bytes > rules_.least;
-  const bool may_be_ours =
-      !was_written && (bytes == rules_.least || bytes == most || (is_round && bytes < most));
+  const bool may_be_ours = bytes == rules_.least || bytes == most || (is_round && bytes < most);
   const bool ours = first ? inherited_ && may_be_ours : bytes == size_ || bytes == wanted_;
-  if (!ours && !std::has_single_bit(bytes + kBacklogMarkBytes)) floor_ = bytes;
+  if (!ours && !has_backlog_mark(bytes)) {
+    floor_ = bytes;
+  } else if (first) {
+    floor_ = std::min(bytes, found_ == 0 || has_backlog_mark(found_) ? kStockBacklogBytes : found_);
+  }
   size_ = bytes;
   resizable_ = resizable;
   if (first) wanted_ = std::max(size_, rules_.least);
@@ -95,16 +126,26 @@ std::uint64_t BacklogSizer::affordable_bytes() const {
       {kUsualBacklogBytesMax, rules_.least, std::bit_floor(room_.spare_backlog_bytes / 2 * 3)});
 }
 
+// Returns the largest size that the data leaves room for, or else the size that somebody has
+// written. `part` is the tenth of maxmemory.
+std::uint64_t BacklogSizer::allowed_by_data(std::uint64_t part) const {
+  const bool is_written = rules_.least != BacklogRules{}.least;
+  return std::max({ceiling_.bytes(), floor_, is_written ? std::min(rules_.least, part) : 0});
+}
+
 void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmemory) {
   if (size_ == 0) return;
   const std::uint64_t part = part_of(maxmemory);
+  ceiling_.on_memory(now, room_);
+  const std::uint64_t allowed = allowed_by_data(part);
   if (!resizable_) {
-    wanted_ = std::max(size_, std::min(rules_.least, part));
+    wanted_ = std::min(std::max(size_, std::min(rules_.least, part)), allowed);
     return;
   }
   const BacklogRules rules = present_rules();
-  const std::uint64_t needed = std::max(backlog_bytes_for(rules, bytes_per_s, maxmemory), floor_);
-  const std::uint64_t most = std::max(std::min(part, affordable_bytes()), floor_);
+  const std::uint64_t most = std::max(std::min({part, affordable_bytes(), allowed}), floor_);
+  const std::uint64_t needed =
+      std::clamp(backlog_bytes_for(rules, bytes_per_s, maxmemory), floor_, most);
   const bool plenty = size_ <= most && needed <= (size_ + kBacklogMarkBytes) / kPlentyTimes;
   plenty_since_ = plenty ? earlier_of(plenty_since_, now) : kNever;
   wanted_ = size_ > most ? most : std::max(needed, size_);

@@ -7,16 +7,22 @@
 //     tells it from an operator's size after a restart or CONFIG REWRITE.
 //   - If Redis has a maxmemory, the size is at most a tenth of it, since the backlog counts against
 //     maxmemory. This limit overrides `least`, and a backlog that exceeds it shrinks at once.
-//   - The backlog grows as soon as the measured write rate requires it. It shrinks only after it
-//     has been far too large for a long time, and never below a size that the operator has set.
+//   - Except in a cache with an allkeys-* policy, the size is also at most a third of the memory
+//     that the data will soon leave below maxmemory. So the backlog shrinks before Redis refuses a
+//     write or evicts a key for it. This limit overrides only the default `least`.
+//   - The backlog grows as soon as the measured write rate requires it. Within these limits, it
+//     shrinks only after it has been far too large for a long time.
+//   - The backlog never shrinks below the size in Redis's own configuration.
 //
 // Pure; owned by a RedisPilot.
 //
 // REDIS: since 7.0, a resized backlog keeps as much of its contents as fits. Older releases empty
-// it on a resize, so their backlog stays at `least` (resizeReplicationBacklog in replication.c).
+// it on a resize (resizeReplicationBacklog in replication.c), so their backlog stays at `least`
+// unless the data needs the memory.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -58,6 +64,23 @@ class WriteRate {
   double rate_ = 0;
 };
 
+// The largest backlog that leaves the data room to grow below maxmemory. This ceiling falls at
+// once, but rises only after half a minute, so that a queue that fills and drains causes few
+// resizes.
+class BacklogCeiling {
+ public:
+  void on_memory(Instant now, const MemoryRoom& room);
+  // Returns a power of two, or 0, or UINT64_MAX if the backlog need not yield to the data.
+  std::uint64_t bytes() const { return bytes_; }
+
+ private:
+  std::uint64_t bytes_ = UINT64_MAX;
+  Instant lowest_at_{};  // when the memory last allowed no more than `bytes_`
+  // The data's size about a second before `seen_at_`, as a moving average.
+  std::optional<double> earlier_data_bytes_;
+  Instant seen_at_{};
+};
+
 class BacklogSizer {
  public:
   void set_rules(const BacklogRules& rules) { rules_ = rules; }
@@ -78,7 +101,7 @@ class BacklogSizer {
   //
   // If the operator has set the size, the backlog never shrinks below it. The first size reported
   // may come from an earlier azimuth process instead. That size counts as the operator's only if
-  // azimuth could not have chosen it, or if it was found and exceeds `least`.
+  // azimuth could not have chosen it. Otherwise the size that was found is the minimum.
   void on_size(std::uint64_t bytes, bool resizable);
   void on_rate(Instant now, double bytes_per_s, std::uint64_t maxmemory);
 
@@ -90,11 +113,13 @@ class BacklogSizer {
  private:
   BacklogRules present_rules() const;
   std::uint64_t affordable_bytes() const;
+  std::uint64_t allowed_by_data(std::uint64_t part) const;
 
   BacklogRules rules_;
   MemoryRoom room_;
+  BacklogCeiling ceiling_;
   std::uint64_t size_ = 0;   // the current size in bytes
-  std::uint64_t floor_ = 0;  // a size that somebody else has set, used as the minimum
+  std::uint64_t floor_ = 0;  // Redis's own size or the operator's, used as the minimum
   std::uint64_t found_ = 0;
   std::uint64_t wanted_ = 0;
   std::uint64_t size_before_wait_ = 0;  // the size to return to after await_member(); else 0

@@ -44,11 +44,14 @@ bool ReplicaLimit::is_by_azimuth() const {
 ReplicaLimit replica_limit_for(const ReplicaLimit& present, const MemoryRoom& room,
                                std::uint64_t buffers) {
   if (present.is_by_operator()) return present;
+  const bool is_small = room.small_buffer_bytes != 0;
+  const std::uint64_t spare = is_small ? room.small_buffer_bytes : room.spare_bytes;
   const std::uint64_t bytes =
-      std::min(std::max(kOwnLimitBytesMin, 2 * room.data_bytes), room.spare_bytes / buffers);
+      std::min(std::max(kOwnLimitBytesMin, 2 * room.data_bytes), spare / buffers);
   const auto [low, high] = std::minmax(bytes, present.hard_bytes);
   if (present.is_by_azimuth() && high - low <= high / 8) return present;
-  return bytes < ReplicaLimit{}.hard_bytes ? ReplicaLimit{} : ReplicaLimit{bytes, 0, kOwnLimitMark};
+  if (bytes < kStockBufferBytes && !is_small) return {};
+  return {bytes, 0, kOwnLimitMark};
 }
 
 std::string without_own_limit(std::string setting) {

@@ -19,7 +19,7 @@ inline constexpr const char* kBufferLimitName = "client-output-buffer-limit";
 
 // The replicas' part of client-output-buffer-limit, with Redis's defaults. 0 bytes mean no limit.
 struct ReplicaLimit {
-  std::uint64_t hard_bytes = 256 * kMiB;
+  std::uint64_t hard_bytes = kStockBufferBytes;
   std::uint64_t soft_bytes = 64 * kMiB;
   std::uint64_t soft_seconds = 60;
 
@@ -35,7 +35,8 @@ struct ReplicaLimit {
 
 // Returns the limit that should replace `present`: twice the data and at least 1 GiB, as far as the
 // spare memory holds `buffers` (1 or more) of that size. Without room for Redis's default hard
-// limit, returns the default. An operator's limit stays, and so does one that is nearly right.
+// limit, returns the default, or a share of `room.small_buffer_bytes` if that is set. An operator's
+// limit stays, and so does one that is nearly right.
 ReplicaLimit replica_limit_for(const ReplicaLimit& present, const MemoryRoom& room,
                                std::uint64_t buffers);
 

@@ -2,6 +2,8 @@
 // from being changed all the time.
 #include "health/redis/backlog_size.h"
 
+#include <fmt/core.h>
+
 #include <string>
 
 #include "health/replication/stopped_members.h"
@@ -32,6 +34,31 @@ struct Story {
       if (sizer.wanted() == size) continue;
       size = sizer.wanted();
       ++changes;
+    }
+  }
+};
+
+// A Redis with a maxmemory and azimuth's default rules, whose backlog is always full.
+struct Limited : Story {
+  std::string policy = "noeviction";
+  std::uint64_t data = 0;
+  bool overflowed = false;  // the data and the backlog have exceeded maxmemory
+
+  Limited() {
+    maxmemory = 1000 * kMiB;
+    sizer.set_rules({});
+  }
+  // Changes the data evenly to `mib`, within `s` seconds.
+  void hold(std::uint64_t mib, std::int64_t s) {
+    for (auto left = static_cast<std::uint64_t>(s); left != 0; --left) {
+      data = (data * (left - 1) + mib * kMiB) / left;
+      overflowed = overflowed || data + size > maxmemory;
+      const InfoFields info(
+          fmt::format("total_system_memory:64000000000\r\nused_memory:{}\r\nmaxmemory:{}\r\n"
+                      "mem_replication_backlog:{}\r\nmaxmemory_policy:{}\r\n",
+                      data + size, maxmemory, size, policy));
+      sizer.on_memory(memory_room(info, 0));
+      pass(1, 10 * kMegabyte);
     }
   }
 };
@@ -269,6 +296,51 @@ TEST_CASE("a member's restart respects the operator's sizes and a small machine"
   CHECK(size_with(256 * kMiB, 10'000 * kMiB, kMiB) == 256 * kMiB);
   CHECK(size_with(0, 40 * kMiB, kMiB) == 32 * kMiB - kBacklogMarkBytes);
   CHECK(size_with(0, 40 * kMiB, 1024 * kMiB) == 1024 * kMiB);
+}
+
+TEST_CASE("the backlog gives its memory to the data in time, and takes it again later") {
+  Limited redis;
+  redis.policy = GENERATE("noeviction", "volatile-lru");
+  redis.resizable = GENERATE(true, false);
+  redis.sizer.stretch(GENERATE(true, false));
+  const std::uint64_t usual = (redis.resizable ? 64 : 16) * kMiB;
+  redis.hold(0, 1);
+  redis.hold(500, 600);
+  CHECK(redis.size == usual);
+  redis.hold(998, GENERATE(2, 5, 600));
+  CHECK_FALSE(redis.overflowed);
+  CHECK(redis.size == kMiB);
+  redis.hold(500, 1);
+  redis.hold(500, 60);
+  CHECK(redis.size == usual);
+}
+
+TEST_CASE("a queue that fills and drains does not resize the backlog each time") {
+  Limited redis;
+  redis.hold(0, 1);
+  redis.hold(990, 5);
+  const int changes = redis.changes;
+  for (int i = 0; i < 100; ++i) redis.hold(i % 2 == 0 ? 100 : 990, 5);
+  CHECK(redis.changes == changes);
+  CHECK_FALSE(redis.overflowed);
+}
+
+TEST_CASE("a full Redis keeps the backlog that somebody has written, and a cache its tenth") {
+  Limited redis;
+  std::uint64_t kept = 64 * kMiB;
+  SECTION("a cache") { redis.policy = "allkeys-lfu"; }
+  SECTION("repl-backlog-size") {
+    redis.size = kept = kMiB * GENERATE(4U, 10U, 16U, 128U);
+    redis.sizer.set_found(kept);
+  }
+  SECTION("repl-backlog-size, under an earlier azimuth's size") {
+    redis.size = 64 * kMiB;
+    redis.sizer.set_found(kept = 8 * kMiB);
+  }
+  SECTION("backlog_bytes_min") { redis.sizer.set_rules({.least = kept = 20 * kMiB}); }
+  redis.hold(0, 5);
+  redis.hold(1000, 100);
+  CHECK(redis.size == kept);
 }
 
 TEST_CASE("a stopped member is expected until it is back, and for an hour at most") {

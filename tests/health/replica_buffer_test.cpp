@@ -57,6 +57,28 @@ TEST_CASE("a full cache has no memory to spare for its backlog") {
   CHECK(memory_room(info, 8000).spare_backlog_bytes == 0);
 }
 
+TEST_CASE("a cache's data, a fork and a replica's buffer fit its container together") {
+  const std::uint64_t container = kMiB * GENERATE(128U, 512U, 1024U, 2048U, 8192U, 65'536U);
+  const std::uint64_t maxmemory = container / 100 * 40;
+  const InfoFields info(fmt::format(
+      "total_system_memory:{}\r\nused_memory:{}\r\nmaxmemory:{}\r\nmaxmemory_policy:{}\r\n",
+      4 * container, GENERATE(true, false) ? maxmemory : kMiB, maxmemory,
+      GENERATE("allkeys-lru", "volatile-lru")));
+  const ReplicaLimit limit = replica_limit_for({}, memory_room(info, container), 1);
+  CHECK(2 * maxmemory + limit.hard_bytes <= container);
+  CHECK(limit.hard_bytes >= std::min(container / 10, 1024 * kMiB));
+}
+
+TEST_CASE("a cache that leaves no room for a fork still has a buffer for its replicas") {
+  const auto limit_in = [](std::uint64_t container) {
+    const InfoFields info(fmt::format(
+        "total_system_memory:{0}\r\nmaxmemory:{0}\r\nmaxmemory_policy:allkeys-lru\r\n", container));
+    return replica_limit_for({}, memory_room(info, container), 1);
+  };
+  CHECK(limit_in(1000 * kMiB).hard_bytes == 100 * kMiB);
+  CHECK(limit_in(10'000 * kMiB) == ReplicaLimit{});
+}
+
 TEST_CASE("I14: a Redis whose memory limit is unknown does not count on the machine's memory") {
   const MemoryRoom room =
       memory_room(InfoFields("total_system_memory:64000000000\r\nused_memory:1200000000\r\n"), 0);

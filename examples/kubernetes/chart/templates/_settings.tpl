@@ -2,7 +2,6 @@
 {{- define "azimuth.settings" }}
 {{- $plan := include "azimuth.plan" . | fromYaml }}
 {{- $sentinel := .Values.sentinel | default dict }}
-{{- $maxmemory := int64 $plan.maxmemory }}
 {{- $buffers := div (include "azimuth.bytes" ((.Values.resources).limits).memory) 2 }}
 {{- include "azimuth.listener" (list . 0 6380) }}
 {{- with .Values.durability }}
@@ -22,9 +21,6 @@
 {{- if $plan.logins }}
 - source.password_file=/run/users/default.password
 {{- end }}
-{{- end }}
-{{- if and $maxmemory (lt $maxmemory 167772160) }}
-- cluster.backlog_bytes_min={{ div $maxmemory 10 }}
 {{- end }}
 {{- if and $buffers (lt $buffers 536870912) }}
 - limits.buffered_bytes_max={{ max $buffers 16777216 }}
