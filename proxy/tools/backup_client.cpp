@@ -91,7 +91,7 @@ class BackupOutput {
     if (stream_ && stream_->fd < 0) merge::cannot("write", name_);
   }
 
-  // Returns the stream for progress and the summary. A pipe or device may be standard output.
+  // Returns the stream for the summary. A pipe or device may be standard output.
   std::FILE* messages() const { return draft_ ? stdout : stderr; }
   void append(std::string_view bytes) {
     if (draft_) draft_->append(bytes);
@@ -109,7 +109,7 @@ class BackupOutput {
 
 // Receives the RDB file, verifies it and writes it to `output`. Returns the node's final summary.
 std::string receive_backup(NodeJob& node, BackupOutput& output) {
-  ProgressBar bar(output.messages());
+  ProgressBar bar;
   backup::RdbCheck check;
   for (Command progress(3);; bar.show(progress[1], leading_number(progress[2]), check.size())) {
     Command message = node.hear();

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <utility>
 
 #include "conf/quoted.h"
@@ -19,10 +20,7 @@ constexpr std::size_t kProgressBarColumns = 20;
 
 }  // namespace
 
-ProgressBar::ProgressBar(std::FILE* out)
-    : out_(::isatty(STDERR_FILENO) == 1 ? stderr : out),
-      on_terminal_(::isatty(::fileno(out_)) == 1),
-      shown_(clock_now()) {}
+ProgressBar::ProgressBar() : on_terminal_(::isatty(STDERR_FILENO) == 1), shown_(clock_now()) {}
 
 void ProgressBar::show(std::string_view step, std::uint64_t percent, std::uint64_t bytes) {
   const Instant now = clock_now();
@@ -42,15 +40,13 @@ void ProgressBar::show(std::string_view step, std::uint64_t percent, std::uint64
   if (on_terminal_) {
     draw(percent, text);
   } else {
-    std::fprintf(out_, "%s\n", text.c_str());
+    std::fprintf(stderr, "%s\n", text.c_str());
   }
-  std::fflush(out_);
 }
 
 void ProgressBar::erase() {
   if (!std::exchange(is_drawn_, false)) return;
-  std::fputs("\r\x1b[K", out_);
-  std::fflush(out_);
+  std::fputs("\r\x1b[K", stderr);
 }
 
 void ProgressBar::draw(std::uint64_t percent, const std::string& text) {
@@ -58,11 +54,11 @@ void ProgressBar::draw(std::uint64_t percent, const std::string& text) {
   bar.resize(kProgressBarColumns, '.');
   std::string line = "[" + bar + "] " + std::to_string(percent) + " %  " + text;
   // Cut the line to the terminal's width, because "\r" cannot overwrite a wrapped line.
-  if (winsize size{}; ::ioctl(::fileno(out_), TIOCGWINSZ, &size) == 0 && size.ws_col != 0) {
+  if (winsize size{}; ::ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col != 0) {
     line.resize(std::min<std::size_t>(line.size(), size.ws_col - 1U));
   }
   // The final "\r" lets the log of a node that shares the terminal overwrite the bar.
-  std::fprintf(out_, "\r%s\x1b[K\r", line.c_str());
+  std::fprintf(stderr, "\r%s\x1b[K\r", line.c_str());
   is_drawn_ = true;
 }
 

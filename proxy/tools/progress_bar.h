@@ -1,10 +1,9 @@
-// Shows how far a command's step is, and estimates the time left. A terminal gets a bar, which is
-// erased at the end of the object's scope. Any other output gets a line every five seconds, so a
-// quick command prints nothing there. Owned by the main thread.
+// Shows on standard error how far a command's step is, and estimates the time left. A terminal gets
+// a bar, which is erased at the end of the object's scope. Any other output gets a line every five
+// seconds, so a quick command prints nothing there. Owned by the main thread.
 #pragma once
 
 #include <cstdint>
-#include <cstdio>
 #include <string>
 #include <string_view>
 
@@ -14,9 +13,7 @@ namespace azimuth {
 
 class ProgressBar {
  public:
-  // Uses standard error if that is a terminal, and otherwise `out`. Scripts may take any text on
-  // standard error for a failure, so pass stderr only if standard output carries data.
-  explicit ProgressBar(std::FILE* out = stdout);
+  ProgressBar();
   ~ProgressBar() { erase(); }
   ProgressBar(const ProgressBar&) = delete;
   ProgressBar& operator=(const ProgressBar&) = delete;
@@ -30,7 +27,6 @@ class ProgressBar {
  private:
   void draw(std::uint64_t percent, const std::string& text);
 
-  std::FILE* const out_;
   const bool on_terminal_;
   bool is_drawn_ = false;
   std::string step_;

@@ -142,6 +142,22 @@ def a_slow_reader_gets_the_end_of_another_nodes_copy(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_slow_backup_prints_only_its_result_to_standard_output(stage: Stage) -> None:
+    redis = stage.redis(*DEBUG, *QUICK)
+    node = Node(stage, redis)
+    node.wait_ready()
+    with node.client() as client:
+        fill(client, "key", 3000, 1000)
+    with redis.connect() as client:
+        client.cmd("CONFIG", "SET", "rdb-key-save-delay", "2500")  # over five seconds in all
+    file = folder() / "backup.rdb"
+    done = azimuth(stage, node, "backup", file)
+    assert done.returncode == 0 and b"copying from" in done.stderr, done
+    assert done.stdout.startswith(f"{file}: ".encode()) and done.stdout.count(b"\n") == 1, done
+    node.stop()
+
+
+@only_azimuth
 def a_failure_leaves_the_last_backup_and_nothing_else(stage: Stage) -> None:
     redis = stage.redis(*DEBUG, *QUICK)
     node = Node(stage, redis)

@@ -280,11 +280,12 @@ def it_waits_for_a_member_that_falls_silent_with_its_copy(stage: Stage) -> None:
             wait_until(lambda: slow.status()["cluster"]["sync"]["state"] == "loading", 60, "the copy has arrived")
             os.kill(pid, signal.SIGSTOP)
             try:
-                wait_progress(command.stdout, f"{slow.id} is (dropping its old|loading its) data")
+                wait_progress(command.stderr, f"{slow.id} is (dropping its old|loading its) data")
             finally:
                 os.kill(pid, signal.SIGCONT)
             said = command.communicate(timeout=120)
         assert command.returncode == 0 and b"still to copy" not in said[0], said
+        assert said[0].startswith(b"restored: ") and said[0].count(b"\n") == 1, said
         assert wait_alike(cluster) == wanted
 
 
