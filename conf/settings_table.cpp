@@ -677,7 +677,9 @@ constexpr SettingRow kRows[] = {
     {.name = "cluster.redis_silence_ms",
      .field = field<&Settings::cluster, &ClusterSettings::redis_silence_ms>,
      .doc = "How long the primary's Redis may fail to answer, for example during a long script, "
-            "before a failover starts. If Redis's process ends, azimuth notices at once.",
+            "before a failover starts. If unset, the wait is 30 seconds, and doubles up to four "
+            "minutes while the next primaries stall too. A Redis whose process azimuth sees to be "
+            "dead or frozen is replaced at once.",
      .sample = "60000",
      .range = {100, 600'000},
      .needs_restart = true},

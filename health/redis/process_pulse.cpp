@@ -1,5 +1,6 @@
 #include "health/redis/process_pulse.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstdlib>
 
@@ -18,6 +19,8 @@ constexpr std::size_t kNameBytes = 15;
 constexpr unsigned kLooksOfStandstill = 5;
 // The process states for stopped (T), stopped by a debugger (t), and waiting for I/O (D).
 constexpr std::string_view kHalted = "TtD";
+constexpr Duration kFirstBusyWait = seconds(30);
+constexpr unsigned kDoublingsMax = 3;
 
 std::uint64_t milliseconds_of(std::string_view seconds) {
   return static_cast<std::uint64_t>(
@@ -25,6 +28,10 @@ std::uint64_t milliseconds_of(std::string_view seconds) {
 }
 
 }  // namespace
+
+Duration busy_primary_wait(unsigned stalls) {
+  return milliseconds(kFirstBusyWait.ms * (1 << std::min(stalls, kDoublingsMax)));
+}
 
 std::optional<ProcessClaim> read_process_claim(std::string_view info) {
   ProcessClaim claim;

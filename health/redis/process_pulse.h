@@ -12,7 +12,15 @@
 #include <string>
 #include <string_view>
 
+#include "conf/instant.h"
+
 namespace azimuth {
+
+// How long a primary may be busy before it is replaced, unless cluster.redis_silence_ms is written.
+// The first wait is Sentinel's default, 30 s. A client that sends its slow command again would
+// stall each successor in turn, so the wait doubles with each of `stalls`, up to four minutes.
+// `stalls` is the number of primaries that were lately replaced for being busy.
+Duration busy_primary_wait(unsigned stalls);
 
 // The process as Redis describes it in INFO.
 struct ProcessClaim {

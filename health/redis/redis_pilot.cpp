@@ -9,6 +9,7 @@
 #include "conf/limits.h"
 #include "health/base/numbers.h"
 #include "health/redis/parked.h"
+#include "health/redis/process_pulse.h"
 #include "health/redis/replica_buffer.h"
 
 namespace azimuth {
@@ -16,6 +17,8 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kConnectTimeout = milliseconds(2000);
+// No failover follows from the silence of a Redis that does not lead, so it is not borne for long.
+constexpr Duration kOtherSilenceMax = seconds(5);
 constexpr Duration kGiveUpAfter = milliseconds(15000);
 // How often the pilot reads Redis's settings, in order to undo a client's CONFIG SET. The shorter
 // interval applies while Redis has not reached the ordered state, since a changed setting may be
@@ -70,9 +73,9 @@ RedisPilot::RedisPilot(std::string announce_host, std::uint16_t announce_port, I
   settings_.need("repl-rdb-channel", "no");
   settings_.need("dual-channel-replication-enabled", "no");
   settings_.need("rdb-del-sync-files", "yes");
-  // SHUTDOWN normally waits for replicas to catch up. The tap never acknowledges an offset, so that
-  // wait would be in vain.
-  settings_.need("shutdown-timeout", "0");
+  // Redis pauses writes at SHUTDOWN until its replicas have caught up. A replica without a vote
+  // never acknowledges an offset, so that wait is kept shorter than Redis's ten seconds.
+  settings_.need("shutdown-timeout", "3");
 }
 
 // --- the connection ----------------------------------------------------------------------------
@@ -123,7 +126,8 @@ void RedisPilot::hang_up(Instant now, std::string_view reason, std::uint64_t ran
 }
 
 void RedisPilot::on_tick(Instant now, std::uint64_t random) {
-  set_fact(facts_.was_busy, now < was_busy_until_);
+  if (now >= was_busy_until_) own_stalls_ = 0;
+  set_fact(facts_.was_busy, own_stalls_ != 0);
   switch (phase_) {
     case Phase::kWaitToConnect:
       if (now < wakeup_ || left_) return;
@@ -146,9 +150,9 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
   }
   const Duration silence = now - connection_.progress;
   const auto reason = [&] { return "no reply for " + std::to_string(silence.ms) + " ms"; };
-  if (silence >= silence_max_ && excuses_silence(now)) return;
+  if (silence >= silence_max() && excuses_silence(now)) return;
   if (silence >= give_up_after()) return hang_up(now, reason(), random);
-  if (silence >= silence_max_) on_stuck(now, reason());
+  if (silence >= silence_max()) on_stuck(now, reason());
 }
 
 void RedisPilot::on_stuck(Instant now, std::string reason) {
@@ -159,6 +163,7 @@ void RedisPilot::on_stuck(Instant now, std::string reason) {
   emit("redis_stuck", std::move(reason));
   if (!facts_.busy || !connection_.lead_done) return;
   facts_.was_busy = true;
+  ++own_stalls_;
   was_busy_until_ = now + kWasBusyFor;
 }
 
@@ -166,7 +171,7 @@ Instant RedisPilot::next_wakeup() const {
   if (left_) return kNever;
   if (phase_ != Phase::kOpen) return wakeup_;
   if (connection_.asked.empty()) return connection_.poll_at;
-  const Instant next = connection_.progress + (facts_.alive ? silence_max_ : give_up_after());
+  const Instant next = connection_.progress + (facts_.alive ? silence_max() : give_up_after());
   return leaving_ ? earlier_of(next, leave_until_) : next;
 }
 
@@ -367,7 +372,7 @@ void RedisPilot::finish_round(Instant now) {
     const auto refusal = refusals_.find("INFO");
     const bool busy = refusal != refusals_.end() && refusal->second.trouble.empty();
     if (!busy) set_fact(facts_.alive, false);
-    if (now - round_due_ >= silence_max_) on_stuck(now, "it refuses INFO");
+    if (now - round_due_ >= silence_max()) on_stuck(now, "it refuses INFO");
     // Kill a busy script only if another node is the primary. That includes the case of a kFence
     // order that names a leader. This Redis is then a former primary, whose unreplicated writes
     // azimuth has yet to read.
@@ -485,8 +490,14 @@ void RedisPilot::emit(std::string name, std::string text, LogLevel level) {
   out_.events.push_back({std::move(name), std::move(text), level});
 }
 
+Duration RedisPilot::silence_max() const {
+  if (fixed_silence_) return *fixed_silence_;
+  return connection_.lead_done ? busy_primary_wait(own_stalls_ + stalled_members_)
+                               : kOtherSilenceMax;
+}
+
 Duration RedisPilot::give_up_after() const {
-  return std::max(kGiveUpAfter, Duration{3 * silence_max_.ms});
+  return std::max(kGiveUpAfter, Duration{3 * silence_max().ms});
 }
 
 Duration RedisPilot::poll_interval(Instant now) const {

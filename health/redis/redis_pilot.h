@@ -86,12 +86,15 @@ class RedisPilot {
   void set_login(std::string username, std::string password);
   // Whether the tunnel port speaks TLS. Unless this is called, tls-replication is left alone.
   void set_tls_replication(bool tls);
-  // A connected Redis counts as dead after a silence of `most`. Pass `stands_still` if its process
-  // is known to be frozen, so that it is not reported as busy.
-  void set_silence(Duration most, bool stands_still = false) {
-    silence_max_ = most;
+  // A connected Redis counts as dead after a silence of `most`. Without `most`, the limit is
+  // busy_primary_wait() for a primary that takes writes, and five seconds for any other Redis. Pass
+  // `stands_still` if its process is known to be frozen, so that it is not reported as busy.
+  void set_silence(std::optional<Duration> most, bool stands_still = false) {
+    fixed_silence_ = most;
     stands_still_ = stands_still;
   }
+  // Reports how many other members are LocalRedis::was_busy. Each lengthens busy_primary_wait().
+  void set_stalled_members(unsigned count) { stalled_members_ = count; }
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
@@ -313,6 +316,7 @@ class RedisPilot {
   bool is_order_done() const {
     return facts_.done == order_.kind && facts_.done_epoch == order_.epoch;
   }
+  Duration silence_max() const;
   Duration give_up_after() const;
   Duration poll_interval(Instant now) const;
   // Returns false once INFO has shown a server release that azimuth does not support.
@@ -367,11 +371,13 @@ class RedisPilot {
   LocalRedis facts_;
   RedisTrouble trouble_;
   std::map<std::string, Instant> told_troubles_;  // when each text was last logged
-  Duration silence_max_ = milliseconds(1000);
+  std::optional<Duration> fixed_silence_ = milliseconds(1000);
   bool stands_still_ = false;
   // When the next round of polling was due. Only a successful round updates this time.
   Instant round_due_{};
   Instant was_busy_until_{};
+  unsigned own_stalls_ = 0;  // how often this primary was given up as busy, while `was_busy` lasts
+  unsigned stalled_members_ = 0;
 
   Phase phase_ = Phase::kWaitToConnect;
   Instant wakeup_;  // the deadline in kWaitToConnect and kConnecting

@@ -48,6 +48,7 @@ class Lease {
   // Records the promoted process. The id comes from process_of() in proxy/redis/handshake.h.
   void set_process(std::uint64_t process) { process_.store(process); }
   bool any_process() const { return process_.load() == kAnyProcess; }
+  std::uint64_t process() const { return process_.load(); }
   bool is_promoted(std::uint64_t process) const { return process_.load() == process; }
 
   // How many replicas must confirm a `quorum` write in the epoch that this node leads.

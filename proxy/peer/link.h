@@ -83,6 +83,8 @@ class Stream {
   std::size_t room() const;
   // It takes nothing for that reason.
   bool is_held() const;
+  // Whether the link is up and the far node answers its PINGs, whatever that node's Redis does.
+  bool has_heartbeat() const;
   // on_stream_writable() shall come when there is room.
   void await_room();
   // The peer's window is not refilled while paused: at most a window's bytes still come.

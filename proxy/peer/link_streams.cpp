@@ -49,6 +49,10 @@ bool Stream::is_held() const {
   return !gone_ && link_->silence_.silent() && kind_ == StreamKind::kCommands;
 }
 
+bool Stream::has_heartbeat() const {
+  return !gone_ && link_->up() && link_->timeouts_.has_heartbeat(link_->links_.now_ms());
+}
+
 std::size_t Stream::room() const {
   if (gone_ || credit_ == 0 || is_held()) return 0;
   const std::size_t used = turn_ == link_->turn_ ? turn_bytes_ : 0;

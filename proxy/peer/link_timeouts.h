@@ -51,6 +51,10 @@ class LinkTimeouts {
   bool is_late(std::uint64_t now_ms) const {
     return milliseconds(kLinkPingMs) + round_trip_.smoothed() <= since(silent_from_ms(), now_ms);
   }
+  // Whether the peer has missed no heartbeat. It has a whole further interval to answer a PING.
+  bool has_heartbeat(std::uint64_t now_ms) const {
+    return since(silent_from_ms(), now_ms) < milliseconds(2 * kLinkPingMs) + round_trip_.smoothed();
+  }
   void on_gossip(const PingRecord& record, std::uint64_t now_ms) {
     const bool answered = record.answers > gossip_.answers;
     if (std::exchange(doubted_, true) && answered) vouched_ms_ = now_ms;

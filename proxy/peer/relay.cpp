@@ -291,7 +291,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     const std::size_t used = proof_->feed(bytes.data(), bytes.size());
     if (proof_->state() == RedisProof::State::kAsked) return;
     const bool promoted = proof_->state() == RedisProof::State::kAnswered && used == bytes.size() &&
-                          owner_.lease_.is_promoted(proof_->process());
+                          proof_->shows(owner_.lease_.process());
     if (!promoted) {
       const std::string why = proof_->why().substr(0, kRedisSaysBytesMax);
       if (!why.empty() && stream() != nullptr) stream()->note(std::string(kRedisSaysNote) + why);

@@ -102,10 +102,16 @@ std::size_t RedisProof::feed(const char* p, std::size_t n) {
   return used;
 }
 
+bool RedisProof::shows(std::uint64_t process) const {
+  return process != Lease::kNoProcess && process_.value_or(process) == process;
+}
+
 void RedisProof::take(std::string_view reply) {
   // The replies are numbered 0 for AUTH, 1 for INFO and 2 for RESET.
   const unsigned place = replies_++ + (logs_in_ ? 0U : 1U);
-  if (reply.starts_with('-')) {
+  if (place == 1 && greeting_of(reply) == Greeting::kBusy) {
+    if (!logs_in_) state_ = State::kAnswered;
+  } else if (reply.starts_with('-')) {
     state_ = State::kRefused;
     why_ = error_text(reply);
   } else if (place == 1) {

@@ -25,8 +25,13 @@ std::uint64_t process_of(std::string_view run_id);
 // check is skipped there if it would need a password (Lease::kAnyProcess). The only protection then
 // is that Redis starts fenced, that is, set up to refuse writes.
 //
-// Invariant: the state is kAnswered only if INFO named a run_id and any RESET succeeded, so no
-// client inherits the node's login. Pure; owned by whoever made the connection.
+// A Redis that runs a long script refuses INFO with -BUSY, and passes without an id. Otherwise no
+// new client could send SCRIPT KILL. A restarted Redis gets a script only from a client that
+// bypasses azimuth, and says -BUSY seconds later, when its node has long noticed the restart.
+//
+// Invariant: the state is kAnswered only if INFO named an id or was refused with -BUSY, and any
+// RESET succeeded, so no client inherits the node's login. Pure; owned by whoever made the
+// connection.
 class RedisProof {
  public:
   enum class State : std::uint8_t { kAsked, kAnswered, kRefused };
@@ -46,9 +51,9 @@ class RedisProof {
   std::size_t feed(const char* p, std::size_t n);
 
   State state() const { return state_; }
-  // Valid in kAnswered. Returns process_of() the run_id or replication id. With kReplid, returns
-  // Lease::kNoProcess if the server is a replica.
-  std::uint64_t process() const { return process_; }
+  // Valid in kAnswered. Whether the server passes for `process`, which is process_of() a run_id or
+  // replication id. Nothing passes for Lease::kNoProcess. With kReplid, no replica passes.
+  bool shows(std::uint64_t process) const;
   // Valid in kRefused. Returns why the check failed, which is usually Redis's error.
   const std::string& why() const { return why_; }
 
@@ -59,7 +64,7 @@ class RedisProof {
   Subject subject_;
   std::uint8_t replies_ = 0;  // the number of replies received so far
   State state_ = State::kAsked;
-  std::uint64_t process_ = 0;
+  std::optional<std::uint64_t> process_;  // unset: Redis is busy, and has not said
   ReplyCursor cursor_;
   std::string request_, reply_, why_;
 };

@@ -850,6 +850,57 @@ TEST_CASE("a busy Redis is borne as long as the settings say") {
   CHECK_FALSE(s.pilot.facts().alive);
 }
 
+namespace {
+
+// Stalls Redis until the pilot gives it up, and lets it recover. Returns the whole seconds between.
+std::int64_t seconds_borne(Story& s, bool says_busy) {
+  s.pass(1000);
+  REQUIRE(s.pilot.facts().alive);
+  const Instant begin = s.now;
+  s.silent = !says_busy;
+  if (says_busy) s.redis.errors["INFO"] = "BUSY Redis is busy running a script";
+  while (s.pilot.facts().alive && s.now < begin + seconds(1000)) s.pass(100);
+  const Duration borne = s.now - begin;
+  s.silent = false;
+  s.redis.errors.clear();
+  s.settle();
+  return borne.ms / 1000;
+}
+
+}  // namespace
+
+TEST_CASE("by default a busy primary is borne for 30 s, and longer after each stall") {
+  const bool says_busy = GENERATE(false, true);
+  Story s;
+  s.pilot.set_silence(std::nullopt);
+  s.lead(3);
+  SECTION("of its own") {
+    for (const int expected : {30, 60, 120, 240, 240})
+      CHECK(seconds_borne(s, says_busy) == expected);
+    s.pass(601'000);
+    CHECK(seconds_borne(s, says_busy) == 30);
+  }
+  SECTION("of other members") {
+    s.pilot.set_stalled_members(1);
+    CHECK(seconds_borne(s, says_busy) == 60);
+    s.pilot.set_stalled_members(100);
+    CHECK(seconds_borne(s, says_busy) == 240);
+  }
+  SECTION("but a written limit never grows") {
+    s.pilot.set_silence(seconds(5));
+    s.pilot.set_stalled_members(2);
+    for (int i = 0; i < 2; ++i) CHECK(seconds_borne(s, says_busy) == 5);
+  }
+}
+
+TEST_CASE("by default a Redis that does not lead is borne for five seconds") {
+  Story s;
+  s.pilot.set_silence(std::nullopt);
+  s.pilot.set_stalled_members(2);
+  CHECK(seconds_borne(s, false) == 5);
+  CHECK_FALSE(s.pilot.facts().was_busy);
+}
+
 TEST_CASE("a primary that is given up is called busy for ten minutes, unless it stands still") {
   Story s;
   s.lead(3);

@@ -56,7 +56,7 @@ TEST_CASE("Handshake takes its replies in pieces of any size, and no byte more")
     Handshake handshake = handshake_for(5, RedisProof("", ""));
     std::string bytes = all;
     REQUIRE(feed(handshake, bytes, step) == Progress::kProofEnded);
-    REQUIRE(handshake.proof().process() == process_of(run_id));
+    REQUIRE(handshake.proof().shows(process_of(run_id)));
     REQUIRE(feed(handshake, bytes, step) == Progress::kAnswered);
     REQUIRE(handshake.reply() == "+OK\r\n");
     REQUIRE(handshake.hello().client_id == 42);

@@ -35,7 +35,8 @@ TEST_CASE("INFO names the process, and no byte behind the answer is taken") {
     const std::string answer = info_of(kRunId);
     REQUIRE(feed(proof, answer + "+OK\r\n", piece) == answer.size());
     REQUIRE(proof.state() == RedisProof::State::kAnswered);
-    REQUIRE(proof.process() == process_of(kRunId));
+    REQUIRE(proof.shows(process_of(kRunId)));
+    REQUIRE_FALSE(proof.shows(process_of(std::string(40, 'b'))));
   }
 }
 
@@ -45,7 +46,8 @@ TEST_CASE("a replica does not pass for the primary whose replication id it has")
     RedisProof proof("", "", RedisProof::Subject::kReplid);
     feed(proof, "$" + std::to_string(body.size()) + "\r\n" + body + "\r\n", 7);
     REQUIRE(proof.state() == RedisProof::State::kAnswered);
-    CHECK((proof.process() == process_of(kRunId)) == (role == "master"));
+    CHECK(proof.shows(process_of(kRunId)) == (role == "master"));
+    CHECK_FALSE(proof.shows(Lease::kNoProcess));
   }
 }
 
@@ -59,6 +61,27 @@ TEST_CASE("a login is asked with, and taken back") {
   feed(proof, "+RESET\r\n", 3);
   CHECK(proof.state() == RedisProof::State::kAnswered);
   CHECK(RedisProof("", "secret").request().starts_with("*2\r\n$4\r\nautH\r\n$6\r\nsecret\r\n"));
+}
+
+TEST_CASE("a Redis that runs a script passes, once the login is taken back") {
+  const std::string busy = "-BUSY Redis is busy running a script.\r\n";
+  RedisProof open("", "");
+  feed(open, busy, 5);
+  REQUIRE(open.state() == RedisProof::State::kAnswered);
+  CHECK(open.shows(process_of(kRunId)));
+  CHECK_FALSE(open.shows(Lease::kNoProcess));
+
+  RedisProof closed("keeper", "secret");
+  feed(closed, "+OK\r\n" + busy, 5);
+  REQUIRE(closed.state() == RedisProof::State::kAsked);
+  SECTION("RESET succeeds") {
+    feed(closed, "+RESET\r\n", 5);
+    CHECK(closed.state() == RedisProof::State::kAnswered);
+  }
+  SECTION("RESET is refused too") {
+    feed(closed, busy, 5);
+    CHECK(closed.state() == RedisProof::State::kRefused);
+  }
 }
 
 TEST_CASE("any refusal is one: of the login, of INFO, of RESET; so is what names no process") {

@@ -143,6 +143,7 @@ struct RequestStream {
 // Requests that Redis has refused for now, and the replies behind them (refusals.h).
 struct Refused {
   uint32_t since_us = 0;      // when the first of them came, by the worker's clock
+  uint32_t refused_us = 0;    // when Redis first refused one, which may be a slow command later
   uint64_t due_ms = 0;        // when they are sent again; 0: replies are still to come
   Role role = Role::kWrites;  // of the connection that refused
   std::shared_ptr<const Identity> identity;  // likewise; null: it was the one that judges logins

@@ -119,7 +119,8 @@ class ServerIo {
 struct ConnectQueue {
   size_t connecting = 0;
   std::deque<ServerConnection*> waiting;
-  uint64_t served_ms = 0;  // when a connection of any kind last became ready
+  // When a connection of any kind last became ready, or was seen to wait for a busy primary.
+  uint64_t served_ms = 0;
 };
 
 class ServerConnection {

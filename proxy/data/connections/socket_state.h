@@ -30,6 +30,7 @@ struct SocketState {
   bool awaits_target = false;    // nothing is sent until the REDIRECT target's id is known
   uint64_t last_epoch = 0;       // the epoch in which it began to wind down
   uint64_t parked_since_ms = 0;  // see DedicatedUpstream::parked(); 0: it is not parked
+  bool failed = false;           // the socket has reported an error, or its end
 };
 
 }  // namespace azimuth

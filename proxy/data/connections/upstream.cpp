@@ -255,6 +255,13 @@ void Upstream::check_voters() {
   if (io_.awaits_voters()) release_early();
 }
 
+// Gives each question its full time again.
+void Upstream::restart_quorum_wait() {
+  queue_.for_each([this](Entry& each, std::string_view) {
+    if (each.topic == Topic::kQuorum) each.start_us = worker_.now_us();
+  });
+}
+
 void Upstream::release_batches() {
   while (quorum_.oldest() != nullptr && !closed()) {
     const bool enough = quorum_.is_reached() && may_use_redis();
@@ -284,10 +291,7 @@ void Upstream::release_early() {
   }
   const Early step = quorum_.confirm_early(*this);
   if (step != Early::kRelease || !may_use_redis()) return io_.await_voters(step != Early::kReadOn);
-  // The voters keep up, so each question gets its full time again.
-  queue_.for_each([this](Entry& each, std::string_view) {
-    if (each.topic == Topic::kQuorum) each.start_us = worker_.now_us();
-  });
+  restart_quorum_wait();  // the voters keep up
   release_withheld(true);
   // Redis has run a command before its reply begins, so the quorum covers an unfinished reply too.
   if (ready() && arriving && intake_.kept_bytes() >= kStreamThresholdBytes) {

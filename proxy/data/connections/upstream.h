@@ -304,6 +304,9 @@ class Upstream : public ServerConnection, protected StreamUser {
   // --- upstream_loss.cpp
   // The reason for the loss of a stream whose Redis has closed the connection.
   static constexpr std::string_view kClosedByRedis = "closed by redis";
+  static constexpr std::string_view kLinkLost = "the link to the primary's node is lost";
+  // Records in the queue what a loss says about the sent requests. Call before disconnect().
+  void judge_loss(std::string_view why, bool planned);
   // `planned`: nothing went wrong, so the log need not warn.
   virtual void lost(std::string_view why, bool planned);
   virtual void recover(bool was_ready);
@@ -365,6 +368,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   void settle_quorum(QuorumHold::Verdict verdict);
   void release_withheld(bool enough) { offer_withheld(quorum_.release(enough)); }
   void offer_withheld(std::vector<Reply> replies);
+  void restart_quorum_wait();
   void release_batches();
   void release_early();
   void on_stream_quorum(uint16_t replicas) override;
@@ -388,6 +392,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   const Entry* awaited_request();
   void tend_shared(uint64_t now_ms);
   void discount_far_hold();
+  bool awaits_busy_primary(uint64_t now_ms) const;
+  void outwait_primary(uint64_t now_ms);
   void return_to_replica();
   void recheck_in_place();
   bool is_orphaned(const Entry& entry);

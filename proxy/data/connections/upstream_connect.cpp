@@ -16,8 +16,8 @@ namespace {
 
 bool shows_primary(Backend& backend, const RedisProof& proof) {
   const Topology& topology = backend.topology();
-  return topology.followed ? proof.process() == process_of(topology.lineage.replid())
-                           : backend.worker().process().lease.is_promoted(proof.process());
+  return proof.shows(topology.followed ? process_of(topology.lineage.replid())
+                                       : backend.worker().process().lease.process());
 }
 
 bool is_login_error(std::string_view why) {
@@ -135,6 +135,7 @@ void Upstream::tend_bulk() {
 // --- events of the socket or stream ------------------------------------------------------------
 
 void Upstream::fail(std::string_view why) {
+  socket_.failed = true;
   if (!ready()) worker_.metrics().upstream_connect_failures.add();
   if (!ready() || positions_.release(true)) lost(why, false);
 }
@@ -186,7 +187,7 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   io_.on_stream_end();
   std::string_view why = kClosedByRedis;
   if (end == StreamEnd::kLost) {
-    why = "the link to the primary's node is lost";
+    why = kLinkLost;
   } else if (connector_.over_limit()) {
     why = "the primary's node has no connection left for this one's (limits.peer_connections_max)";
   } else if (refused) {
@@ -236,7 +237,7 @@ void Upstream::check_proof(const RedisProof& proof) {
     const std::string why = blame_own_login(proof.why());
     lost(why, false);
     connector_.set_refusal(error_line("-" + why));
-  } else if (asks_own_redis() && proof.process() != worker_.process().lease.users_process) {
+  } else if (asks_own_redis() && !proof.shows(worker_.process().lease.users_process)) {
     lost("it has restarted, and lacks the cluster's users", true);
   } else if (!asks_own_redis() && !shows_primary(backend_, proof)) {
     lost("it is another redis-server than the primary", false);
@@ -505,6 +506,25 @@ void Upstream::discount_far_hold() {
   unused ? connector_.end_outage() : connector_.count_outage_from(succession.far_hold_ms());
 }
 
+// Whether this attempt to connect is overdue only because the cluster's primary has not answered
+// yet. Its machine has accepted the connection, or its node is alive and waits for the same answer.
+bool Upstream::awaits_busy_primary(uint64_t now_ms) const {
+  if (!connector_.due(now_ms) || !backend_.clustered() || queue_.followed() ||
+      backend_.target().kind == TargetKind::kNone) {
+    return false;
+  }
+  if (io_.stream() != nullptr) return io_.stream()->has_heartbeat();
+  const TlsSession* const tls = io_.wire() != nullptr ? io_.wire()->tls() : nullptr;
+  return connector_.state() == Connector::State::kHandshake || (tls != nullptr && tls->begun());
+}
+
+// A slow command is no outage. Requests wait for its end, as they do at Redis itself, unless the
+// cluster replaces the primary first. So do the connections that wait for their turn to dial.
+void Upstream::outwait_primary(uint64_t now_ms) {
+  connector_.end_outage();
+  backend_.pool().connects().served_ms = now_ms;
+}
+
 void Upstream::on_tick(uint64_t now_ms) {
   if (winds_down()) return tend_wind_down(now_ms);
   if (now_ms >= socket_.ends_at_ms) lost("writes were abandoned", true);
@@ -530,7 +550,7 @@ void Upstream::on_tick(uint64_t now_ms) {
     }
   }
   if (retired_ && forsaken()) return close();
-  check_deadline(now_ms, true);
+  awaits_busy_primary(now_ms) ? outwait_primary(now_ms) : check_deadline(now_ms, true);
   discount_far_hold();
   if (connector_.gives_up(now_ms, worker_.settings().hold.timeout_ms)) {
     answer_all(Canned::kClusterDown);

@@ -60,6 +60,7 @@ void Upstream::on_readable() {
   const ssize_t n = io_.wire()->read(space.data, little ? kSmallReceiveBytes : space.size);
   if (n == -EAGAIN) return;
   if (n <= 0) {
+    socket_.failed = true;
     if (ready() && !positions_.release(true)) return;
     return lost(n == 0 ? "closed by redis" : io_.wire()->describe(n), false);
   }
@@ -71,7 +72,10 @@ void Upstream::on_readable() {
 }
 
 void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
-  heard_ms_ = worker_.now_ms();
+  const uint64_t silent_ms = worker_.now_ms() - std::exchange(heard_ms_, worker_.now_ms());
+  // The voters get a write only when a slow command has ended, so that time is not theirs.
+  if (silent_ms > kStuckMsMax && quorum_.asking() && silent_ms > io_.deadline_ms(kStuckMsMax))
+    restart_quorum_wait();
   worker_.clients().memory().note(bytes.size());
   if (!positions_.keeps(bytes)) receive(block, bytes);
   worker_.clients().check_memory();

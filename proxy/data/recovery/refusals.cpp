@@ -86,8 +86,9 @@ bool Refusals::is_temporary(const Client& client, const Reply& reply) {
   if (kind == Transient::kLoading) {
     return loading_since_ms_ == 0 || worker_.now_ms() - loading_since_ms_ < timeout_ms;
   }
-  if (is_busy_refusal(client, reply))
-    return !client.refused || worker_.now_us() - client.refused->since_us < timeout_ms * 1000;
+  const bool in_time =
+      !client.refused || worker_.now_us() - client.refused->refused_us < timeout_ms * 1000;
+  if (is_busy_refusal(client, reply)) return in_time;
   if (kind != Transient::kNotPrimary && kind != Transient::kNoReplicas) return false;
   // Redis closes the connection behind this one, and the client is to learn of that.
   if (reply.text.starts_with("-UNBLOCKED")) return false;
@@ -98,8 +99,7 @@ bool Refusals::is_temporary(const Client& client, const Reply& reply) {
   if (script) return false;
   // Azimuth's own cluster replaces such a primary. A followed one may refuse for hours.
   if (followed && followed_refusing_.outlasts(timeout_ms, worker_.now_ms())) return false;
-  const uint32_t since_us = client.refused ? client.refused->since_us : reply.entry.start_us;
-  return worker_.now_us() - since_us < timeout_ms * 1000;
+  return in_time;
 }
 
 bool Refusals::take(Upstream& from, Reply& reply) {
@@ -138,8 +138,8 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   if (!client.awaits_answer()) park(client, Wait::kDrain);
   if (!client.refused) {
     client.refused = std::make_unique<Refused>();
-    // Redis says -BUSY only after seconds, and the failover begins then.
-    client.refused->since_us = is_busy_refusal(client, reply) ? worker_.now_us() : entry.start_us;
+    client.refused->since_us = entry.start_us;
+    client.refused->refused_us = worker_.now_us();
   }
   client.refused->due_ms = 0;
   client.refused->role = from.role();
@@ -161,7 +161,7 @@ void Refusals::settle(Upstream& from, Client& client) {
   for (size_t i = 0; i < first; ++i)
     lose_if_demoted(worker_, followed_refusing_, refused.replies[i]);
   if (first == refused.replies.size()) return let_go(from, client);
-  const uint64_t age_ms = (worker_.now_us() - refused.since_us) / 1000;
+  const uint64_t age_ms = (worker_.now_us() - refused.refused_us) / 1000;
   const uint64_t delay_ms = std::clamp(age_ms / 4, kAgainMsLeast, kAgainMsMost);
   refused.due_ms = worker_.now_ms() + delay_ms;
   backend_.retry_in(delay_ms);
@@ -195,7 +195,7 @@ bool Refusals::send_again(Client& client) {
   Upstream& to = connection_like(backend_.pool(), client, *client.refused);
   if (to.full()) return false;
   const uint32_t age_us = worker_.now_us() - client.refused->since_us;
-  if (client.hung_up && age_us >= kAbandonedMsMin * 1000) {  // as in Upstream::drop_abandoned
+  if (client.hung_up && age_us >= kAwayMsMin * 1000) {  // as in Losses::drop_gone
     client.close_after_flush = true;
     let_go(to, client);
     return true;

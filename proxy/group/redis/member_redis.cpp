@@ -1,5 +1,7 @@
 #include "proxy/group/redis/member_redis.h"
 
+#include <algorithm>
+
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/redis/handshake.h"
@@ -37,7 +39,7 @@ void Bypass::describe(Instant now, const Gossip& gossip, ClusterReport& report) 
 MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster,
                          Lease& lease)
     : settings_(std::move(settings)),
-      silence_(milliseconds(cluster.redis_silence_ms.value_or(5000))),
+      silence_ms_(cluster.redis_silence_ms),
       backlog_{milliseconds(cluster.backlog_outage_ms), cluster.backlog_bytes_min,
                cluster.backlog_bytes_max},
       lease_(lease) {}
@@ -62,7 +64,7 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   };
   control_ = std::make_unique<RedisControl>(loop, *settings_, announced.host, announced.port,
                                             std::move(hooks));
-  control_->set_silence(silence_);
+  control_->set_silence(silence_ms_ ? std::optional(milliseconds(*silence_ms_)) : std::nullopt);
   control_->pilot().set_backlog(backlog_);
   if (expects_aof_) control_->pilot().expect_aof();
   constexpr const char* kNotSavedEvent = "divergence_not_saved";
@@ -138,6 +140,13 @@ void MemberRedis::await_members(Instant now, const Gossip& gossip, const Elector
            (node != nullptr && node->lives() && (node->readable || node->leader == id));
   };
   control_->pilot().await_member(stopped_.any(now, is_done));
+  // A dead node's record never changes, so its stall would count for ever.
+  const auto has_stalled = [&](const std::string& id) {
+    const NodeRecord* const node = id != gossip.self().id ? gossip.find(id) : nullptr;
+    return node != nullptr && node->lives() && node->was_busy;
+  };
+  control_->pilot().set_stalled_members(
+      static_cast<unsigned>(std::ranges::count_if(electorate.voters, has_stalled)));
 }
 
 void MemberRedis::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {

@@ -119,7 +119,9 @@ class MemberRedis {
   void on_member_stopped(Instant now, const std::string& id) {
     if (started()) stopped_.on_stopped(now, id);
   }
-  // Keeps the backlog large until those members replicate again. Call only if started() is true.
+  // Tells the pilot which waits the other members call for. It keeps the backlog large until the
+  // stopped members replicate again, and bears a busy Redis longer if others have lately stalled as
+  // the primary. Call only if started() is true.
   void await_members(Instant now, const Gossip& gossip, const Electorate& electorate);
 
   Bypass& bypass() { return bypass_; }
@@ -134,7 +136,7 @@ class MemberRedis {
   };
 
   const std::optional<RedisSettings> settings_;  // the Redis settings at start-up
-  const Duration silence_;
+  const std::optional<std::uint32_t> silence_ms_;
   const BacklogRules backlog_;
   Lease& lease_;
   Bypass bypass_;

@@ -2,17 +2,13 @@
 // "tap" is azimuth's own replication connection to that Redis.
 #include "proxy/group/redis/redis_control.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
-#include <cstdio>
-#include <fstream>
 #include <utility>
 
 #include "conf/limits.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/base/process_sight.h"
 
 namespace azimuth {
 namespace {
@@ -28,36 +24,8 @@ constexpr Duration kLookEvery = milliseconds(80);
 // for the disk looks the same, so the limit leaves time for one.
 constexpr Duration kStandstillMost = milliseconds(700);
 
-// /proc/PID/stat reads "4711 (redis-server) S 1 ...". The name may contain spaces and brackets.
-// Fields 14 and 15 are utime and stime. /proc/PID/schedstat has the main thread's run time in ns.
-std::optional<ProcessSight> read_process(std::uint64_t id) {
-  const std::string directory = "/proc/" + std::to_string(id);
-  std::ifstream stat_file(directory + "/stat"), run_file(directory + "/schedstat");
-  std::string stat;
-  ProcessSight sight;
-  if (!std::getline(stat_file, stat) || !(run_file >> sight.ran_ns)) return std::nullopt;
-  const std::size_t open = stat.find('('), close = stat.rfind(") ");
-  if (open == std::string::npos || close == std::string::npos) return std::nullopt;
-  sight.name = stat.substr(open + 1, close - open - 1);
-  const std::string rest = stat.substr(close + 2);
-  unsigned long long user = 0, system = 0;
-  if (std::sscanf(rest.c_str(), "%c %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu %llu",
-                  &sight.state, &user, &system) != 3) {
-    return std::nullopt;
-  }
-  const long ticks = ::sysconf(_SC_CLK_TCK);
-  if (ticks <= 0) return std::nullopt;
-  sight.cpu_ms = (user + system) * 1000 / static_cast<unsigned long long>(ticks);
-  return sight;
-}
-
-bool is_gone(std::uint64_t id) {
-  const std::ifstream file("/proc/" + std::to_string(id) + "/stat");
-  return !file && errno == ENOENT;
-}
-
 bool is_dead_process(std::uint64_t process, const std::optional<ProcessSight>& sight) {
-  return sight ? sight->state == 'Z' : is_gone(process);
+  return sight ? sight->state == 'Z' : is_process_gone(process);
 }
 
 }  // namespace
@@ -247,7 +215,7 @@ void RedisControl::look_at_process() {
   const bool leads = pilot_.facts().done == OrderKind::kLead;
   if (!leads || !sight || !pulse_.on_look(*sight)) return;
   stands_still_ = true;
-  pilot_.set_silence(std::min(silence_, kStandstillMost), true);
+  pilot_.set_silence(std::min(silence_.value_or(kStandstillMost), kStandstillMost), true);
   hooks_.on_event({"redis_stands_still",
                    "process " + std::to_string(process_id_) +
                        " does not run at all: it was stopped, or waits for its disk",

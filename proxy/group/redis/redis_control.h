@@ -63,9 +63,9 @@ class RedisControl {
   RedisControl(uv_loop_t* loop, const RedisSettings& settings, std::string announce_host,
                std::uint16_t announce_port, Hooks hooks);
 
-  // Sets how long a busy Redis may take to reply before it counts as down. A primary whose process
-  // is frozen counts as down sooner.
-  void set_silence(Duration most) {
+  // Sets how long a busy Redis may take to reply before it counts as down. Without `most`, the
+  // pilot chooses. A primary whose process is frozen counts as down sooner.
+  void set_silence(std::optional<Duration> most) {
     silence_ = most;
     pilot_.set_silence(most);
   }
@@ -160,7 +160,7 @@ class RedisControl {
   std::uint64_t process_id_ = 0;
   std::uint64_t last_process_id_ = 0;  // outlasts the connection
   ProcessPulse pulse_;
-  Duration silence_ = seconds(1);
+  std::optional<Duration> silence_ = seconds(1);
   Instant look_at_ = kNever;  // when to check Redis's process in /proc, unless Redis replies first
   bool stands_still_ = false;
 };
