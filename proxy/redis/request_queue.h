@@ -128,10 +128,12 @@ class RequestQueue {
   void settle() { unsent_.settle(); }
   // Records that Redis got nothing beyond `place`, for example when a relaying node reports so.
   void sent_only_to(uint64_t place) { sent_ = std::min(sent_, place); }
-  // Records that the connection has ended in a way that a sent request can bring about, such as a
-  // close by Redis. The record lasts until the queue is emptied.
-  void on_broken() { broken_ = true; }
-  bool broken() const { return broken_; }
+  // What is known about the end of the connection. The record lasts until the queue is emptied.
+  struct Ending {
+    bool broken = false;  // a sent request can bring such an end about, as with a close by Redis
+    bool redis_lost = false;  // the way to Redis was intact, so Redis itself may have ended
+  };
+  Ending& ending() { return ending_; }
   // Returns the copy of the oldest request, or empty if no copy is kept.
   std::string_view copy_of_front() { return copies_.front(front().retained ? front().size : 0); }
   void pop() {
@@ -193,7 +195,7 @@ class RequestQueue {
   uint64_t end_ = 0;
   uint64_t fence_ = kNoFence;
   bool followed_ = false;
-  bool broken_ = false;
+  Ending ending_;
   std::string_view stand_in_;
 };
 

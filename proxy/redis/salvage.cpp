@@ -5,6 +5,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "conf/limits.h"
 #include "proxy/redis/disposition.h"
 #include "session/own_command.h"
 
@@ -52,10 +53,21 @@ bool may_stall(const RequestQueue::Outstanding& request, uint64_t silent_ms,
   return entry.runs_script() || may_have_stalled(age_ms_of(entry, rules), silent_ms);
 }
 
+// Whether Redis was given a read that can end it, by the memory for its reply or by a bug. Commands
+// that Redis flags as fast hardly do, and are the most likely to be under way by chance.
+bool may_end_redis(const RequestQueue::Outstanding& request) {
+  const Entry& entry = request.entry;
+  if (request.left != Left::kWhole || !entry.repeatable || entry.dry_run || entry.bound ||
+      entry.topic == Topic::kBlocking) {
+    return false;
+  }
+  const CommandRow* const row = entry.row();
+  return (reads_keys(entry) || entry.runs_script()) && (row == nullptr || !has_flag(*row, kFast));
+}
+
 // Returns the part of the request's Interruption that says whether it has had enough tries.
-// `broken` is RequestQueue::broken().
-Interruption tries_of(const RequestQueue::Outstanding& request, uint64_t silent_ms, bool broken,
-                      const SalvageRules& rules) {
+Interruption tries_of(const RequestQueue::Outstanding& request, uint64_t silent_ms,
+                      RequestQueue::Ending loss, const SalvageRules& rules) {
   const Entry& entry = request.entry;
   if (request.left == Left::kNothing) return {};
   const uint64_t blocked_ms = entry.topic == Topic::kBlocking ? age_ms_of(entry, rules) : 0;
@@ -68,8 +80,16 @@ Interruption tries_of(const RequestQueue::Outstanding& request, uint64_t silent_
       !has_flag(*entry.row(), kFast) && !(entry.anywhere && rules.lacks_lease(entry.client));
   // A command that has been blocked for a while meets every close, whatever the cause. If the
   // command is the cause, the next close comes at once.
-  return {.suspect = rules.at_primary && (stalls || (broken && blocked_ms < kStallMsMin)),
-          .tried = entry.tried || caused_failover,
+  const bool breaks = loss.broken && blocked_ms < kStallMsMin;
+  const bool dangerous = may_end_redis(request);
+  const bool suspect = rules.at_primary ? stalls || breaks : breaks && dangerous;
+  // A server can take long to die, and its node may notice first. So a read's earlier run counts
+  // however that one ended, as soon as this run may have ended a server.
+  const bool may_have_ended =
+      loss.redis_lost && (rules.at_primary || loss.broken || silent_ms >= kReplicaSilenceMsMax);
+  const bool ends_another = dangerous && may_have_ended && entry.repeats != 0 && !rules.handed_over;
+  return {.suspect = suspect || ends_another,
+          .tried = entry.tried || caused_failover || ends_another,
           .repeats = rules.handed_over ? uint8_t{0} : entry.repeats};
 }
 
@@ -152,7 +172,7 @@ std::optional<size_t> unexecuted_transaction(std::span<const Reply> replies, siz
 }  // namespace
 
 std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
-  const bool broken = queue.broken();
+  const RequestQueue::Ending loss = queue.ending();
   std::vector<RequestQueue::Outstanding> all = queue.take_all();
   const uint64_t silent_ms = silent_ms_of(all, rules);
   std::vector<Interruption> tries;
@@ -160,7 +180,7 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
   for (RequestQueue::Outstanding& each : all) {
     const bool blocked = each.entry.topic == Topic::kBlocking && each.left == Left::kWhole;
     if (blocked && age_ms_of(each.entry, rules) >= kHarmlessBlockMsMin) each.entry.repeats = 0;
-    tries.push_back(tries_of(each, silent_ms, broken, rules));
+    tries.push_back(tries_of(each, silent_ms, loss, rules));
   }
   const std::vector<Disposition> dispositions = dispositions_of(all, tries, rules);
   std::vector<Salvaged> salvaged;

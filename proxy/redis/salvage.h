@@ -30,7 +30,7 @@ struct SalvageRules {
   bool last_streams = false;  // the last request has not arrived whole from its client
   bool handed_over = false;   // a switchover ends the connection, which counts against no request
   uint32_t now_us = 0;
-  // False at a replica, because a read that was slow there should still be tried at the primary.
+  // False at a replica, which is given up for many reasons that have nothing to do with a request.
   bool at_primary = true;
   uint64_t unheard_ms = UINT64_MAX;  // time since Redis last sent something on this connection
   // How long a primary may be silent before the cluster replaces it. Unset if azimuth does not

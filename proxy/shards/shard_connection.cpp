@@ -449,12 +449,15 @@ void ShardConnection::close() {
   while (said_.answered != said_.asked) finish_said({});
 }
 
-// A run at a replica costs the call none of its tries. But a call that has made a replica close its
-// connection would do the same to the primary's shared connection, which carries writes.
+// A run at a replica costs the call a try only if the call may have ended that replica, which a
+// command flagged as fast hardly does. Any call that has made a replica close its connection would
+// do the same to the primary's shared connection, which carries writes.
 void ShardConnection::return_call(Call& call, bool sent) {
   const uint64_t age_ms = (worker_.now_us() - call.start_us) / 1000;
   call.suspect = sent && !leads_to_replica(via_) &&
                  (broken_ || may_have_stalled(age_ms, worker_.now_ms() - heard_ms_));
+  if (sent && via_ == Via::kReplica && !has_flag(*call.row, kFast))
+    call.tried = call.tried || broken_ || worker_.now_ms() - heard_ms_ > kReplicaSilenceMsMax;
   if (sent && broken_ && (via_ == Via::kShared || via_ == Via::kBulk || leads_to_replica(via_)))
     call.pipeline->connections().set_suspected(true);
   call.pipeline->on_lost(call, sent && !defective(Defect::kSentCallRepeats));

@@ -141,7 +141,7 @@ TEST_CASE_METHOD(Losing, "salvage does not pass an endless script from Redis to 
   SECTION("one that has run for long is not repeated") {
     CHECK(lose({.now_us = 2'000'000, .silence_ms_max = 2000}) == "UNCERTAIN;");
   }
-  SECTION("a run at a replica does not count") {
+  SECTION("a slow run at a replica does not count") {
     const Salvaged again = salvage(queue, {.now_us = 2'000'000, .at_primary = false}).at(0);
     CHECK(outcome(again) == "eval;");
     CHECK_FALSE(again.entry.tried);
@@ -229,11 +229,65 @@ TEST_CASE_METHOD(Stalling, "salvage repeats a request once if Redis closes the c
     push(in_multi(a_write()), "cmd;");
     send();
   }
-  queue.on_broken();
+  queue.ending().broken = true;
   CHECK(fail_over() == "cmd;");
   CHECK(fail_over() == "cmd;");  // a lost link
-  queue.on_broken();
+  queue.ending().broken = true;
   CHECK(fail_over() == "UNCERTAIN;");
+}
+
+// A read that goes from server to server in a cluster.
+struct Travelling : Stalling {
+  enum class End : uint8_t {
+    kClosed,  // Redis closes the connection at once
+    kSilent,  // the connection is given up after a silence
+    kLeft,    // the connection is given up at once
+    kCutOff,  // the way to Redis is lost after a silence
+  };
+  static constexpr bool kPrimary = true, kReplica = false;
+
+  std::string lose_at(bool primary, End end) {
+    const bool silent = end == End::kSilent || end == End::kCutOff;
+    rules = {.now_us = silent ? 500'000U : 0U, .at_primary = primary, .silence_ms_max = 30'000};
+    queue.ending() = {.broken = end == End::kClosed, .redis_lost = end != End::kCutOff};
+    return fail_over();
+  }
+};
+
+TEST_CASE_METHOD(Travelling, "salvage lets no read end a third server") {
+  const End first = GENERATE(End::kClosed, End::kSilent, End::kLeft);
+  const bool begins_at_primary = GENERATE(false, true);
+  ask(CommandId::kHgetall, "read;");
+  CHECK(lose_at(begins_at_primary, first) == "read;");
+  SECTION("the primary closes") { CHECK(lose_at(kPrimary, End::kClosed) == "UNCERTAIN;"); }
+  SECTION("its node notices first") { CHECK(lose_at(kPrimary, End::kLeft) == "UNCERTAIN;"); }
+  SECTION("a replica closes") { CHECK(lose_at(kReplica, End::kClosed) == "UNCERTAIN;"); }
+  SECTION("a replica falls silent") { CHECK(lose_at(kReplica, End::kSilent) == "UNCERTAIN;"); }
+}
+
+TEST_CASE_METHOD(Travelling, "salvage does not hold a replica's end against a fast read") {
+  ask(CommandId::kGet, "get;");
+  CHECK(lose_at(kReplica, End::kClosed) == "get;");
+  CHECK(lose_at(kPrimary, End::kClosed) == "get;");
+  CHECK(lose_at(kPrimary, End::kClosed) == "UNCERTAIN;");
+}
+
+TEST_CASE_METHOD(Travelling, "salvage carries a slow read through one failure") {
+  ask(CommandId::kHgetall, "read;");
+  SECTION("the primary dies, and its replicas follow another") {
+    CHECK(lose_at(kPrimary, End::kClosed) == "read;");
+    CHECK(lose_at(kReplica, End::kLeft) == "read;");
+  }
+  SECTION("this node is cut off for a while") {
+    CHECK(lose_at(kReplica, End::kCutOff) == "read;");
+    CHECK(lose_at(kPrimary, End::kCutOff) == "read;");
+  }
+  SECTION("a replica is slow, and then the primary hands over") {
+    CHECK(lose_at(kReplica, End::kSilent) == "read;");
+    rules = {.handed_over = true};
+    queue.ending().redis_lost = true;
+    CHECK(fail_over() == "read;");
+  }
 }
 
 TEST_CASE_METHOD(Losing, "salvage suspects a partly sent write, but no unsent one") {
@@ -241,14 +295,14 @@ TEST_CASE_METHOD(Losing, "salvage suspects a partly sent write, but no unsent on
   for (int i = 0; i < 2 * kRepeatsMax; ++i) {
     push(write, "set;");
     send(i == 0 ? 2 : 0);
-    queue.on_broken();
+    queue.ending().broken = true;
     const Salvaged again = salvage(queue, {}).at(0);
     REQUIRE(outcome(again) == "set;");
     write = again.entry;
   }
   push(write, "set;");
   send(2);
-  queue.on_broken();
+  queue.ending().broken = true;
   CHECK(lose() == "NOT-SENT;");
 }
 
@@ -265,7 +319,7 @@ TEST_CASE_METHOD(Stalling, "salvage repeats no request without end") {
     ask(CommandId::kAuth, "cmd;");
   }
   for (int i = 0; i <= kRepeatsMax; ++i) {
-    if (broken) queue.on_broken();
+    if (broken) queue.ending().broken = true;
     CHECK(fail_over() == (i < kRepeatsMax ? "cmd;" : "UNCERTAIN;"));
   }
 }

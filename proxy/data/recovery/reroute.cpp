@@ -49,10 +49,12 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
     case Cause::kRefused:
       break;
     case Cause::kBroken:
-      if (!as_client || client.dedicated != nullptr || requests.size() != client.owed.count())
-        break;
-      pool.lend(client).taint();  // thousands of these must not stay idle at Redis
-      return *client.dedicated;
+      if (as_client && client.dedicated == nullptr && requests.size() == client.owed.count()) {
+        pool.lend(client).taint();  // thousands of these must not stay idle at Redis
+        return *client.dedicated;
+      }
+      if (!from.traits().at_replica) break;
+      [[fallthrough]];
     case Cause::kNotOpened:
     case Cause::kNoReadLease:
       return pool.shared(*identity, role_for_all(requests));
@@ -166,7 +168,8 @@ bool may_return_to_replica(const Client& client, const Entry& entry) {
 
 void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {
   if (cause == Cause::kBroken) {
-    reroute_all(backend, Cause::kLost, from, take_unsuspected(requests));
+    const Cause plain = from.traits().at_replica ? Cause::kReplicaFailed : Cause::kLost;
+    reroute_all(backend, plain, from, take_unsuspected(requests));
     if (requests.empty()) return;
     // Redis may have closed the idle connections too, and a suspect would lose its last try there.
     for (Upstream* each : std::exchange(from.identity()->idle, {})) each->close();

@@ -21,7 +21,7 @@ struct Client;
 // Why requests are interrupted, and where they go.
 enum class Cause : uint8_t {
   kLost,           // their socket or stream has ended; they wait for it to reconnect
-  kBroken,         // as kLost, but a suspect's client goes to a connection of its own
+  kBroken,         // as kLost or kReplicaFailed, but a suspect's client gets its own connection
   kNotOpened,      // that connection, or a bulk one, cannot be opened; they go to a shared one
   kRefused,        // Redis has refused them for now; they go to a connection of the same kind
   kReplicaFailed,  // a replica cannot answer them; they go to the primary

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "conf/defects.h"
+#include "health/redis/process_pulse.h"
 #include "proxy/base/log.h"
 #include "proxy/data/connections/upstream.h"
 #include "proxy/data/worker.h"
@@ -27,6 +28,20 @@ bool was_set_apart(const Entry& entry, uint64_t) { return entry.tried && entry.m
 
 }  // namespace
 
+void Upstream::judge_loss(std::string_view why, bool planned) {
+  const bool cut = io_.wire() != nullptr     ? io_.wire()->given_up()
+                   : io_.stream() != nullptr ? io_.stream()->gone() || io_.stream()->is_held()
+                                             : why == kLinkLost;
+  const bool by_redis = why == kClosedByRedis;
+  // Azimuth gives up a replica for many reasons, so only a close from that side is a break.
+  queue_.ending().broken =
+      traits_.at_replica
+          ? !cut && (by_redis || socket_.failed)
+          : !planned && is_break(io_, by_redis, worker_.now_ms() - backend_.away_since_ms());
+  // A single Redis has no successor that a read could end too.
+  queue_.ending().redis_lost = !cut && (worker_.process().link || queue_.followed());
+}
+
 void Upstream::lost(std::string_view why, bool planned) {
   if (closed()) return;
   const bool was_ready = ready();
@@ -41,9 +56,7 @@ void Upstream::lost(std::string_view why, bool planned) {
     requeue_outstanding(Cause::kNotOpened);
     return close();
   }
-  if (was_ready && !planned &&
-      is_break(io_, why == kClosedByRedis, worker_.now_ms() - backend_.away_since_ms()))
-    queue_.on_broken();
+  if (was_ready) judge_loss(why, planned);
   if (was_ready || !connector_.down()) {  // only the first loss of an outage is logged
     // Silent connections die together, and the log has named the cause for all of them.
     const bool known = queue_.empty() && io_.wire() != nullptr && io_.wire()->given_up();
@@ -62,8 +75,8 @@ void Upstream::lost(std::string_view why, bool planned) {
 
 void Upstream::recover(bool was_ready) {
   if (was_ready)
-    requeue_outstanding(queue_.broken() && traits_.shares_primary() ? Cause::kBroken
-                                                                    : Cause::kLost);
+    requeue_outstanding(queue_.ending().broken && traits_.shares_primary() ? Cause::kBroken
+                                                                           : Cause::kLost);
   if (!was_ready && is_bulk()) requeue_outstanding(Cause::kNotOpened);
   if (retired_ && queue_.empty()) return close();
   backend_.on_upstream_lost(*this);
@@ -95,7 +108,10 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
                      .at_primary = traits_.leased,
                      .unheard_ms = worker_.now_ms() - heard_ms_};
   const auto& cluster = worker_.settings().cluster;
-  if (worker_.process().link && cluster) rules.silence_ms_max = cluster->redis_silence_ms.value_or(5000);
+  if (worker_.process().link && cluster) {
+    rules.silence_ms_max =
+        cluster->redis_silence_ms.value_or(static_cast<uint32_t>(busy_primary_wait(0).ms));
+  }
   rules.lacks_lease = [this](ClientRef ref) {
     const Client* const client = worker_.client(ref);
     return client != nullptr && client->lacks_lease();
@@ -232,7 +248,7 @@ void Upstream::fall_back(const Client& client) {
 }
 
 void Upstream::fall_back_after_loss() {
-  requeue_outstanding(Cause::kReplicaFailed);
+  requeue_outstanding(queue_.ending().broken ? Cause::kBroken : Cause::kReplicaFailed);
   resume_waiting();
   if (retired()) close();
 }

@@ -343,6 +343,7 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
   if (closed()) return;
   const bool was_ready = ready();
   if (was_ready) log_info("replica_given_up", {{"reason", why}, {"outstanding", queue_.size()}});
+  if (was_ready) judge_loss(why, planned);
   disconnect();
   connector_.back_off(worker_.now_ms(), worker_.random());
   comparison_.reset();
