@@ -7,7 +7,7 @@ import shutil
 from typing import Any
 
 from backups import azimuth, folder, succeeds
-from splits import Split
+from splits import MergingCluster, Split
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -52,7 +52,7 @@ def planned_changes_are_shown_at_every_node(stage: Stage) -> None:
 
 @only_azimuth
 def the_outcome_of_a_failover_is_updated_when_the_former_primary_returns(stage: Stage) -> None:
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         # PUBLISH moves the offset as pings do, and changes no data.
         for commands, merged in ((["GET a"], 0), (["PUBLISH c m"], 0), (["SET a 1", "SET b 1"], 2)):
             split = Split(cluster).write(loser=commands)

@@ -4,7 +4,7 @@ a witness (I1, I3, I5)."""
 import time
 
 from disks import wait_checkpointed
-from splits import losers_of, wait_settled
+from splits import open_values, wait_settled
 from writers import Writers
 
 import harness
@@ -61,8 +61,8 @@ def check_replica(cluster, old, successor):
     for node in cluster.members():
         with node.redis.connect() as client:
             assert client.cmd("MGET", "shared", "new") == [b"2", b"1"], node.name
-            assert client.cmd("EXISTS", "old0") == 1, node.name
-    assert not losers_of(old, "--key", "old*")
+            assert client.cmd("EXISTS", "old0") == 0, node.name
+    assert open_values(old, "--key", "old*") == {f"old{index}": b"x" * 100 for index in range(3000)}
 
 
 @only_azimuth

@@ -8,7 +8,8 @@ import pathlib
 import signal
 
 from disks import UNBUFFERED_AOF, boot, copy_of, cut_power, force, put_back, wait_appending, wait_checkpointed
-from splits import Bookkeeper, Split, ask, at_redis, filed, losers_of, read_books, wait_merge, wait_settled
+from splits import (Bookkeeper, MergingCluster, Split, ask, at_redis, filed, losers_of, read_books, wait_merge,
+                    wait_settled)
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -34,7 +35,7 @@ def count_and_publish(client: Client) -> bool:
 @only_azimuth
 @needs((7, 0))
 def i6_a_crash_under_increments_and_transactions_applies_each_once(stage: Stage) -> None:
-    with Cluster(stage, redis=(*UNBUFFERED_AOF, "--aof-timestamp-enabled", "yes")) as cluster:
+    with MergingCluster(stage, redis=(*UNBUFFERED_AOF, "--aof-timestamp-enabled", "yes")) as cluster:
         primary = settled_primary(cluster, "SET deleted 1")
         books = Bookkeeper(primary)
         with Loops([books, Repeater("n", primary.client, count_and_publish, 0.002, reconnects=True)]) as load:
@@ -61,7 +62,7 @@ def i6_a_crash_under_increments_and_transactions_applies_each_once(stage: Stage)
 @needs((7, 0))
 def i6_a_second_crash_with_a_shorter_file_merges_nothing_again(stage: Stage) -> None:
     """The first merge reads the backlog. The member then loses power before its full copy has ended."""
-    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+    with MergingCluster(stage, redis=UNBUFFERED_AOF) as cluster:
         split = Split(cluster, settled_primary(cluster, "SET n 0"))
         loser = split.write(loser=["MULTI", "INCR n", "SET a 1", "EXEC"]).loser
         shorter = copy_of(loser.redis.dir)
@@ -82,8 +83,8 @@ def i6_a_second_crash_with_a_shorter_file_merges_nothing_again(stage: Stage) -> 
 @only_azimuth
 @needs((7, 0))
 def i10_without_the_primarys_backlog_only_the_last_keys_are_filed_as_values(stage: Stage) -> None:
-    with Cluster(stage, redis=(*UNBUFFERED_AOF, "--repl-backlog-size", "1mb"),
-                 text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576\n") as cluster:
+    with MergingCluster(stage, redis=(*UNBUFFERED_AOF, "--repl-backlog-size", "1mb"),
+                        text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576\n") as cluster:
         settled_primary(cluster, "SET old 1")
         split = Split(cluster, settled_primary(cluster, "INCR n"))
         split.write(loser=["INCR n"], winner=["SET old 2", *[["SET", "ballast", bytes(100_000)]] * 30])
@@ -98,7 +99,7 @@ def i10_without_the_primarys_backlog_only_the_last_keys_are_filed_as_values(stag
 @only_azimuth
 @needs((7, 0))
 def i10_after_an_election_from_files_the_last_keys_are_filed_and_no_snapshot(stage: Stage) -> None:
-    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+    with MergingCluster(stage, redis=UNBUFFERED_AOF) as cluster:
         primary = settled_primary(cluster, "SET old 1", "INCR n")
         others = [node for node in cluster.nodes if node is not primary]
         primary.process.send_signal(signal.SIGSTOP)

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from command_samples import (FAR, LIBRARY, ONLY_IN_A_REDIS_CLUSTER, Keys, Sample, name_of, samples_for,
                              write_commands)
-from splits import Split, ask, at_redis, losers_of, restore, run_all, wait_settled
+from splits import MergingCluster, Split, ask, at_redis, losers_of, restore, run_all, wait_settled
 from tally import compile_module
 
 import harness
@@ -175,7 +175,7 @@ def every_write_command_has_a_rule_on_either_side(stage: Stage) -> None:
                    ["FUNCTION", "LOAD", LIBRARY], ["SWAPDB", "0", "1"], ["FLUSHDB"], ["FLUSHALL"]]
     missing = listed - {sample.name for sample in ours} - set(map(name_of, not_carried)) - ONLY_IN_A_REDIS_CLUSTER
     assert not missing, f"command_samples.py has no sample of {sorted(missing)}"
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         merge_samples(cluster, ours, theirs, {"DUMPED": dumped, "ELSEWHERE": elsewhere.port})
         merge_nothing_of(cluster, not_carried)
 
@@ -305,7 +305,7 @@ def streams_fields_vectors_and_a_modules_keys_follow_their_rules(stage: Stage) -
              (STREAMS + VECTORS_AND_ARRAYS, (8, 8), None)]
     possible = [case for some, redis, valkey in kinds if server_has(redis, valkey) for case in some]
     cases = {case: Keys(f"case{number}", case) for number, case in enumerate(possible)}
-    with Cluster(stage, redis=("--loadmodule", compile_module())) as cluster:
+    with MergingCluster(stage, redis=("--loadmodule", compile_module())) as cluster:
         with cluster.wait_whole().redis.connect() as client:
             for keys in cases.values():
                 keys.create(client)

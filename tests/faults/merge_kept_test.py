@@ -13,7 +13,8 @@ import signal
 import subprocess
 
 from disks import boot, copy_of, cut_power, owning_cluster, put_back, shut_down, wait_checkpointed, with_quorum
-from splits import Split, ask, at_redis, losers_of, merge_of, next_checkpoint, restore, wait_merge, wait_settled
+from splits import (MergingCluster, Split, ask, at_redis, losers_of, merge_of, next_checkpoint, restore, wait_merge,
+                    wait_settled)
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -122,7 +123,7 @@ def a_tail_of_only_checkpoints_is_no_tail(stage: Stage) -> None:
 
 @only_azimuth
 def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
-    with Cluster(stage, members=2, witnesses=1) as cluster:
+    with MergingCluster(stage, members=2, witnesses=1) as cluster:
         cluster.wait_whole()
         wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
         reader = cluster.add("r1", voter=False).start()
@@ -162,7 +163,7 @@ def a_replica_that_is_ahead_after_an_orderly_stop_keeps_a_snapshot(stage: Stage)
 @only_azimuth
 @needs((7, 0))
 def writes_behind_azimuths_back_are_filed_but_expiries_are_not(stage: Stage) -> None:
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         primary = cluster.wait_whole()
         stale, written = others(cluster, primary)
         ask(primary, "SET k 1", "SET brief 1 PX 500")
@@ -185,7 +186,7 @@ def writes_behind_azimuths_back_are_filed_but_expiries_are_not(stage: Stage) -> 
 @only_azimuth
 @needs((7, 0))
 def data_that_cannot_be_kept_stays_until_there_is_room_or_it_is_discarded(stage: Stage) -> None:
-    with Cluster(stage) as cluster, RedisServer() as foreign, foreign.connect() as client:
+    with MergingCluster(stage) as cluster, RedisServer() as foreign, foreign.connect() as client:
         client.pipeline(["SET", "k", "foreign"], ["SAVE"])
         primary = cluster.wait_whole()
         ask(primary, "SET k ours")
@@ -277,7 +278,7 @@ def a_redis_that_outlives_all_voters_with_the_same_data_leaves_nothing(stage: St
 
 @only_azimuth
 def a_member_that_holds_more_than_a_forced_append_only_file_keeps_a_snapshot(stage: Stage) -> None:
-    with Cluster(stage, redis=AOF) as cluster:
+    with MergingCluster(stage, redis=AOF) as cluster:
         primary = primary_with_aof(cluster)
         forced, ahead = others(cluster, primary)
         forced.kill(redis=True)

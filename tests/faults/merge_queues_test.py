@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from sides import cast, parted, primary_of
-from splits import ask, at_redis, losers_of
+from splits import MERGE_ALL, ask, at_redis, losers_of
 
 import harness
 import netns
@@ -308,7 +308,7 @@ class Cut:
 
 
 def play_cuts(stage: Stage, mode: str, first_variant: int) -> None:
-    text = f'partition = "{mode}"\nlease_ms = 2000\nhold_timeout_ms = 60000\n'
+    text = f'partition = "{mode}"\nlease_ms = 2000\nhold_timeout_ms = 60000\n{MERGE_ALL}'
     table: dict[str, Counter[str]] = defaultdict(Counter)
     faults = []
     with PlacedCluster(stage, text=text, redis=("--stream-node-max-entries", "10")) as cluster:

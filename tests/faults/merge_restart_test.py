@@ -12,10 +12,9 @@ import signal
 import subprocess
 
 from disks import save, wait_appending
-from splits import Split, ask, filed, wait_settled
+from splits import MergingCluster, Split, ask, filed, wait_settled
 
 import harness
-from cluster import Cluster
 from harness import RedisServer, needs, only_azimuth, wait_until
 
 
@@ -32,7 +31,7 @@ def restarted(split, how=signal.SIGKILL):
 @only_azimuth
 @needs((7, 0))
 def another_groups_data_is_only_filed(stage):
-    with Cluster(stage) as cluster, RedisServer() as foreign, foreign.connect() as client:
+    with MergingCluster(stage) as cluster, RedisServer() as foreign, foreign.connect() as client:
         client.pipeline(["MSET", "k", "foreign", "more", "foreign"], ["SAVE"])
         ask(cluster.wait_whole(), "SET k ours")
         split = Split(cluster).write()
@@ -45,7 +44,7 @@ def another_groups_data_is_only_filed(stage):
 @only_azimuth
 @needs((7, 0))
 def an_older_snapshot_undoes_nothing_and_a_damaged_one_is_left_alone(stage):
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         primary = cluster.wait_whole()
         ask(primary, "MSET k old deleted old")
         save(primary)
@@ -68,7 +67,7 @@ def an_older_snapshot_undoes_nothing_and_a_damaged_one_is_left_alone(stage):
 @only_azimuth
 def an_append_only_file_that_may_be_older_is_only_filed(stage):
     """A rewrite has replaced the file's commands, so nothing shows whether the file reaches the fork."""
-    with Cluster(stage, redis=("--appendonly", "yes")) as cluster:
+    with MergingCluster(stage, redis=("--appendonly", "yes")) as cluster:
         ask(cluster.wait_whole(), "MSET k shared same 1")
         split = Split(cluster).write(loser=["SET k loser", "BGREWRITEAOF"])
         wait_appending([split.loser])
@@ -81,7 +80,7 @@ def an_append_only_file_that_may_be_older_is_only_filed(stage):
 def what_only_a_newer_server_can_load_is_filed(stage):
     if harness.server_has((7, 4)):
         raise harness.Skipped("this Redis loads what Redis 8.0 saves")
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         ask(cluster.wait_whole(), "XADD log 1-1 n 1")
         split = Split(cluster).write(loser=["HSET h f loser", "XADD log 2-1 n 2", "SAVE"])
         split.loser.redis.program = os.path.join(harness.server_folder("redis-8.0"), "redis-server")

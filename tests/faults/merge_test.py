@@ -17,11 +17,10 @@ import os
 import pathlib
 import signal
 
-from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, azimuth_losers, cluster_with_login, filed,
-                    losers_of, merge_of, restore, run_all, wait_settled)
+from splits import (BASIC_RIGHTS, MERGE_RIGHTS, MergingCluster, Split, ask, at_redis, azimuth_losers,
+                    cluster_with_login, filed, losers_of, merge_of, restore, run_all, wait_settled)
 
 import harness
-from cluster import Cluster
 from harness import RedisServer, held, needs, only_azimuth, wait_until
 from load import Loops, Repeater
 
@@ -34,8 +33,8 @@ def options(parser):
 
 
 def cluster_with_small_backlogs(stage):
-    return Cluster(stage, text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576",
-                   redis=("--repl-backlog-size", "1mb"))
+    return MergingCluster(stage, text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576",
+                          redis=("--repl-backlog-size", "1mb"))
 
 
 def read_snapshot(node, *commands):
@@ -54,7 +53,7 @@ def read_snapshot(node, *commands):
 
 @only_azimuth
 def flushes_groups_and_expiries_follow_their_rules_and_losers_can_be_restored(stage):
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         ask(cluster.wait_whole(), "SELECT 2", "SET flushed 1", "SELECT 3", "HSET session user ann", "XADD jobs 1-1 n 1",
             "XGROUP CREATE jobs old 0", "XREADGROUP GROUP old c STREAMS jobs >", "SADD from a b",
             "SET big 9223372036854775800")
@@ -88,7 +87,7 @@ def flushes_groups_and_expiries_follow_their_rules_and_losers_can_be_restored(st
 @only_azimuth
 @needs((7, 4), (9, 0))
 def fields_keep_their_ttls_by_the_rules(stage):
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         ask(cluster.wait_whole(), "HSET h a 1 b 1")
         split = Split(cluster).write(loser=["HPEXPIREAT h 9000000000000 FIELDS 2 a b"], winner=["HSET h b 2"])
         split.heal()
@@ -97,7 +96,7 @@ def fields_keep_their_ttls_by_the_rules(stage):
 
 @only_azimuth
 def a_key_that_expires_while_the_tail_is_saved_stays_if_the_winner_has_prolonged_it(stage):
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         ask(cluster.wait_whole(), "SET session 1", "RPUSH q a b")
         split = Split(cluster).write(
             loser=["DEBUG SET-ACTIVE-EXPIRE 0", "SET session 2 PX 100", "LPOP q", "PEXPIRE q 100", "DEBUG SLEEP 0.2"],
@@ -108,7 +107,7 @@ def a_key_that_expires_while_the_tail_is_saved_stays_if_the_winner_has_prolonged
 
 @only_azimuth
 def a_third_side_is_ordered_by_its_epoch(stage):
-    with Cluster(stage, members=5) as cluster:
+    with MergingCluster(stage, members=5) as cluster:
         cluster.wait_whole()
         first = Split(cluster).write(loser=["SET k first", "HSET h a first", "HSET h b first", "INCRBY n 1"])
         second = Split(cluster, first.winner).write(loser=["SET k second", "HSET h a second", "INCRBY n 10"],
@@ -123,7 +122,7 @@ def a_third_side_is_ordered_by_its_epoch(stage):
 def what_no_quorum_client_was_promised_is_only_filed(stage):
     """With `quorum` durability, an unreplicated write was never acknowledged, so its client repeats it at the new
     primary. Merging the write would apply it twice."""
-    with Cluster(stage, listen='durability = "quorum"') as cluster:
+    with MergingCluster(stage, listen='durability = "quorum"') as cluster:
         split = Split(cluster).write(loser=["INCR n"], winner=["INCR n"])
         split.heal()
         assert ask(split.loser, "GET n") == [b"1"] and filed(split.loser) == {("n", b"1", "quorum-listeners")}
@@ -162,7 +161,7 @@ def a_merge_counts_once_whichever_process_is_killed(stage):
     # the loser's Redis.
     kills.remove(("saving", "loser", "redis"))
     kills = kills * stage.options.rounds if stage.options.rounds else stage.random.sample(kills, 3)
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         for turn, (step, side, process) in enumerate(kills):
             names = [f"{turn}:{index}" for index in range(KILLED_KEYS)]
             split = Split(cluster, wait_settled(cluster)).write(
@@ -206,7 +205,7 @@ def is_over(node):
 def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
     """The merge has to wait because the new primary is out of memory. The test also plants a truncated copy of the
     .tail file, which holds the unreplicated writes. Azimuth must set that copy aside instead of merging it."""
-    with Cluster(stage, members=2, witnesses=1) as cluster:
+    with MergingCluster(stage, members=2, witnesses=1) as cluster:
         cluster.wait_whole()
         wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
         split = Split(cluster).write(loser=["INCRBY n 5", "SET k loser"])
@@ -275,7 +274,7 @@ def beyond_its_own_backlog_the_losers_data_is_compared_and_counts_as_one_unit(st
 def the_advice_fits_a_backlog_that_began_behind_the_fork(stage):
     """After the split, a third member does a full resync and then becomes the primary. Its backlog begins at that
     resync, so even a larger backlog would not hold what the merge needs."""
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         split = Split(cluster).write(loser=["SET k loser"], winner=["SET other 1"])
         copied = next(node for node in cluster.members() if node not in (split.loser, split.winner))
         copied.redis.kill()
@@ -299,7 +298,7 @@ def a_tail_that_is_not_saved_in_time_is_kept_as_a_snapshot(stage):
     """The former primary is the only possible replica, so it gets little time to save its unreplicated writes before it
     must rejoin. The test makes that save fail. It also damages merge.reign, the node's record of its time as
     primary."""
-    with Cluster(stage, members=2, witnesses=1) as cluster:
+    with MergingCluster(stage, members=2, witnesses=1) as cluster:
         cluster.wait_whole()
         wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
         split = Split(cluster).write(loser=["SET k loser"])
@@ -313,7 +312,7 @@ def a_tail_that_is_not_saved_in_time_is_kept_as_a_snapshot(stage):
 @only_azimuth
 @needs((7, 0))
 def a_snapshot_past_the_fork_is_compared(stage):
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         ask(cluster.wait_whole(), "MSET same 1 old 1", "HSET h a 1")
         split = Split(cluster).write(loser=["MSET own loser old loser", "HSET h b 2", "SAVE"], winner=["SET new 1"])
         split.loser.redis.kill(signal.SIGTERM)

@@ -12,8 +12,8 @@ is "filed" if it goes to the conflict log instead of being merged.
 import glob
 from typing import Any, NamedTuple
 
-from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, cluster_with_login, losers_of, merge_of, restore,
-                    run_all, wait_settled)
+from splits import (BASIC_RIGHTS, MERGE_ALL, MERGE_RIGHTS, MergingCluster, Split, ask, at_redis, cluster_with_login,
+                    losers_of, merge_of, restore, run_all, wait_settled)
 
 import harness
 from cluster import Cluster
@@ -151,7 +151,7 @@ def units_are_merged_by_their_rules(stage: Stage) -> None:
 @only_azimuth
 def a_filed_unit_is_restored_whole_and_nothing_that_was_merged(stage: Stage) -> None:
     """If an increment overflows, only that increment goes to the conflict log. The key's other writes are merged."""
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         ask(cluster.wait_whole(), "HSET h big 9223372036854775800")
         split = Split(cluster).write(
             ["INCR n", "MULTI", "INCRBY n 10", "SET a l EX 900", "SET b l", "EXEC", "INCRBY n 100", "HINCRBY h big 5",
@@ -170,7 +170,7 @@ def a_filed_unit_is_restored_whole_and_nothing_that_was_merged(stage: Stage) -> 
 @only_azimuth
 def what_one_attempt_has_filed_is_not_merged_by_the_next(stage: Stage) -> None:
     """The first attempt at the merge puts a transaction into the conflict log, because merge.keys excludes one of its
-    keys. The attempt then stalls, since the winner is out of memory. The second attempt runs without merge.keys, and
+    keys. The attempt then stalls, since the winner is out of memory. The second attempt may merge all keys, and
     must not merge that transaction as well."""
     with Cluster(stage) as cluster:
         split = Split(cluster).write(["MULTI", "INCR n", "SET lock l", "EXEC", "SET k l"])
@@ -179,7 +179,7 @@ def what_one_attempt_has_filed_is_not_merged_by_the_next(stage: Stage) -> None:
         loser = split.loser.start()
         wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "the merge waits")
         loser.kill()
-        loser.more_text = ""
+        loser.more_text = MERGE_ALL
         at_redis(split.winner, "CONFIG SET maxmemory 0")
         split.heal()
         restore(loser)
@@ -192,7 +192,7 @@ def an_eviction_takes_no_key_from_a_winner_that_has_room(stage: Stage) -> None:
     not merged. If both sides have, the data is treated as a cache, where keeping a deletion matters more than keeping a
     key."""
     evict = ["CONFIG SET maxmemory-policy volatile-random", "CONFIG SET maxmemory 1", "PING", "CONFIG SET maxmemory 0"]
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         for winner_evicts in (False, True):
             ask(wait_settled(cluster), "SET promised 1 EX 9000", "SET invalidated 1")
             split = Split(cluster).write(["DEL invalidated", *evict])
@@ -238,7 +238,7 @@ def what_is_too_large_to_watch_or_to_read_in_parts_is_merged_whole(stage: Stage)
     def fill(call: str, count: int) -> list[Any]:
         return ["EVAL", f"for i = 1, {count} do redis.call({call}) end", 0]
 
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         at_redis(cluster.wait_whole(), fill("'RPUSH', 'own', i", 51_000), "SORT own STORE both")
         split = Split(cluster).write(
             [fill("'SET', 'a' .. i, 'l', 'EX', 900", 10_100), fill("'SET', 'b' .. i, 'l'", 1100), "LREM own 1 7",
@@ -267,7 +267,7 @@ def clients_that_go_on_transferring_see_no_half_of_a_unit(stage: Stage) -> None:
         assert sum(map(int, replies[3])) == 200, (pair, replies[3])
 
     accounts = [f"a{number}" for number in range(2 * pairs)]
-    with Cluster(stage) as cluster:
+    with MergingCluster(stage) as cluster:
         ask(cluster.wait_whole(), *[f"SET {account} 100" for account in accounts])
         split = Split(cluster).write([transfer(number, number + 1) for number in range(0, 2 * pairs, 2)])
         with Loops(Repeater(f"client {number}", split.winner.client, play) for number in (1, 2)) as clients:

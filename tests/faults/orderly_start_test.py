@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from disks import (AOF, FOR_EVER_US, OLD_RDB, Ledger, ask, boot, cut_power, force, owning_cluster,
                    shut_down, wait_checkpointed, wait_info, with_quorum)
+from splits import open_values, wait_merge
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -92,7 +93,8 @@ def a_primary_that_returns_too_late_keeps_its_last_write(stage: Stage) -> None:
         boot(replicas)
         force(replicas[0], replicas[0])
         boot([primary])
-        wait_until(lambda: ask(replicas[0], "GET", "only") == b"here", 30, "the merge")
+        wait_merge(primary, "done")
+        assert open_values(primary) == {"only": b"here"} and ask(replicas[0], "GET", "only") is None
 
 
 @only_azimuth

@@ -1,9 +1,11 @@
 """Tests that a member does not become or stay the primary while a firewall lets the other nodes reach it by UDP but not
 by TCP."""
 # load: 25 s, 15 % of a core
+from splits import open_values, wait_merge
+
 import netns
 from cluster import ClusterNode
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, in_time, only_azimuth, wait_until
 from load import ask_anew
 from netns import PlacedCluster
 
@@ -41,16 +43,21 @@ def it_is_not_elected_nor_switched_to_until_the_port_opens(stage: Stage) -> None
 
 
 @only_azimuth
-def a_primary_makes_way_and_its_last_writes_are_merged(stage: Stage) -> None:
+def a_primary_makes_way_and_its_last_writes_are_set_aside(stage: Stage) -> None:
     with PlacedCluster(stage) as cluster:
         primary = cluster.wait_whole()
         all_write(cluster)
         cluster.wait_same_data()
         close_tcp(cluster, primary)
+        # The firewall drops only packets to the primary, so writes still reach a replica until its link is closed.
+        wait_until(lambda: not any(node.redis_info("master_link_status") == "up" for node in cluster.nodes), 60,
+                   "replication has stopped")
         cluster.write(primary, "alone", "kept")
+        in_time(not primary.events("stepped_down"), "the primary made way before the write")
         successor = cluster.wait_primary(but=primary, seconds=100)
         all_write(cluster)
-        wait_until(lambda: ask_anew(successor, "GET", "alone") == b"kept", 60, "the merge")
+        wait_merge(primary, "done")
+        assert open_values(primary).get("alone") == b"kept" and ask_anew(successor, "GET", "alone") is None
         assert primary.events("primary_unreached")
 
 

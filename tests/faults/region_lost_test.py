@@ -1,12 +1,12 @@
 """Tests `azimuth region lost`, which lets the non-voting members (readers) of another region continue without the
-primary's region. The lost region later returns with writes of its own, which must be merged."""
+primary's region. The lost region later returns with writes of its own, which merge.keys brings back."""
 # load: 20 s, 25 % of a core
 import pathlib
 import shutil
 import signal
 import subprocess
 
-from splits import wait_settled
+from splits import MERGE_ALL, wait_settled
 
 import regions
 from harness import Stage, only_azimuth, wait_until
@@ -32,7 +32,8 @@ def wait_told(stage: Stage, cluster: Regions, at: str, words: str, expected: str
 
 @only_azimuth
 def the_readers_go_on_and_the_old_region_gives_way_and_is_merged(stage: Stage) -> None:
-    with Regions(stage, voters=["eu1", "eu2", "eu3"], readers=["us1", "us2"], sidecars=["us1s"]) as cluster:
+    with Regions(stage, voters=["eu1", "eu2", "eu3"], readers=["us1", "us2"], sidecars=["us1s"],
+                 text=MERGE_ALL) as cluster:
         survivors = [cluster[name] for name in ("us1", "us2", "us1s")]
         cluster.write(cluster["eu1"], "before", "1")
         cluster.wait_same_data()

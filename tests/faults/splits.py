@@ -25,6 +25,15 @@ from resp import Closed, RespError, encode  # noqa: E402
 BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
 MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
 HOLD_S = HOLD_MS / 1000
+# This text begins a table, so it must end a cluster's `text`.
+MERGE_ALL = '[merge]\nkeys = ["*"]\n'
+
+
+class MergingCluster(Cluster):
+    """A cluster whose members merge all keys. By default, they only set a former primary's writes aside."""
+
+    def __init__(self, stage, text="", **options):
+        super().__init__(stage, text=f"{text}\n{MERGE_ALL}", **options)
 
 
 def lease_changed(since):
@@ -174,7 +183,7 @@ def next_checkpoint(node):
 
 
 def cluster_with_login(stage, rights):
-    cluster = Cluster(stage, start=False)
+    cluster = MergingCluster(stage, start=False)
     for node in cluster.nodes:
         at_redis(node, f"ACL SETUSER azimuth on >secret {rights}")
         node.redis_text = 'username = "azimuth"\npassword = "secret"'
@@ -184,6 +193,11 @@ def cluster_with_login(stage, rights):
 
 def filed(node):
     return {(line["key"], line["value"], line["reason"]) for line in losers_of(node)}
+
+
+def open_values(node, *filters):
+    """Returns the keys of the open writes in the node's conflict log, with their logged values."""
+    return {line["key"]: line["value"] for line in losers_of(node, "--open", *filters)}
 
 
 class Split:
