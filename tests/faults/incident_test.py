@@ -1,44 +1,18 @@
 """Follows examples/manual/incident.md on a real cluster, and interrupts `azimuth conflicts --apply` (I10)."""
-# load: 40 s, 20 % of a core
+# load: 45 s, 20 % of a core
 # checks: release
 import json
 import pathlib
 import re
-import shlex
-import subprocess
 
-from splits import Split, ask, at_redis, wait_settled
+from splits import MergingCluster, Split, ask, at_redis, wait_settled
 
 import harness
 from cluster import Cluster, ClusterNode
+from conflicts import begin, output_of, wait_open
 from harness import Stage, only_azimuth, wait_until
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "examples/manual/incident.md"
-
-
-def begin(node: ClusterNode, command: str) -> subprocess.Popen[str]:
-    return subprocess.Popen([node.binary, *shlex.split(command), "--config", node.file], text=True,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-
-
-def output_of(node: ClusterNode, command: str, code: int = 0) -> str:
-    with begin(node, command) as process:
-        output = process.communicate(timeout=120)[0]
-    assert process.returncode == code, output
-    return output
-
-
-def wait_open(cluster: Cluster, holder: ClusterNode, writes: int, files: int = 0) -> None:
-    """Waits until each running member reports that `holder` has set these numbers of writes and files aside."""
-    samples = {f'azimuth_set_aside_{name}{{member="{holder.id}"}} {number}'
-               for name, number in (("writes", writes), ("files", files))}
-
-    def agrees(node: ClusterNode) -> bool:
-        findings = node.status().get("findings", [])
-        warned = [each["subject"] for each in findings if each["name"] == "writes_set_aside"]
-        metrics = str(node.get("/metrics")[1])
-        return warned == [holder.id] * bool(writes + files) and all(each in metrics for each in samples)
-    wait_until(lambda: all(agrees(node) for node in cluster.members() if node.runs()), 60, str(samples))
 
 
 @only_azimuth
@@ -47,14 +21,14 @@ def the_page_leads_from_the_alert_to_the_restored_writes(stage: Stage) -> None:
         ask(cluster.wait_whole(), "SET revenue 100")
         split = Split(cluster).write(
             loser=["MULTI", "SET order:7 book", "INCRBY revenue 30", "SET last-order 7", "EXEC",
-                   "MSET seat:12 ann ticket:ann 12", "SET greeting old"],
-            winner=["SET last-order 8", "INCRBY revenue 5", "SET seat:12 bob", "SET greeting new"])
+                   "MSET seat:12 ann ticket:ann 12"],
+            winner=["SET last-order 8", "INCRBY revenue 5", "SET seat:12 bob"])
         merge = split.heal()
-        assert (merge["missing"], merge["replaced"]) == (5, 1), merge
+        assert (merge["missing"], merge["replaced"]) == (5, 0), merge
         nodes = {"a": split.loser, "b": wait_settled(cluster)}
         wait_open(cluster, split.loser, 5)
         for command in ("status", "doctor"):
-            assert "5 acknowledged writes" in output_of(nodes["b"], command)
+            assert "5 writes that the data may lack" in output_of(nodes["b"], command)
         wait_until(lambda: json.loads(nodes["b"].get("/live/now")[1])["tone"] != "good", what="the page warns")
         commands = output_of(split.loser, "conflicts --restore")
 
@@ -66,8 +40,8 @@ def the_page_leads_from_the_alert_to_the_restored_writes(stage: Stage) -> None:
             assert re.fullmatch(".*".join(map(re.escape, shown.split("..."))), printed), printed
 
         wait_open(cluster, split.loser, 0)
-        assert ask(nodes["b"], "MGET order:7 revenue last-order seat:12 ticket:ann greeting", "KEYS azimuth:m*") == [
-            [b"book", b"135", b"8", b"bob", None, b"new"], []]
+        assert ask(nodes["b"], "MGET order:7 revenue last-order seat:12 ticket:ann", "KEYS azimuth:m*") == [
+            [b"book", b"135", b"8", b"bob", None], []]
         assert output_of(split.loser, "conflicts --restore") == commands
 
 
@@ -114,35 +88,54 @@ def no_write_is_applied_twice(stage: Stage) -> None:
         wait_open(cluster, holder, 0)
 
 
+def inherit(cluster: Cluster) -> tuple[ClusterNode, ClusterNode]:
+    """Lets only one replica get the primary's last write, and elects the other. Returns the former primary, which is
+    down, and the replica that has inherited the write."""
+    cluster.wait_whole()
+    wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
+    ahead = cluster.add("r1", voter=False).start()
+    primary = cluster.wait_whole()
+    behind = next(node for node in cluster.members() if node not in (primary, ahead))
+    ask(primary, "INCR n")
+    wait_until(lambda: at_redis(behind, "GET n") == [b"1"], 60, "replicated")
+    behind.kill()
+    at_redis(primary, "INCRBY n 10")
+    Split(cluster, primary)
+    ahead.kill()
+    behind.start()
+
+    def is_elected() -> bool:
+        with begin(behind, f"elect --force {behind.id}") as process:
+            process.communicate(timeout=60)
+        return bool(behind.status()["role"] == "primary")
+    wait_until(is_elected, 60, "elected")
+    wait_open(cluster, ahead.start(), 1)
+    # The write may be counted before its merge has ended. Until then, the command refuses for that reason.
+    wait_until(lambda: "--reason inherited" in output_of(ahead, "conflicts --apply", 1), 60, "it is held back")
+    return primary, ahead
+
+
 @only_azimuth
 def inherited_writes_are_open_until_their_primary_merges_them(stage: Stage) -> None:
-    with Cluster(stage, members=2, witnesses=1) as cluster:
-        cluster.wait_whole()
-        wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
-        ahead = cluster.add("r1", voter=False).start()
-        primary = cluster.wait_whole()
-        behind = next(node for node in cluster.members() if node not in (primary, ahead))
-        ask(primary, "INCR n")
-        wait_until(lambda: at_redis(behind, "GET n") == [b"1"], 60, "replicated")
-        behind.kill()
-        at_redis(primary, "INCRBY n 10")
-        Split(cluster, primary)
-        ahead.kill()
-        behind.start()
-
-        def is_elected() -> bool:
-            with begin(behind, f"elect --force {behind.id}") as process:
-                process.communicate(timeout=60)
-            return bool(behind.status()["role"] == "primary")
-        wait_until(is_elected, 60, "elected")
-        wait_open(cluster, ahead.start(), 1)
-        # The write may be counted before its merge has ended. Until then, the command refuses for that reason.
-        wait_until(lambda: "--reason inherited" in output_of(ahead, "conflicts --apply", 1), 60, "it is held back")
+    with MergingCluster(stage, members=2, witnesses=1) as cluster:
+        primary, ahead = inherit(cluster)
         primary.start()
         wait_open(cluster, ahead, 0)
         wait_settled(cluster)
         assert "applied 0 writes" in output_of(ahead, "conflicts --apply --reason inherited")
-        assert ask(behind, "GET n") == [b"11"]
+        assert ask(ahead, "GET n") == [b"11"]
+
+
+@only_azimuth
+def an_inherited_write_that_its_primary_sets_aside_is_open_only_there(stage: Stage) -> None:
+    with Cluster(stage, members=2, witnesses=1) as cluster:
+        primary, ahead = inherit(cluster)
+        wait_open(cluster, primary.start(), 1)
+        wait_settled(cluster)
+        assert "applied 0 writes" in output_of(ahead, "conflicts --apply --reason inherited")
+        assert ask(ahead, "GET n") == [b"1"]
+        assert "applied 1 write" in output_of(primary, "conflicts --apply")
+        assert ask(ahead, "GET n") == [b"11"]
 
 
 if __name__ == "__main__":

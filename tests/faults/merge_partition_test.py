@@ -1,13 +1,14 @@
-"""Cuts a primary and its clients off from the other members, using network namespaces. No acknowledged write may be
-missing after the partition has healed (I10 in session/invariants.md)."""
-# load: 45 s, 25 % of a core
+"""Cuts a primary and its clients off from the other members, using network namespaces. After the partition has
+healed, each acknowledged write must be in the data, or by default open in the conflict log (I10 and I20 in
+session/invariants.md)."""
+# load: 55 s, 25 % of a core
 # full: release --rounds 20
 import itertools
 import signal
 import time
 
 from disks import wait_checkpointed, wait_written
-from splits import Bookkeeper, ask, losers_of, next_checkpoint, read_books, refusals_in, wait_settled
+from splits import MERGE_ALL, Bookkeeper, ask, losers_of, next_checkpoint, read_books, refusals_in, wait_settled
 
 import netns
 from harness import held, only_azimuth, wait_until
@@ -62,32 +63,49 @@ def frozen(stage, cluster, primary):
         process.send_signal(signal.SIGCONT)
 
 
-def audit(cluster, prefix, acknowledged):
+def audit(cluster, prefix, acknowledged, *options):
+    """Checks that each acknowledged write is either in the data or in a conflict log. Returns the logs' lines.
+    `options` are passed to `azimuth conflicts`."""
     keys, fields, elements, count = ask(wait_settled(cluster), *read_books(prefix))
-    lines = [line for node in cluster.nodes for line in losers_of(node, "--key", prefix + "*")
+    lines = [line for node in cluster.nodes for line in losers_of(node, "--key", prefix + "*", *options)
              if line["reason"] != "inherited"]
     for found, filed in ((keys, {line["key"].encode() for line in lines}),
                          (fields, {line["field"].encode() for line in lines}),
                          (elements, {line["value"] for line in lines})):
         missing = acknowledged - set(found) - filed
         held(not missing, f"{prefix} acknowledged, and neither there nor in the file: {sorted(missing)[:10]}")
-    assert not lines, (lines[:3], [node.events("merge_failed") for node in cluster.nodes])
+        held(not filed & set(found), f"{prefix} both there and in the file: {sorted(filed & set(found))[:10]}")
     assert len(keys) == len(fields) == len(elements) == int(count), prefix
+    return lines
+
+
+def strike(stage, cluster, faults):
+    """Runs each fault under writers. Yields the prefix of their keys, and their acknowledged tokens."""
+    for turn, fault in itertools.product(range(stage.options.rounds), faults):
+        primary, prefix = cluster.wait_whole(), f"{fault.__name__}{turn}:"
+        with Loops(Bookkeeper(node, prefix) for node in cluster.nodes) as writers:
+            writers.progress(1)
+            fault(stage, cluster, primary)
+            wait_settled(cluster)
+            writers.stop()
+        yield prefix, {token for writer in writers.clients for token in writer.acknowledged}
+
+
+@only_azimuth
+def by_default_each_missing_write_is_open(stage):
+    with PlacedCluster(stage) as cluster:
+        lines = [line for prefix, acknowledged in strike(stage, cluster, (unplugged, flapping))
+                 for line in audit(cluster, prefix, acknowledged, "--open")]
+        assert {line["reason"] for line in lines} == {"unmerged"}, lines[:3]
 
 
 @only_azimuth
 def no_acknowledged_write_disappears(stage):
-    with PlacedCluster(stage) as cluster:
+    with PlacedCluster(stage, text=MERGE_ALL) as cluster:
         total = 0
-        for turn, fault in itertools.product(range(stage.options.rounds), (unplugged, unheard, deaf, flapping, frozen)):
-            primary, prefix = cluster.wait_whole(), f"{fault.__name__}{turn}:"
-            with Loops(Bookkeeper(node, prefix) for node in cluster.nodes) as writers:
-                writers.progress(1)
-                fault(stage, cluster, primary)
-                wait_settled(cluster)
-                writers.stop()
-            acknowledged = {token for writer in writers.clients for token in writer.acknowledged}
-            audit(cluster, prefix, acknowledged)
+        for prefix, acknowledged in strike(stage, cluster, (unplugged, unheard, deaf, flapping, frozen)):
+            lines = audit(cluster, prefix, acknowledged)
+            assert not lines, (lines[:3], [node.events("merge_failed") for node in cluster.nodes])
             total += len(acknowledged)
         merges = [line for node in cluster.nodes for line in node.events("merge_done")]
         taken = sum(int(line.split("taken=")[1].split()[0]) for line in merges)
@@ -97,7 +115,7 @@ def no_acknowledged_write_disappears(stage):
 
 @only_azimuth
 def a_session_reads_its_merged_write_or_is_told(stage):
-    with PlacedCluster(stage) as cluster:
+    with PlacedCluster(stage, text=MERGE_ALL) as cluster:
         for superseded in (False, True):
             primary = wait_settled(cluster)
             merges = len(primary.events("merge_done"))
@@ -118,7 +136,7 @@ def a_session_reads_its_merged_write_or_is_told(stage):
 
 @only_azimuth
 def a_tail_is_merged_from_an_append_only_file(stage):
-    with PlacedCluster(stage, redis=("--appendonly", "yes")) as cluster:
+    with PlacedCluster(stage, text=MERGE_ALL, redis=("--appendonly", "yes")) as cluster:
         primary = wait_settled(cluster)
         ask(primary, "MSET own shared same shared")
         wait_checkpointed(cluster.nodes, primary)
