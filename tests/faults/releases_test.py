@@ -8,6 +8,7 @@ files are.
 """
 # load: 150 s, 50 % of a core
 # checks: release --previous last
+# full: release --previous 1b61eae7
 # full: release --previous 691dd83b
 # full: release --previous f9634793
 # full: release --previous 4b829ef8 --only users_are_shared
@@ -28,7 +29,7 @@ from disks import (AOF, OLD_RDB, Ledger, OwningNode, advised, boot, copy_of, cut
                    members_file, put_back, save, shut_down, wait_appending, wait_behind, wait_checkpointed,
                    wait_written)
 from habits import ALL, SUBSCRIBERS, SWITCHOVER, Crowd
-from splits import Split, ask, at_redis, filed, merge_of, restore, wait_merge, wait_settled
+from splits import Split, ask, at_redis, filed, losers_of, merge_of, restore, wait_merge, wait_settled
 from writers import Writers
 
 import harness
@@ -200,8 +201,7 @@ def kill_primaries_during_the_upgrade(stage: Stage, with_redis: bool) -> None:
                     dead.kill(redis=with_redis)
                     cluster.wait_primary(but=dead)
                     # Record the time span of the failover. writers.audit() tolerates missing `async` writes from this
-                    # span, because they may reach the new primary only later, when the old primary's unreplicated
-                    # writes are merged.
+                    # span, because the old primary's unreplicated writes are set aside, or merged only later.
                     kills.append((began - 1, time.monotonic()))
                     writers.progress()
                     if with_redis:
@@ -500,44 +500,74 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
                 file.unlink()
 
 
+# --- a former primary's writes -------------------------------------------------------------------
+
+MERGE_ALL = '[merge]\nkeys = ["*"]'  # the default before 0.7.0
+
+
+def conflicts(node: ClusterNode, *options: str) -> bytes:
+    """Runs `azimuth conflicts` of the node's release, by the name that all releases know. Returns its output."""
+    done = subprocess.run([node.binary, "losers", "--config", node.file, *options], capture_output=True, timeout=60)
+    assert done.returncode == 0, done
+    return done.stdout
+
+
 def conflict_log(node: ClusterNode) -> bytes:
-    """Returns the node's conflict log, as listed by the release that the node runs."""
-    return subprocess.run([node.binary, "losers", "--config", node.file, "--json"], capture_output=True, check=True,
-                          timeout=60).stdout
+    return conflicts(node, "--json")
+
+
+def log_a_conflict(cluster: Cluster, loser: ClusterNode) -> bytes:
+    """Lets the primary `loser` lose its write of the key "first" in a merge. Returns its conflict log."""
+    Split(cluster, loser).write(loser=["SET first loser"], winner=["SET first winner"]).heal()
+    return conflict_log(loser)
+
+
+def stop_with_a_saved_tail(cluster: Cluster, loser: ClusterNode) -> None:
+    """Stops all nodes while the unreplicated writes of `loser` wait to be merged. Meanwhile that node has done a full
+    resync and become the primary again. So its own writes are only in the file merge-ID.tail, and the interim primary's
+    writes only in merge-ID.spool."""
+    Split(cluster, cluster.lead_by(loser.id)).write(
+        loser=["INCRBY count 1", "RPUSH list loser", "HSET hash loser 1", "SET second loser"],
+        winner=["INCRBY count 10", "RPUSH list winner", "HSET hash winner 1", "SET second winner"])
+    for node in cluster.nodes:
+        at_redis(node, "CONFIG SET maxmemory 1")
+    loser.start()
+    wait_until(lambda: "OOM" in merge_of(loser).get("reason", ""), 60, "the merge waits")
+    cluster.lead_by(loser.id)
+    stop_all(cluster)
+    assert files_of(loser, "merge-*.tail") and files_of(loser, "merge-*.spool"), files_of(loser, "*")
+    for node in cluster.nodes:
+        at_redis(node, "CONFIG SET maxmemory 0")
+
+
+def wait_tail_gone(cluster: Cluster, loser: ClusterNode) -> None:
+    wait_until(lambda: not files_of(loser, "merge-*.tail"), 120, "the saved tail is dealt with")
+    wait_settled(cluster)
+
+
+def contested(node: ClusterNode) -> list[Any]:
+    """Returns the values of the keys that both sides write in stop_with_a_saved_tail()."""
+    return ask(node, "GET count", "LRANGE list 0 -1", "HMGET hash loser winner", "GET second")
+
+
+MERGED = [b"11", [b"winner", b"loser"], [b"1", b"1"], b"winner"]
+UNMERGED = [b"10", [b"winner"], [None, b"1"], b"winner"]
 
 
 @only_azimuth
 def a_merge_that_the_earlier_release_began_is_finished_and_its_conflict_log_is_kept(stage: Stage) -> None:
-    """Checks that the current release reads the earlier one's merge-ID.tail, merge-ID.spool and losers.jsonl.
-
-    A former primary's unreplicated writes are waiting to be merged. Meanwhile that node does a full resync and becomes
-    the primary again. The merge can then find the node's own writes only in the .tail file, and the interim primary's
-    writes only in the .spool file.
-    """
+    """Covers merge-ID.tail, merge-ID.spool and losers.jsonl. The operator keeps merging on at the upgrade."""
     previous = earlier_release(stage)
     with cluster_of(stage) as cluster:
         loser = start_all(cluster, previous)
-        Split(cluster, loser).write(loser=["SET first loser"], winner=["SET first winner"]).heal()
-        logged = conflict_log(loser)
+        logged = log_a_conflict(cluster, loser)
+        stop_with_a_saved_tail(cluster, loser)
 
-        Split(cluster, cluster.lead_by(loser.id)).write(
-            loser=["INCRBY count 1", "RPUSH list loser", "HSET hash loser 1", "SET second loser"],
-            winner=["INCRBY count 10", "RPUSH list winner", "HSET hash winner 1", "SET second winner"])
-        for node in cluster.nodes:
-            at_redis(node, "CONFIG SET maxmemory 1")
-        loser.start()
-        wait_until(lambda: "OOM" in merge_of(loser).get("reason", ""), 60, "the merge waits")
-        cluster.lead_by(loser.id)
-        stop_all(cluster)
-        assert files_of(loser, "merge-*.tail") and files_of(loser, "merge-*.spool"), files_of(loser, "*")
-
-        for node in cluster.nodes:
-            at_redis(node, "CONFIG SET maxmemory 0")
+        cluster.text = MERGE_ALL
         start_all(cluster, stage.binary)
         wait_merge(loser, "done")
-        merged = ask(wait_settled(cluster), "MGET count first second", "LRANGE list 0 -1", "HMGET hash loser winner")
-        held(merged == [[b"11", b"winner", b"winner"], [b"winner", b"loser"], [b"1", b"1"]], merged)
-        assert conflict_log(loser).startswith(logged)
+        held((values := contested(wait_settled(cluster))) == MERGED, values)
+        assert ask(loser, "GET first") == [b"winner"] and conflict_log(loser).startswith(logged)
         assert filed(loser) == {(key, b"loser", "superseded") for key in ("first", "second")}
         restore(loser, "--key", "first")
         assert ask(loser, "GET first") == [b"loser"]
@@ -545,7 +575,63 @@ def a_merge_that_the_earlier_release_began_is_finished_and_its_conflict_log_is_k
         logged = conflict_log(loser)
         prepare_downgrade(cluster, previous)
         stop_all(cluster)
-        assert ask(start_all(cluster, previous), "GET count") == [b"11"] and conflict_log(loser) == logged
+        cluster.text = ""
+        assert contested(start_all(cluster, previous)) == MERGED and conflict_log(loser) == logged
+
+
+def release_from_0_6(stage: Stage) -> str:
+    previous = earlier_release(stage)
+    if version_of(previous) < (0, 6):
+        raise Skipped("it needs release 0.6.0 or a later one, such as --previous last")
+    return previous
+
+
+@only_azimuth
+def i20_a_tail_of_the_earlier_release_is_set_aside_and_either_release_applies_each_write_once(stage: Stage) -> None:
+    """With default settings, the earlier release saves the tail to merge it, and the current one merges nothing."""
+    previous = release_from_0_6(stage)
+    with cluster_of(stage) as cluster:
+        loser = start_all(cluster, previous)
+        logged = log_a_conflict(cluster, loser)
+        stop_with_a_saved_tail(cluster, loser)
+
+        start_all(cluster, stage.binary)
+        wait_tail_gone(cluster, loser)
+        held((values := contested(loser)) == UNMERGED, values)
+        assert conflict_log(loser).startswith(logged)
+        # The earlier release had logged "second" before its merge began to wait.
+        lines = sorted((line["reason"], line["key"]) for line in losers_of(loser))
+        held(lines == [("superseded", "first"), ("superseded", "second"),
+                       ("unmerged", "count"), ("unmerged", "hash"), ("unmerged", "list")], lines)
+        conflicts(loser, "--apply", "--key", "count")
+        assert ask(loser, "GET count") == [b"11"]
+
+        logged = conflict_log(loser)
+        stop_all(cluster)
+        start_all(cluster, previous)
+        assert conflict_log(loser) == logged
+        for key in ("count", "list", "hash"):
+            conflicts(loser, "--apply", "--key", key)
+        held((values := contested(loser)) == MERGED, values)
+
+        stop_all(cluster)
+        start_all(cluster, stage.binary)
+        conflicts(loser, "--apply", "--key", "list")
+        held((values := contested(loser)) == MERGED, values)
+
+
+@only_azimuth
+def the_earlier_release_finishes_a_merge_that_the_current_one_began(stage: Stage) -> None:
+    previous = release_from_0_6(stage)
+    with cluster_of(stage, text=MERGE_ALL) as cluster:
+        loser = start_all(cluster, stage.binary)
+        stop_with_a_saved_tail(cluster, loser)
+        start_all(cluster, previous)
+        wait_tail_gone(cluster, loser)
+        held((values := contested(loser)) == MERGED, values)
+
+
+# --- other files and messages --------------------------------------------------------------------
 
 
 @only_azimuth
@@ -599,7 +685,7 @@ def a_blocked_client_does_not_hold_up_a_stop_behind_an_earlier_primary(stage: St
 @only_azimuth
 @needs((6, 2))
 def i4_a_read_behind_a_confirmation_is_fresh_behind_an_earlier_primary(stage: Stage) -> None:
-    """The earlier release gives messages a position, but not confirmations."""
+    """Releases before 0.6.0 give messages a position, but not confirmations."""
     with cluster_of(stage) as cluster:
         primary, upgraded, _ = cluster.nodes
         primary.binary = earlier_release(stage)

@@ -9,6 +9,7 @@ upgrade, and runs only with `--previous`.
 # load: 90 s, 30 % of a core
 # checks: release
 # checks: release --previous last --only a_minute
+# full: release --previous 1b61eae7 --only a_minute
 import argparse
 import contextlib
 import os
@@ -394,7 +395,8 @@ def sole_holder_lost_its_data_dir(stage: Stage) -> Story:
 
 
 def half_upgraded(stage: Stage, previous: str, upgraded: Sequence[str]) -> Story:
-    """The primary stays away with the last `quorum` writes. Release 0.5.0 keeps no record that there were any."""
+    """The primary stays away with the last `quorum` writes. Release 0.5.0 keeps no record that there were any.
+    Later releases do, and their record must survive the upgrade."""
     ledger = Ledger()
     with running(stage, UNBUFFERED_AOF, AsyncLedger(), previous) as cluster:
         primary, *replicas = cluster.nodes
