@@ -119,9 +119,9 @@ def a_third_side_is_ordered_by_its_epoch(stage):
 
 
 @only_azimuth
-def what_no_quorum_client_was_promised_is_only_filed(stage):
-    """With `quorum` durability, an unreplicated write was never acknowledged, so its client repeats it at the new
-    primary. Merging the write would apply it twice."""
+def what_a_quorum_client_may_have_repeated_is_only_filed(stage):
+    """With `quorum` durability, the client of an unreplicated write has probably got an error, and repeats it at the
+    new primary. Merging the write would apply it twice."""
     with MergingCluster(stage, listen='durability = "quorum"') as cluster:
         split = Split(cluster).write(loser=["INCR n"], winner=["INCR n"])
         split.heal()
