@@ -15,11 +15,11 @@
 #include <utility>
 
 #include "conf/letters.h"
-#include "health/base/numbers.h"
 #include "health/merge/rules.h"
 #include "health/merge/units.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/appended.h"
+#include "proxy/merge/command_filer.h"
 #include "proxy/merge/losers.h"
 #include "proxy/merge/survey.h"
 #include "proxy/merge/tail_file.h"
@@ -50,25 +50,6 @@ struct Source {
   const Touch* touch;
 };
 using Sources = std::span<const Source>;
-
-// The reason and unit under which a command goes to the conflict log. With an empty reason, the
-// command is not logged.
-struct Label {
-  std::string_view reason;
-  UnitId unit = 0;  // if 0, the number of the enclosing transaction is used, if any
-};
-using LabelOf = std::function<Label(int db, const std::string& key)>;
-
-LabelOf all_as(std::string_view why) {
-  return [why](int, const std::string&) { return Label{why}; };
-}
-
-// Returns a unit number for the transaction at `offset`. The number is the same in each attempt,
-// and too high to collide with the unit numbers that the class Touches assigns.
-UnitId transaction_at(std::uint64_t offset) {
-  constexpr UnitId kFirst = 1'000'000'000;
-  return kFirst + static_cast<UnitId>(offset % kFirst);
-}
 
 // Calls `take` with the sources of each database.
 void by_database(std::span<Source> sources, const auto& take) {
@@ -448,32 +429,10 @@ class Saver {
   // --- if there are no values to be had ----------------------------------------------------------
 
   // Puts the stream's commands between two offsets into the conflict log. `db` is the database
-  // selected at `begin`. A transaction's commands are logged as one unit.
+  // selected at `begin`.
   void file_commands(std::uint64_t begin, std::uint64_t end, int db, const LabelOf& label_of) {
-    UnitId unit = 0;  // the number of the open transaction, or 0
-    // True if the open transaction came from another member's merge. Such a transaction is not
-    // logged, because that member will itself merge the same writes into the new primary.
-    bool merged = false;
-    each_command(begin, end, [&](const Words& words, std::uint64_t offset) {
-      const std::string name = lower_case(words[0]);
-      const std::string_view first = words.size() > 1 ? words[1] : "";
-      if (name == "select") read_number(first, db);
-      if (name == "multi" || name == "exec") {
-        unit = name == "multi" ? transaction_at(offset) : 0;
-        merged = false;
-      }
-      merged = merged || (unit != 0 && first.starts_with(kMarkerPrefix));
-      if (merged) return;
-      // If effects_of() does not know the command, assume that its first argument is the key.
-      const Effect unknown{.op = Op::kUnknown, .db = db, .key = std::string(first)};
-      for (const Effect& effect : effects_of(words, db).value_or(std::vector{unknown})) {
-        const Label label = label_of(effect.db, effect.key);
-        if (label.reason.empty()) continue;
-        const Loss loss{{Kind::kCommand, "", encode({words.begin(), words.end()})},
-                        std::string(effect.has_key() ? label.reason : reason::kNotCarried)};
-        return losers_.add(db, effect.key, offset, loss, label.unit != 0 ? label.unit : unit);
-      }
-    });
+    CommandFiler filer(losers_, db, label_of);
+    each_command(begin, end, std::bind_front(&CommandFiler::add, &filer));
     losers_.sync();
   }
 
