@@ -305,7 +305,9 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
       forgiven_losses_.of_kept_write |= write.safe && kept_anywhere(id);
     }
   }
-  if (epoch == *ready_.rbegin()) last_leader_ = index;
+  if (epoch != *ready_.rbegin()) return;
+  last_leader_ = index;
+  world_.order.on_newest_leader(index, redis->data());
 }
 
 void Checker::on_fence_lifted(std::size_t machine) {

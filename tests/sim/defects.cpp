@@ -120,6 +120,7 @@ constexpr auto kRows = std::to_array<Row>({
     {Defect::kTailOverwritten, "tail_overwritten", "one_changes_sides", 1},
     {Defect::kPledgeIgnored, "pledge_ignored", "primary_leaves_alone", 1},
     {Defect::kReturnProvesNoLoss, "return_proves_no_loss", "leader_is_cut_off", 1},
+    {Defect::kMergedUnasked, "merged_unasked", "tail_is_set_aside", 1},
     {Defect::kReadLeaseNoMargin, "read_lease_no_margin", "holder_falls_behind", 1},
     {Defect::kReadLeaseFromGrant, "read_lease_from_grant", "holder_falls_behind", 2},
     {Defect::kOnlyNewestReadLease, "only_newest_read_lease", "holder_falls_behind", 1},

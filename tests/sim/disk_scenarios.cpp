@@ -341,7 +341,9 @@ void removed_one_gets_other_data(Stage& stage) {
   stage.pass(ms(300));
   const WriteId own = world.new_write();
   FakeRedis& redis = *world.server(reused).redis();
+  const std::uint64_t digest = redis.data().digest;
   redis.write(own, 30);
+  world.on_client_write(reused, own, digest);
   world.start(reused);
   world.members.add(cast->leader, reused);
   stage.pass(seconds_of(6));

@@ -103,6 +103,7 @@ class RedisHost {
   virtual void on_demoted() = 0;
   virtual void on_message(WriteId id) = 0;   // for its subscribers
   virtual std::string aof_info() const = 0;  // lines of INFO
+  virtual std::string process_info() const = 0;  // the same
   virtual bool writes_delete() const = 0;
   virtual void on_broken(const std::string& what) = 0;  // an impossibility: a check has failed
 };

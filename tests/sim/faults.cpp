@@ -60,6 +60,12 @@ void Faults::pause_redis(std::size_t machine, Time how_long) {
   world_.server(machine).pause(std::min(world_.scheduler.now() + how_long, end_));
 }
 
+void Faults::freeze_redis(std::size_t machine, Time how_long) {
+  if (!world_.member(machine)) return;
+  world_.trace(machine, "redis is frozen");
+  world_.server(machine).freeze(std::min(world_.scheduler.now() + how_long, end_));
+}
+
 void Faults::isolate(std::size_t machine, Time how_long) {
   world_.trace(machine, "is isolated");
   const int which = static_cast<int>(world_.random.below(4));  // 0: deaf, 1: mute, else both
@@ -174,7 +180,7 @@ void Faults::any() {
       return crash_at_save(machine, how_long);
     case 6: {
       // The whole machine freezes, as a virtual machine that is moved does.
-      pause_redis(machine, how_long);
+      freeze_redis(machine, how_long);
       return pause_node(machine, how_long);
     }
     case 7:
@@ -195,7 +201,7 @@ void Faults::any_of(std::size_t machine, Time how_long) {
     case 3:
       return pause_node(machine, how_long);
     case 4:
-      return pause_redis(machine, how_long);
+      return freeze_redis(machine, how_long);
     case 5:
       return isolate(machine, how_long);
   }

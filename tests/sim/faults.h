@@ -24,7 +24,9 @@ class Faults {
   void crash_node(std::size_t machine, Time down);
   void crash_machine(std::size_t machine, Time down, bool lose_disk);
   void pause_node(std::size_t machine, Time how_long);
+  // Redis is busy, or its process is stopped. Azimuth can tell which only if Redis `is_visible`.
   void pause_redis(std::size_t machine, Time how_long);
+  void freeze_redis(std::size_t machine, Time how_long);
   void isolate(std::size_t machine, Time how_long);
   void cut_one_way(std::size_t from, std::size_t to, Time how_long);
   // Questions to and from it are lost. Datagrams and replication go on.

@@ -40,7 +40,7 @@ constexpr unsigned kRepeatedRuns = 3;
 struct Totals {
   std::uint64_t runs = 0, failures = 0, events = 0, elections = 0, acked = 0, quorum = 0,
                 full_syncs = 0, reads = 0, replica_reads = 0, told = 0, told_in_vain = 0,
-                lost_reads = 0, lost_region = 0, cuts = 0, fresh_reads = 0;
+                lost_reads = 0, lost_region = 0, cuts = 0, fresh_reads = 0, ordered = 0;
   OutcomeJudge::Claims claims;
   Ceilings ceilings;
 };
@@ -88,6 +88,7 @@ std::uint64_t run_one(const RunOptions& options, Totals& totals) {
   totals.reads += result.reads;
   totals.replica_reads += result.replica_reads;
   totals.fresh_reads += result.fresh_reads;
+  totals.ordered += result.judged_order ? 1 : 0;
   totals.cuts += result.cuts;
   totals.told += result.told;
   totals.lost_reads += result.lost_reads;
@@ -133,12 +134,13 @@ int run_all(const std::vector<RunOptions>& runs) {
       "(%llu by quorum), %llu reads of sessions, %llu reads at replicas, %llu told of a loss (%llu "
       "where nothing of theirs was lost), %llu not told that what they had read was, %llu full "
       "syncs over data, %llu runs gave up a region, %llu changes with \"nothing lost\" in the "
-      "history (%llu failovers), %llu reads judged by I19\n",
+      "history (%llu failovers), %llu reads judged by I19, %llu runs judged by I20\n",
       count(totals.runs), count(totals.failures), count(totals.events), count(totals.cuts),
       count(totals.elections), count(totals.acked), count(totals.quorum), count(totals.reads),
       count(totals.replica_reads), count(totals.told), count(totals.told_in_vain),
       count(totals.lost_reads), count(totals.full_syncs), count(totals.lost_region),
-      count(totals.claims.all), count(totals.claims.failovers), count(totals.fresh_reads));
+      count(totals.claims.all), count(totals.claims.failovers), count(totals.fresh_reads),
+      count(totals.ordered));
   const bool ceilings_hold = totals.ceilings.report();
   if (totals.failures > 0) return 1;
   return ceilings_hold ? 0 : 3;

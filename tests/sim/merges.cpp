@@ -118,7 +118,7 @@ void Merges::apply(std::size_t machine, const std::string& file, const merge::Pr
                    bool last_attempt, merge::Progress& progress) {
   step();
   const Tail tail = tails_.at(std::stoul(world_.node(machine).disk().read(file)));
-  if (last_attempt || !merge::fork_in(primary.forks, tail.split)) {
+  if (!primary.keys || last_attempt || !merge::fork_in(primary.forks, tail.split)) {
     if (!merge::is_included(tail.split, primary.forks))
       filed_.insert(tail.writes.begin(), tail.writes.end());
   } else {

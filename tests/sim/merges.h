@@ -1,7 +1,8 @@
 // Simulates the background jobs of a merge (proxy/merge). A merge rescues the tail of a former
 // primary, meaning the writes that were never replicated. The tail is saved to a file, and each of
 // its writes is repeated at the current primary as a new write, called a copy. The rules for
-// merging values are not simulated. A job takes time, and may fail at each step.
+// merging values are not simulated, nor are patterns of keys: a job merges all writes, or files
+// them all if it is given no patterns. A job takes time, and may fail at each step.
 //
 // audit() checks that no write is applied twice (I6). It also checks that each acknowledged write
 // is at the primary or kept in a file, unless it was lost with a Redis process or a disk (I10).
@@ -41,6 +42,9 @@ class Merges {
   // Checks that no write was merged twice (I6), and that no acknowledged write has disappeared
   // (I10). Call once the cluster has recovered and is idle.
   void audit(std::size_t leader);
+  // Whether any write has been repeated at a primary, or kept in a file.
+  bool has_merged() const { return !original_of_.empty(); }
+  bool has_filed() const { return !filed_.empty(); }
 
  private:
   struct Tail {

@@ -37,6 +37,9 @@ Settings node_settings(World& world, std::size_t index, const NodeSetup& setup) 
   cluster.prefer = setup.prefer;
   cluster.prefer_after_ms = 2000;
   if (plan.splits) cluster.partition = Partition::kMerge;
+  if (plan.merges_all) settings.merge.keys = std::vector<std::string>{"*"};
+  if (plan.limits_silence)
+    cluster.redis_silence_ms = static_cast<std::uint32_t>(kWrittenSilence / ms(1));
   if (plan.has_pods && setup.member) cluster.stateful_set = kStatefulSet;
 
   // Encryption and compression cost more than all else, so few runs have them.

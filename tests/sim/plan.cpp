@@ -53,6 +53,13 @@ void place_in_zones(Plan& plan) {
   }
 }
 
+// Most seeds keep each default. These draws have their own generator, so they shift no other draw.
+void write_settings(Plan& plan) {
+  Random random(plan.seed * 5 + 0x5e77);
+  plan.merges_all = random.chance(0.3);
+  plan.limits_silence = random.chance(0.4);
+}
+
 Plan draw_one_site(std::uint64_t seed, unsigned nodes) {
   Random random(seed * 2 + 1);
   Plan plan;
@@ -96,6 +103,7 @@ Plan draw_one_site(std::uint64_t seed, unsigned nodes) {
   if (random.chance(0.2) && members > 1) plan.disk_loss = 0.3;
   if (plan.trouble == Trouble::kMild) plan.trouble_for = seconds_of(60);
   plan.changes_members = plan.trouble == Trouble::kChaos && random.chance(0.3);
+  write_settings(plan);
   return plan;
 }
 
@@ -119,6 +127,8 @@ void vary_disks_and_leases(Plan& plan) {
   const bool fsyncs_always = random.chance(0.3);
   for (MachinePlan& machine : plan.machines) machine.redis.fsyncs_always = fsyncs_always;
   plan.refuses_checkpoints = random.chance(0.15);
+  const bool is_visible = random.chance(0.5);
+  for (MachinePlan& machine : plan.machines) machine.redis.is_visible = is_visible;
 }
 
 }  // namespace
@@ -201,6 +211,9 @@ std::string describe(const Plan& plan) {
   }
   for (const Procedure each : plan.procedures) text.append(", ").append(name_of(kProcedureNames, each));
   if (plan.changes_members) text += ", members change";
+  if (plan.merges_all) text += ", all keys are merged";
+  if (plan.limits_silence) text += ", silence is limited";
+  if (plan.machines[0].redis.is_visible) text += ", processes are visible";
   if (plan.tries_disks) text += ", disks are tried";
   if (plan.has_gray_faults) text += ", gray faults";
   if (plan.empties) text += ", keys are deleted";

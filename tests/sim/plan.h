@@ -32,6 +32,8 @@ enum class Procedure : std::uint8_t {
 constexpr std::array<std::string_view, 9> kProcedureNames = {
     "switchover", "restore", "leave", "takeover", "scaling", "region move", "key change", "prefer", "users"};
 
+constexpr Time kWrittenSilence = seconds_of(5);
+
 struct MachinePlan {
   NodeSetup node;
   RedisSetup redis;
@@ -53,6 +55,8 @@ struct Plan {
   bool changes_users = false;    // operators change users and settings
   double disk_loss = 0;          // of the crashes of a machine
   bool splits = false;           // partition = "merge"
+  bool merges_all = false;       // merge.keys = ["*"]
+  bool limits_silence = false;   // cluster.redis_silence_ms is written, as kWrittenSilence
   bool loses_region = false;     // an operator gives up voters, which may be alive
   bool has_far_regions = false;  // which are cut off, and to which operators move the primary
   bool tries_disks = false;  // orderly stops, the end of all machines, files that go back in time
@@ -71,6 +75,7 @@ struct Plan {
   std::vector<Procedure> procedures;
   const Scenario* scenario = nullptr;
 
+  bool merges() const { return splits || merges_all; }
   bool checks_merges() const { return splits || audits_merges; }
   bool has_sides() const { return splits || loses_region; }
 };

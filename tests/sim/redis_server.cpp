@@ -41,6 +41,7 @@ void RedisServer::start() {
   };
   ++generation_;
   standstill_.reset();
+  thaws_ = 0;
   std::optional<Snapshot> loaded = has_aof() ? std::nullopt : disk_.snapshot;
   if (has_aof() && disk_.file()) loaded = {disk_.file()->data, {}, 0};
   disk_.on_start();
@@ -174,6 +175,23 @@ void RedisServer::on_full_sync(const Snapshot& incoming) {
   if (!has_aof()) return;
   disk_.on_full_sync(redis_->data());
   rewrite_ends_ = world_.scheduler.now() + rewrite_takes;
+}
+
+void RedisServer::freeze(Time until) {
+  pause(until);
+  thaws_ = std::max(thaws_, until);
+}
+
+// The generation serves as the process's id.
+std::optional<ProcessSight> RedisServer::sight_of(std::uint64_t id) const {
+  if (!redis_ || id != generation_) return std::nullopt;
+  return ProcessSight{"redis-server", world_.scheduler.now() < thaws_ ? 'T' : 'R'};
+}
+
+std::string RedisServer::process_info() const {
+  if (!setup_.is_visible) return {};
+  return "process_id:" + std::to_string(generation_) +
+         "\r\nexecutable:/usr/bin/redis-server\r\nused_cpu_sys:0.0\r\nused_cpu_user:0.0\r\n";
 }
 
 std::string RedisServer::aof_info() const { return disk_.info(redis_->data()); }

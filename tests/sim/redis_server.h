@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "health/redis/process_pulse.h"
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/fake_users.h"
 #include "tests/sim/redis_disk.h"
@@ -36,6 +37,7 @@ struct RedisSetup {
   std::uint64_t backlog_bytes = 1 << 20;
   Time rewrite_takes = 0;  // of its AOF, at least
   bool fsyncs_always = false;  // otherwise once a second
+  bool is_visible = false;     // azimuth finds its process in /proc
 };
 
 class RedisServer final : public RedisHost {
@@ -51,6 +53,9 @@ class RedisServer final : public RedisHost {
   void lose_power();
   void save();  // BGSAVE, or BGREWRITEAOF
   void pause(Time until);
+  void freeze(Time until);  // a pause in which the process is stopped
+  // What /proc shows of the process with this id. Nothing: it is gone.
+  std::optional<ProcessSight> sight_of(std::uint64_t id) const;
   void lose_disk() { set_disk({}); }
   // As after a power cut. Redis must not run.
   void set_disk(RedisDisk disk);
@@ -88,6 +93,7 @@ class RedisServer final : public RedisHost {
   void on_demoted() override;
   void on_message(WriteId id) override;
   std::string aof_info() const override;
+  std::string process_info() const override;
   bool writes_delete() const override;
   void on_broken(const std::string& what) override;
 
@@ -104,7 +110,7 @@ class RedisServer final : public RedisHost {
   std::uint64_t generation_ = 0;
   Standstill standstill_;
   RedisDisk disk_;
-  Time next_flush_ = 0, rewrite_ends_ = 0, files_harmed_at_ = 0;
+  Time next_flush_ = 0, rewrite_ends_ = 0, files_harmed_at_ = 0, thaws_ = 0;
   std::vector<bool> held_;  // by write: it was in data that a crash or a full sync has taken
   std::vector<bool> appended_;  // ... and in the AOF then
   Position held_checkpoint_;

@@ -72,6 +72,7 @@ void Restorer::load() {
   for (std::size_t key = 0; key < kKeys; ++key) backup_.data.add(world_.new_write(), false, 30);
   backup_.replid = std::string(40, 'b');
   world_.checker.on_backup(backup_.data);
+  world_.order.on_backup(backup_.data);
   RedisServer& server = world_.server(machine_);
   redis_ = server.generation();
   if (const FakeRedis* const redis = server.redis())

@@ -43,6 +43,8 @@ class Run {
     result.lost_all = world_.checker.quorum_forgiven() > 0;
     result.losses = world_.checker.forgiven_losses();
     result.majority_forgot = world_.checker.majority_forgot();
+    result.went_back = world_.order.went_back();
+    result.judged_order = !plan_.merges();
     result.unrecovered = unrecovered_;
     result.i12_unchecked = world_.user_checker.given_up();
     return result;

@@ -34,6 +34,8 @@ struct RunResult {
   OutcomeJudge::Claims claims;
   bool majority_forgot = false;  // a majority of the voters lost its state
   bool unrecovered = false;      // the cluster stayed down, or an operator had to reset nodes
+  bool went_back = false;        // to data with writes that a failover had lost
+  bool judged_order = false;     // I20, since nothing was to be merged
   bool i4_unchecked = false, i12_unchecked = false;  // from some moment on
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tests/sim/absence_scenarios.h"
+#include "tests/sim/busy_scenarios.h"
 #include "tests/sim/client_scenarios.h"
 #include "tests/sim/disk_scenarios.h"
 #include "tests/sim/fresh_scenarios.h"
@@ -79,6 +80,13 @@ void near_without_disks(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
 }
 
+template <bool kMerges>
+void near_and_audited(Plan& plan, Random& random) {
+  near(plan, random);
+  plan.merges_all = kMerges;
+  plan.audits_merges = true;
+}
+
 // Each has an append-only file or an RDB file.
 void unlike_disks(Plan& plan, Random& random) {
   near(plan, random);
@@ -134,6 +142,23 @@ void leader_is_cut_off(Stage& stage) {
   if (!cast) return;
   stage.isolate(cast->leader);
   stage.pass(seconds_of(3));
+}
+
+// The leader takes writes while it is cut off, and returns with them after a failover.
+void leader_returns_with_a_tail(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.origin = cast->leader;
+  stage.isolate(cast->leader);
+  stage.other_leads(cast->leader);
+  stage.origin.reset();
+  stage.pass(seconds_of(1));
+  stage.isolate(cast->leader, false);
+  const bool merges = world.plan.merges();
+  const auto is_done = [&] { return merges ? world.merges.has_merged() : world.merges.has_filed(); };
+  if (!stage.wait_for(seconds_of(15), is_done) && stage.going())
+    world.fail(cast->leader, "I10", merges ? "merges nothing" : "sets nothing aside");
 }
 
 // One follower has not heard from the leader for a while when the leader's node dies.
@@ -437,6 +462,8 @@ std::vector<Scenario> fault_scenarios() {
       {"leader_dies", 3, far, leader_dies},
       {"full_disk_at_an_election", 3, near, full_disk_at_an_election},
       {"leader_is_cut_off", 3, near, leader_is_cut_off},
+      {"tail_is_set_aside", 3, near_and_audited<false>, leader_returns_with_a_tail},
+      {"tail_is_merged", 3, near_and_audited<true>, leader_returns_with_a_tail},
       {"one_lags", 3, near, one_lags},
       {"one_lags_and_one_forgets", 3, near_without_disks, one_lags_and_one_forgets},
       {"longer_history_of_an_old_epoch", 3, near, longer_history_of_an_old_epoch},
@@ -542,6 +569,7 @@ const std::vector<Scenario>& scenarios() {
     std::ranges::copy(gray_scenarios(), std::back_inserter(joined));
     std::ranges::copy(absence_scenarios(), std::back_inserter(joined));
     std::ranges::copy(fresh_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(busy_scenarios(), std::back_inserter(joined));
     return joined;
   }();
   return all;

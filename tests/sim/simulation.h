@@ -132,6 +132,8 @@ class Simulation {
   // Called when a Redis has run a write. `before` holds the keys' values before that write.
   virtual void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                            const Values& before) = 0;
+  // Also called if a client's command has made that write. `before` is the data's former digest.
+  virtual void on_client_write(std::size_t /*machine*/, WriteId, std::uint64_t /*before*/) {}
   virtual void on_acked(std::size_t /*machine*/, WriteId, bool /*quorum*/) {}
   // Called when a `strong` read has returned the value of this write.
   virtual void on_shown(std::size_t /*machine*/, WriteId) {}

@@ -1,7 +1,8 @@
 // Replacements for the product's functions that cannot run in the simulator. The linker picks these
 // definitions instead of the real ones. Merging a former primary's unreplicated writes needs
 // Redis's data types, and querying a StatefulSet's size needs the Kubernetes API. The simulator has
-// neither.
+// neither. Nor are its Redis processes in /proc.
+#include "proxy/base/process_sight.h"
 #include "proxy/group/scale/scale_question.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/save.h"
@@ -36,6 +37,12 @@ void merge::apply_tail(const std::filesystem::path& file, const Primary& primary
 std::vector<std::filesystem::path> merge::pending_tails(const std::filesystem::path&) {
   return calling_world().merges.pending(calling_machine());
 }
+
+std::optional<ProcessSight> read_process(std::uint64_t id) {
+  return sim::Simulation::under_way->server(calling_machine()).sight_of(id);
+}
+
+bool is_process_gone(std::uint64_t id) { return !read_process(id); }
 
 void ScaleQuestion::ask(Instant now) { asked_ = now; }
 

@@ -164,6 +164,7 @@ void World::on_fence_lifted(std::size_t machine) {
 void World::on_turn(std::size_t machine) {
   checker.on_turn(machine);
   fresh_reads.on_turn(machine);
+  order.on_turn(machine);
   outcomes.on_turn(machine);
   user_checker.check(machine);
 }

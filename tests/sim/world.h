@@ -20,6 +20,7 @@
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
 #include "tests/sim/operators.h"
+#include "tests/sim/order_judge.h"
 #include "tests/sim/outcome_judge.h"
 #include "tests/sim/plan.h"
 #include "tests/sim/primary_link.h"
@@ -45,6 +46,7 @@ class World final : public Simulation {
   Members members{*this};
   Merges merges{*this};
   Operators operators{*this};
+  OrderJudge order{*this};
   OutcomeJudge outcomes{*this};
   Procedures procedures{*this};
   UserChecker user_checker{*this};
@@ -95,6 +97,9 @@ class World final : public Simulation {
   // `before`: what the write found.
   void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                    const Values& before) override;
+  void on_client_write(std::size_t machine, WriteId id, std::uint64_t before) override {
+    order.on_client_write(machine, id, before);
+  }
   void on_acked(std::size_t machine, WriteId id, bool quorum) override;
   void on_shown(std::size_t machine, WriteId id) override { checker.on_shown(machine, id); }
   void on_quorum_read(std::size_t machine, const Request& request, std::size_t key,

@@ -158,7 +158,9 @@ void RedisSession::set(const std::string& key, const std::string& value) {
 void RedisSession::set_key(const std::string& key, WriteId id, std::uint64_t bytes) {
   expect_default_context(key);
   const Values before = redis().data().values;
+  const std::uint64_t digest = redis().data().digest;
   redis().write(id, bytes);
+  simulation_.on_client_write(machine_, id, digest);
   simulation_.on_executed(machine_, id, epoch_, before);
 }
 
