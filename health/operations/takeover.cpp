@@ -131,6 +131,7 @@ void Takeover::enter(Instant now, std::uint64_t attempt, const TakeoverTerms& te
   own_.terms = terms;
   resume_at_ = now + kHoldMax + kResumeAfter;
   end_.reset();
+  clients_checked_ = false;
   failure_.clear();
 }
 
@@ -202,6 +203,11 @@ void Takeover::on_drained(std::vector<std::uint16_t> ports) {
 std::uint64_t Takeover::wants_end() const {
   const bool wants = own_.stage == TakeoverStage::kDrained && !end_;
   return wants && short_of(TakeoverStage::kDrained).empty() ? own_.attempt : 0;
+}
+
+void Takeover::on_clients(bool are_direct) {
+  clients_checked_ =
+      !are_direct || short_of(TakeoverStage::kCaughtUp).size() < sight_.others.size();
 }
 
 void Takeover::on_end(std::uint64_t attempt, std::string replid, std::uint64_t offset) {

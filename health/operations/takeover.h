@@ -107,6 +107,13 @@ class Takeover {
   // If the caller should now ask the source for its final offset, returns the current attempt's
   // number; otherwise 0.
   std::uint64_t wants_end() const;
+  // Whether this member may pause the source's writes, and then read the final offset. A pause
+  // cannot be taken back, so an attempt without `force` first looks for clients that bypass
+  // azimuth.
+  bool has_checked_clients() const { return own_.terms.force || clients_checked_; }
+  // Reports whether the source has such clients. If it has, this member goes on only once another
+  // member has caught up. Call it only while wants_end() is not 0.
+  void on_clients(bool are_direct);
   // Reports the source's final offset. `attempt` is what wants_end() returned before the request.
   void on_end(std::uint64_t attempt, std::string replid, std::uint64_t offset);
   // Abandons the current attempt. Does nothing unless this member is pausing writes (holds()).
@@ -146,6 +153,7 @@ class Takeover {
     std::uint64_t offset = 0;
   };
   std::optional<End> end_;
+  bool clients_checked_ = false;  // in this attempt
 };
 
 }  // namespace azimuth

@@ -24,9 +24,9 @@ from netns import Place, PlacedCluster, PlacedNode, PlacedRedis
 from writers import Writers
 
 import harness
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, needs, only_azimuth, wait_until
 from pki import Authority
-from resp import Client
+from resp import Client, encode
 
 SOURCE_PAUSE_SECONDS = 3
 
@@ -196,6 +196,35 @@ def a_write_straight_to_the_source_is_kept_or_refused_or_else_reported(stage: St
         cluster.at_source("ACL", "SETUSER", "default", "-client")
         said, lost, _ = take_over_beside_a_direct_writer(cluster)
         assert lost == 0 or "may lack" in said, (lost, said)
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def a_refused_takeover_neither_begins_nor_ends_a_pause_at_the_source(stage: Stage) -> None:
+    with Moving(stage) as cluster:
+        cluster.begin()
+        cluster.wait_following()
+        with cluster.source.connect() as direct:
+            direct.pipeline(["CLIENT", "SETNAME", "cron"], ["SET", "direct", "1"])
+            cluster.wait_refusal("straight", "cron")
+            assert b"cmdstat_client|pause" not in cluster.at_source("INFO", "commandstats")
+
+            assert cluster.at_source("CLIENT", "PAUSE", 600_000, "WRITE") == "OK"
+            direct.send_raw(encode(["SET", "direct", "2"]))
+            cluster.wait_refusal("straight", "cron")
+            cluster.wait_following()
+            assert cluster.at_source("GET", "direct") == b"1"
+
+            # A forced takeover pauses the source itself, and then gives up on a member that lacks the last write.
+            lagging = cluster.nodes[2]
+            assert at_redis(lagging, "CLIENT", "PAUSE", 600_000, "WRITE") == "OK"
+            assert cluster.at_source("CLIENT", "UNPAUSE") == "OK"
+            wait_until(lambda: cluster.at_source("GET", "direct") == b"2", what="the write has run")
+            assert cluster.at_source("CLIENT", "PAUSE", 600_000, "WRITE") == "OK"
+            direct.send_raw(encode(["SET", "direct", "3"]))
+            wait_until(lambda: f"{lagging.id} did not get" in cluster.ask("--force").stderr, 30, "it is given up")
+            cluster.wait_following()
+            assert cluster.at_source("GET", "direct") == b"2"
 
 
 @only_azimuth

@@ -62,6 +62,31 @@ struct Trio {
 
 }  // namespace
 
+TEST_CASE("takeover: a member that sees direct clients pauses the source only after another has",
+          "[takeover]") {
+  Takeover b("b", 1);
+  const Takeover::Sight sight{TakeoverStage::kFollowing, {}, {}, "id", 0, {"a", "c"}};
+  TakeoverNotice notice;
+  const auto hear = [&](const char* from, std::uint64_t attempt, TakeoverStage stage) {
+    ++notice.number;
+    notice.attempt = attempt;
+    notice.stage = stage;
+    b.on_notice(from, notice);
+    b.on_sight(Instant{1000}, sight);
+  };
+  hear("a", 1, TakeoverStage::kDrained);
+  hear("c", 1, TakeoverStage::kDrained);
+  b.on_drained({});
+  REQUIRE(b.wants_end() == 1);
+  b.on_clients(true);
+  CHECK_FALSE(b.has_checked_clients());
+  hear("a", 1, TakeoverStage::kCaughtUp);
+  b.on_clients(true);
+  CHECK(b.has_checked_clients());
+  hear("a", 2, TakeoverStage::kDrained);
+  CHECK_FALSE(b.has_checked_clients());
+}
+
 TEST_CASE("takeover: once one has committed all do, and one has every write", "[takeover]") {
   unsigned completed = 0;
   for (unsigned seed = 0; seed < 100; ++seed) {

@@ -124,19 +124,13 @@ void SourceWatch::add_takeover_questions(std::vector<std::string>& questions) {
     ask({"CONFIG", "SET", kSourceFenceName, kSourceFence});
     ask({"CONFIG", "SET", "min-replicas-max-lag", "10"});  // Redis's default; 0 disables the fence
     ask({"INFO"});
+    if (std::exchange(paused_, false)) ask({"CLIENT", "UNPAUSE"});
   } else if (asked_for_ != 0) {
     if (may_pause_) ask({"CLIENT", "PAUSE", kSourcePauseMs, "WRITE"});
     paused_ = paused_ || may_pause_;
     ask({"INFO"});
     ask({"CLIENT", "LIST"});
-    return;
   }
-  if ((asks_fence_ || !may_pause_) && std::exchange(paused_, false)) ask({"CLIENT", "UNPAUSE"});
-}
-
-void SourceWatch::allow_pause(bool allowed) {
-  may_pause_ = allowed;
-  if (paused_ && !allowed) poll();
 }
 
 void SourceWatch::on_source(const PolledServer::Round& round) {

@@ -29,7 +29,8 @@ namespace azimuth {
 // source's writes, because the cluster would not get them.
 //
 // Invariant: fencing is the only lasting change that this class makes to the source. The pause ends
-// by itself, so a member that dies leaves the source usable.
+// by itself, so a member that dies leaves the source usable. Only the fence ends the pause early,
+// because CLIENT UNPAUSE would end an operator's pause too, and Redis does not show such a pause.
 class SourceWatch {
  public:
   struct Hooks {
@@ -63,9 +64,8 @@ class SourceWatch {
   // The source's ACL users. The result is empty until the source has answered ACL LIST.
   const UserRules& users() const { return users_; }
 
-  // While `allowed`, a poll for the final offset first pauses the source's writes. A call with
-  // false ends that pause, and so does the fence.
-  void allow_pause(bool allowed);
+  // While `allowed`, a poll for the final offset first pauses the source's writes.
+  void allow_pause(bool allowed) { may_pause_ = allowed; }
   // Makes the next poll fence the source. fence_result() is unset until the source replies. It then
   // holds the error, or an empty string on success.
   void fence() { wants_fence_ = true; }

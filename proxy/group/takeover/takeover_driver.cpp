@@ -146,8 +146,7 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   for (const auto& [node, notice] : takeover_.notices()) {
     if (notice.attempt > takeover_.own().attempt) watch_->forget_end();
   }
-  watch_->allow_pause((takeover_.holds() || takeover_.committed()) &&
-                      !takeover_.own().terms.keep_source);
+  watch_->allow_pause(takeover_.has_checked_clients() && !takeover_.own().terms.keep_source);
   steer_redis(abstains() && adopted_);
   if (const std::optional<TakeoverNotice> notice = takeover_.take_notice(now)) {
     for (const std::string& node : seen.others)
@@ -422,29 +421,39 @@ void TakeoverDriver::on_drained() {
   takeover_.on_drained({ports.begin(), ports.end()});
 }
 
+// Returns why the source's CLIENT LIST (`clients`) forbids a takeover, or an empty string.
+std::string TakeoverDriver::why_clients_hinder(const ParsedReply& clients) const {
+  const TakeoverNotice& own = takeover_.own();
+  std::set<std::uint16_t> ports(own.ports.begin(), own.ports.end());
+  bool complete = own.ports.size() < kTakeoverPortsMax;
+  for (const auto& [node, notice] : takeover_.notices()) {
+    ports.insert(notice.ports.begin(), notice.ports.end());
+    complete = complete && notice.ports.size() < kTakeoverPortsMax;
+  }
+  const std::string way = "; with --force, what they write there from now on is refused or lost";
+  if (clients.kind == ParsedReply::Kind::kError) {
+    return about_source(
+        " refuses CLIENT LIST, so other clients cannot be named: make sure that there are none" +
+        way);
+  }
+  const std::string names = source_writers(clients.text, ports, complete);
+  if (names.empty()) return {};
+  return "these clients still go straight to " + about_source(": ") + names +
+         "; point them at azimuth" + way;
+}
+
 void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, bool again) {
   if (attempt != takeover_.wants_end()) return;
-  const TakeoverNotice& own = takeover_.own();
-  if (reply_ && !own.terms.force) {
-    std::set<std::uint16_t> ports(own.ports.begin(), own.ports.end());
-    bool complete = own.ports.size() < kTakeoverPortsMax;
-    for (const auto& [node, notice] : takeover_.notices()) {
-      ports.insert(notice.ports.begin(), notice.ports.end());
-      complete = complete && notice.ports.size() < kTakeoverPortsMax;
+  if (!takeover_.has_checked_clients()) {
+    // Only the member that the operator has asked refuses, and only after a second poll, since the
+    // source may have listed a connection that azimuth had just closed.
+    const std::string why = why_clients_hinder(clients);
+    if (why.empty() || !reply_) {
+      takeover_.on_clients(!why.empty());
+    } else if (again) {
+      takeover_.give_up(why);
     }
-    const std::string way = "; with --force, what they write there from now on is refused or lost";
-    if (clients.kind == ParsedReply::Kind::kError) {
-      return takeover_.give_up(
-          about_source(" refuses CLIENT LIST, so other clients cannot be "
-                       "named: make sure that there are none" +
-                       way));
-    }
-    if (const std::string names = source_writers(clients.text, ports, complete); !names.empty()) {
-      // Poll once more, since the source may have listed a connection that azimuth had just closed.
-      if (!again) return;
-      return takeover_.give_up("these clients still go straight to " + about_source(": ") + names +
-                               "; point them at azimuth" + way);
-    }
+    return;  // the next poll pauses the source, or lists its clients again
   }
   const RedisState& source = watch_->state();
   takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));

@@ -126,6 +126,7 @@ class TakeoverDriver {
   std::string why_not_loaded() const;
   Takeover::Sight sight(const std::string& why) const;
   void steer_redis(bool copies);
+  std::string why_clients_hinder(const ParsedReply& clients) const;
   void on_end(std::uint64_t attempt, const ParsedReply& clients, bool again);
   void finish(Instant now, const GroupView& view);
   std::string text(const Takeover::Sight& seen) const;
