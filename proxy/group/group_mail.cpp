@@ -381,14 +381,16 @@ Findings Group::findings() const {
   if (const unsigned copies = pilot() != nullptr ? pilot()->repeated_copies() : 0; copies != 0)
     all.push_back(copies_repeat(gossip_.self().id, copies));
   if (const std::string trouble = checkpoints_.trouble(); !trouble.empty()) {
+    // A snapshot of Redis 7 has its own position, and loses it only at a second restart.
+    const bool is_needed = pilot() != nullptr && pilot()->facts().forgets_offset;
     all.push_back(problem_of(
         "no_checkpoints", gossip_.self().id,
-        "the primary cannot store its position in Redis, so a crash of all members will need an "
-        "operator: " +
-            trouble,
+        std::string("the primary cannot store its position in Redis, so a crash of all members ") +
+            (is_needed ? "will" : "may") + " need an operator: " + trouble,
         "if azimuth's user lacks a right, add `~azimuth:* +select +get +set +del +persist +eval`, "
         "and from Redis 7 on `+function|list +function|load +function|delete`; none of these may "
         "be renamed"));
+    if (!is_needed) all.back().level = Finding::Level::kWarning;
   }
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());

@@ -13,6 +13,7 @@
 
 #include "conf/pod_name.h"
 #include "health/base/received_text.h"
+#include "health/operations/outdated_advice.h"
 #include "proxy/control/admin/status_reader.h"
 #include "proxy/control/admin/status_table.h"
 #include "proxy/group/data_dir/state_file.h"
@@ -229,6 +230,7 @@ Findings examine(const RunOptions& options, const Json& status,
   Findings all = redis.findings;
   if (installed) append_findings(all, find_stray_redis(settings, redis));
   if (!settings.cluster) return all;
+  if (const std::optional<Finding> found = merge_keys_finding(settings)) all.push_back(*found);
   SizeSight size = redis.size;
   const double rate = number_of(member(member(status, "cluster"), "backlog"), "write_bytes_per_s");
   size.write_bytes_per_s = static_cast<std::uint64_t>(std::clamp(rate, 0.0, 1e12));

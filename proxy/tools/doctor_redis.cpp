@@ -16,6 +16,7 @@
 #include "health/merge/timeline.h"
 #include "health/operations/aof_findings.h"
 #include "health/operations/fsync_finding.h"
+#include "health/operations/outdated_advice.h"
 #include "health/operations/overcommit_finding.h"
 #include "health/redis/lazy_free.h"
 #include "health/redis/redis_pilot_settings.h"
@@ -127,8 +128,10 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   if (!sight.state.loading) exam.size = size_at(redis, sight, InfoFields(text));
   const std::string fsync = setting_at(redis, "appendfsync").value_or("");
   const std::string skips = setting_at(redis, "no-appendfsync-on-rewrite").value_or("");
-  for (const auto& found : {crash_loss_finding(sight, save.value_or(""), fsync, skips),
-                            fsync_finding(sight, fsync, skips)}) {
+  const std::string lazy_eviction = setting_at(redis, kLazyEvictionName).value_or("");
+  for (const auto& found :
+       {crash_loss_finding(sight, save.value_or(""), fsync, skips),
+        fsync_finding(sight, fsync, skips), lazy_eviction_finding(sight, lazy_eviction)}) {
     if (found) exam.findings.push_back(*found);
   }
   append_findings(exam.findings, rights_at(redis, address, login.username));

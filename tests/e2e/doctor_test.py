@@ -11,7 +11,7 @@ from typing import Any
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import RedisServer, Stage, only_azimuth, wait_until
+from harness import RedisServer, Stage, needs, only_azimuth, wait_until
 from live import document
 
 Findings = list[dict[str, Any]]
@@ -272,6 +272,52 @@ def a_failed_snapshot_is_a_problem_only_while_redis_refuses_writes(stage: Stage)
             assert not texts(found, "problem"), found
             assert ("could not save" in texts(found, "warning")) == (name != "save"), found
             wait_until(lambda: not any(problems_of(node) for node in cluster.nodes), 60, "no problem")
+
+
+def level_of(name: str, findings: Findings) -> str:
+    assert not texts(findings, "problem"), findings
+    return "".join(each["level"] for each in findings if each["name"] == name)
+
+
+@only_azimuth
+@needs(redis=(6, 0), valkey=None)  # Valkey evicts lazily by its own default
+def lazy_eviction_is_a_warning_whose_advice_outlasts_a_restart(stage: Stage) -> None:
+    with Cluster(stage, members=1, redis=("--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")) as cluster:
+        node = cluster.wait_whole()
+        assert level_of("lazy_eviction", doctor(stage, node.file)) == ""
+        with node.client() as client:
+            assert client.cmd("CONFIG", "SET", "lazyfree-lazy-eviction", "yes") == "OK"
+            found = doctor(stage, node.file)
+            assert level_of("lazy_eviction", found) == "warning"
+            assert client.cmd(*re.findall(r"CONFIG SET lazyfree\S+ \w+", str(found))[0].split()) == "OK"
+        node.end()
+        node.redis.kill()
+        node.redis.restart()
+        node.start()
+        cluster.wait_whole()
+        assert level_of("lazy_eviction", doctor(stage, node.file)) == ""
+
+
+@only_azimuth
+def merging_keys_that_nobody_has_named_is_a_warning(stage: Stage) -> None:
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        assert level_of("merge_keys", doctor(stage, node.file)) == ""
+        for keys, level in ((["*"], "warning"), (["!lock:*"], "warning"), (["views:*"], "")):
+            assert level_of("merge_keys", doctor(stage, node.file, f"--set=merge.keys={json.dumps(keys)}")) == level
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def missing_rights_for_checkpoints_are_a_problem_only_with_an_aof(stage: Stage) -> None:
+    for persistence, level in ((("--save", "3600 1"), "warning"), (("--appendonly", "yes"), "problem")):
+        rights = ("--user", "default", "on", "nopass", "~app:*", "&*", "+@all", "-function")
+        with Cluster(stage, members=2, redis=(*persistence, *rights)) as cluster:
+            primary = cluster.wait_whole()
+            wait_until(lambda: "no_checkpoints" in str(primary.status()), 60, "the finding")
+            wait_until(lambda: "cannot store its position" in texts(doctor(stage, primary.file), level), 60, level)
+            if level == "warning":
+                wait_until(lambda: not texts(doctor(stage, primary.file), "problem"), 60, "no problem")
 
 
 @only_azimuth
