@@ -18,7 +18,7 @@ import subprocess
 
 from backups import (azimuth, command_line, digest, fails, fill, folder, replica_of, saved_file, succeeds, wait_alike,
                      wait_progress, wait_seen_whole)
-from splits import Split, ask, at_redis, run_all
+from splits import MergingCluster, Split, ask, at_redis, run_all
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -182,7 +182,7 @@ def a_file_that_does_not_load_changes_nothing(stage: Stage) -> None:
 @only_azimuth
 def a_former_primary_that_was_away_merges_nothing_and_a_power_cut_keeps_the_file(stage: Stage) -> None:
     file, wanted = saved_file(500)
-    with Cluster(stage, redis=("--appendonly", "yes")) as cluster:
+    with MergingCluster(stage, redis=("--appendonly", "yes")) as cluster:
         ask(cluster.wait_whole(), "SET old 1")
         split = Split(cluster).write(loser=["SET tail 1"], winner=["SET later 1"])
         winner = split.winner
