@@ -53,14 +53,11 @@ bool may_stall(const RequestQueue::Outstanding& request, uint64_t silent_ms,
   return entry.runs_script() || may_have_stalled(age_ms_of(entry, rules), silent_ms);
 }
 
-// Whether Redis was given a read that can end it, by the memory for its reply or by a bug. Commands
-// that Redis flags as fast hardly do, and are the most likely to be under way by chance.
-bool may_end_redis(const RequestQueue::Outstanding& request) {
-  const Entry& entry = request.entry;
-  if (request.left != Left::kWhole || !entry.repeatable || entry.dry_run || entry.bound ||
-      entry.topic == Topic::kBlocking) {
+// Whether this is a read that can end Redis, by the memory for its reply or by a bug. Commands that
+// Redis flags as fast hardly do, and are the most likely to be under way by chance.
+bool may_end_redis(const Entry& entry) {
+  if (!entry.repeatable || entry.dry_run || entry.bound || entry.topic == Topic::kBlocking)
     return false;
-  }
   const CommandRow* const row = entry.row();
   return (reads_keys(entry) || entry.runs_script()) && (row == nullptr || !has_flag(*row, kFast));
 }
@@ -69,7 +66,12 @@ bool may_end_redis(const RequestQueue::Outstanding& request) {
 Interruption tries_of(const RequestQueue::Outstanding& request, uint64_t silent_ms,
                       RequestQueue::Ending loss, const SalvageRules& rules) {
   const Entry& entry = request.entry;
-  if (request.left == Left::kNothing) return {};
+  if (request.left == Left::kNothing) {
+    // The read was set apart after its second run, and the server of that run has indeed ended.
+    const bool spent = loss.redis_lost && entry.tried && entry.repeats > 1 && !rules.handed_over &&
+                       may_end_redis(entry);
+    return {.suspect = spent, .tried = spent};
+  }
   const uint64_t blocked_ms = entry.topic == Topic::kBlocking ? age_ms_of(entry, rules) : 0;
   const bool stalls = may_stall(request, silent_ms, rules);
   // A read gets no second try if the primary was silent nearly long enough to cause the failover.
@@ -81,12 +83,14 @@ Interruption tries_of(const RequestQueue::Outstanding& request, uint64_t silent_
   // A command that has been blocked for a while meets every close, whatever the cause. If the
   // command is the cause, the next close comes at once.
   const bool breaks = loss.broken && blocked_ms < kStallMsMin;
-  const bool dangerous = may_end_redis(request);
+  const bool dangerous = request.left == Left::kWhole && may_end_redis(entry);
   const bool suspect = rules.at_primary ? stalls || breaks : breaks && dangerous;
   // A server can take long to die, and its node may notice first. So a read's earlier run counts
-  // however that one ended, as soon as this run may have ended a server.
+  // however that one ended, as soon as this run may have ended a server. After the break of a
+  // shared connection, the attempt to set the read apart will show whether it has.
   const bool may_have_ended =
-      loss.redis_lost && (rules.at_primary || loss.broken || silent_ms >= kReplicaSilenceMsMax);
+      loss.redis_lost && (rules.at_primary ? !(loss.broken && rules.shared)
+                                           : loss.broken || silent_ms >= kReplicaSilenceMsMax);
   const bool ends_another = dangerous && may_have_ended && entry.repeats != 0 && !rules.handed_over;
   return {.suspect = suspect || ends_another,
           .tried = entry.tried || caused_failover || ends_another,

@@ -32,6 +32,7 @@ struct SalvageRules {
   uint32_t now_us = 0;
   // False at a replica, which is given up for many reasons that have nothing to do with a request.
   bool at_primary = true;
+  bool shared = false;               // after a break, each suspect gets a connection of its own
   uint64_t unheard_ms = UINT64_MAX;  // time since Redis last sent something on this connection
   // How long a primary may be silent before the cluster replaces it. Unset if azimuth does not
   // decide on failovers.

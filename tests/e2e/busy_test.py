@@ -4,7 +4,7 @@
 Redis answers nobody during a slow command. Once a script has run for five seconds, Redis refuses other commands with
 BUSY, and accepts SCRIPT KILL.
 """
-# load: 130 s, 25 % of a core
+# load: 105 s, 20 % of a core
 # checks: release
 import contextlib
 import resource
@@ -26,22 +26,17 @@ def wait_busy(server: RedisServer) -> None:
         wait_until(lambda: str(direct.cmd("ROLE")).startswith("BUSY"), what="Redis says BUSY")
 
 
-def wait_silent(server: RedisServer, seconds: float) -> None:
-    """Returns once Redis has owed a reply for that long."""
-    def silent() -> bool:
-        with server.connect() as direct:
-            direct.send("PING")
-            return bool(direct.silent(seconds))
-    wait_until(silent, what="Redis is silent")
-
-
 @contextlib.contextmanager
-def sleeping(node: ClusterNode, seconds: int) -> Iterator[None]:
-    """The node's Redis is in a slow command that is no script. The block ends when that command does."""
-    with node.redis.connect(timeout=seconds + 20) as direct:
+def sleeping(node: ClusterNode, seconds: int) -> Iterator[Client]:
+    """The node's Redis is in a slow command that is no script. Yields that command's client, and awaits its reply."""
+    with node.redis.connect(timeout=seconds + 20) as direct, node.redis.connect() as probe:
+        def is_silent() -> bool:
+            probe.send("PING")
+            return bool(probe.silent(0.3) or probe.read() != "PONG")
+
         direct.send("DEBUG", "SLEEP", seconds)
-        wait_silent(node.redis, 0.3)
-        yield
+        wait_until(is_silent, what="Redis is silent")
+        yield direct
         assert direct.read() == "OK"
 
 
@@ -116,10 +111,11 @@ def clients_wait_for_a_slow_command(stage: Stage) -> None:
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
         for client in early + late + confirmed:
             assert client.cmd("SET", "n", 0) == "OK"
-        with sleeping(primary, LONG_S):
+        with sleeping(primary, LONG_S) as sleeper:
             for client in early + confirmed:
                 client.send("INCR", "n")
-            wait_silent(primary.redis, 1.5)  # by now azimuth takes new connections for new requests
+            staged(sleeper.silent(1.5), "Redis has woken too early")
+            # By now azimuth opens new connections for new requests.
             late += connect()
             for client in late:
                 client.send("INCR", "n")

@@ -4,15 +4,17 @@ client's read. Redis does that here because a reply exceeds one of its limits. T
 """
 # load: 20 s, 25 % of a core
 import contextlib
+import time
 from collections.abc import Callable, Sequence
 
 import harness
 import rest
 from cluster import Cluster
 from followed import ask, info
-from harness import RedisServer, Stage, needs, only_azimuth, wait_until
+from harness import RedisServer, Stage, needs, only_azimuth, promptly, wait_until
 from load import reply_or_disconnect
 from modes import MODES, Mode, add_test, in_mode
+from reading import reads_next_door, replicas_of
 from resp import Client, encode
 
 LIMIT = ("--client-output-buffer-limit", "normal 1mb 0 0")
@@ -62,6 +64,24 @@ def an_oversized_read_disconnects_only_its_client(mode: Mode) -> None:
     check_oversized_get(mode.connect, mode.servers)
 
 
+def a_close_by_a_replica_costs_a_slow_read_a_try(mode: Mode) -> None:
+    """GETRANGE lacks Redis's flag `fast`. Azimuth cannot tell the close from the end of that server."""
+    def runs_at_primaries() -> int:
+        return runs([each for each in mode.servers if info(each, "replication")["role"] == "master"], "getrange")
+
+    with mode.connect() as client:
+        def is_read_at_a_replica() -> bool:
+            before = runs_at_primaries()
+            return client.cmd("GETRANGE", "{k}big", 0, 0) == b"x" and runs_at_primaries() == before
+
+        wait_until(lambda: len(mode.servers) == 1 or is_read_at_a_replica(), what="reads at a replica")
+        before, since = runs(mode.servers, "getrange"), time.monotonic()
+        client.send("GETRANGE", "{k}big", 0, -1)
+        assert client.read_to_end(timeout=20) == b""
+    count = runs(mode.servers, "getrange") - before
+    promptly(count <= 2, f"{count} runs, as if the replica had been silent", since)
+
+
 def an_oversized_transaction_disconnects_only_its_client(mode: Mode) -> None:
     with mode.connect() as client:
         for _ in range(2):  # Transactions share a connection once Redis has executed one.
@@ -93,6 +113,7 @@ def an_oversized_entry_ends_a_blocked_xread(mode: Mode) -> None:
 
 
 IN_ALL_MODES = (an_oversized_read_disconnects_only_its_client, an_oversized_transaction_disconnects_only_its_client,
+                a_close_by_a_replica_costs_a_slow_read_a_try,
                 an_oversized_read_gets_an_error_if_its_client_asks, an_oversized_entry_ends_a_blocked_xread)
 
 
@@ -107,6 +128,23 @@ def add_in_mode(name: str, check: Callable[[Mode], None]) -> None:
 for each_mode in MODES:
     for each_check in IN_ALL_MODES:
         add_in_mode(each_mode, each_check)
+
+
+@only_azimuth
+def slow_reads_outlast_a_silent_replica_and_a_close_by_the_primary(stage: Stage) -> None:
+    with Cluster(stage, redis=LIMIT) as cluster:
+        primary = cluster.wait_whole()
+        fill(primary.client)
+        cluster.wait_same_data()
+        node = replicas_of(cluster, primary)[0]
+        with node.client() as greedy, node.client() as other:
+            for client in (greedy, other):
+                reads_next_door(client)
+            for server in (primary.redis, node.redis):
+                assert ask(server, "CLIENT", "PAUSE", 300) == "OK"
+            greedy.send("GETRANGE", "{k}big", 0, -1)
+            assert other.cmd("GETRANGE", "{k}small", 0, -1) == b"value"
+            assert greedy.read_to_end(timeout=20) == b""
 
 
 @only_azimuth

@@ -265,6 +265,17 @@ TEST_CASE_METHOD(Travelling, "salvage lets no read end a third server") {
   SECTION("a replica falls silent") { CHECK(lose_at(kReplica, End::kSilent) == "UNCERTAIN;"); }
 }
 
+TEST_CASE_METHOD(Travelling, "salvage sets a read apart only at a primary that lives on") {
+  ask(CommandId::kHgetall, "read;");
+  CHECK(lose_at(kReplica, End::kSilent) == "read;");
+  queue.ending() = {.broken = true, .redis_lost = true};
+  const Salvaged apart = salvage(queue, {.shared = true}).at(0);
+  REQUIRE(outcome(apart) == "read;");
+  push(apart.entry, apart.bytes);
+  queue.ending().redis_lost = true;
+  CHECK(lose() == "NOT-SENT;");
+}
+
 TEST_CASE_METHOD(Travelling, "salvage does not hold a replica's end against a fast read") {
   ask(CommandId::kGet, "get;");
   CHECK(lose_at(kReplica, End::kClosed) == "get;");

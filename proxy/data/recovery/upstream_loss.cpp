@@ -52,6 +52,7 @@ void Upstream::lost(std::string_view why, bool planned) {
     if (connector_.over_limit() || is_full("-" + std::string(why))) {
       for (size_t i = 0; i < queue_.size(); ++i) queue_[i].tried = false;
     }
+    judge_loss(why, true);
     disconnect();
     requeue_outstanding(Cause::kNotOpened);
     return close();
@@ -106,6 +107,7 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
                      .handed_over = hand_over_.stopped_sending(),
                      .now_us = worker_.now_us(),
                      .at_primary = traits_.leased,
+                     .shared = traits_.shared,
                      .unheard_ms = worker_.now_ms() - heard_ms_};
   const auto& cluster = worker_.settings().cluster;
   if (worker_.process().link && cluster) {
