@@ -5,6 +5,9 @@
  * or out of order, and the leader may refuse any lease. A sidecar's read is the same as the holder's own, because the
  * holder checks its lease when that read arrives.
  *
+ * The primary may be busy at any time, so the leader may always skip ROLE for a holder that has caught up. It may also
+ * always ask ROLE, as it must for a holder of release 0.6.0, and as a leader of that release does.
+ *
  * LEASES can be under way at once. With CHANGES, the leader is replaced or restarts, once. With RESTARTS, the holder's
  * node and its Redis restart any number of times. The last two runs plant no defect. They show that reads are not
  * linearizable, and that the holder does answer reads.
@@ -20,6 +23,8 @@
  * finds: NEW_LEADER_DOES_NOT_WAIT LEASES=1 WRITES=1 CHANGES=1 RESTARTS=0
  * finds: FLOOR_BELOW_SAFE LEASES=1 WRITES=1 CHANGES=0 RESTARTS=0
  * finds: FLOOR_NOT_FROM_ROLE LEASES=1 WRITES=1 CHANGES=0 RESTARTS=1
+ * finds: ANY_HOLDER_SKIPS_ROLE LEASES=1 WRITES=1 CHANGES=0 RESTARTS=1
+ * finds: NO_ROLE_SINCE_RESTART LEASES=1 WRITES=1 CHANGES=1 RESTARTS=0
  * finds: GATE_FORGETS_REPORTS LEASES=1 WRITES=1 CHANGES=0 RESTARTS=1
  * finds: UNACKNOWLEDGED_IS_OWED LEASES=1 WRITES=1 CHANGES=0 RESTARTS=0
  * finds: HOLDER_MAY_NOT_ANSWER LEASES=1 WRITES=1 CHANGES=1 RESTARTS=0
@@ -52,11 +57,13 @@ Lease lease[LEASES];
 bit epoch, changed;
 byte written[2]; /* by epoch */
 byte safe, reported;
+byte first_role; /* the lowest offset that a ROLE of this process can have returned in this epoch */
 byte waits; /* ticks until the leases of an earlier leader have ended */
 
 /* The holder. Its leases and its report belong to the epoch that it follows. */
 bit follows;
 byte applied, highest_applied;
+byte first_proof; /* the lowest offset that a proof for this process can have had in this epoch */
 byte report; /* on its way to the leader; 0: none */
 
 /* The clients: the last acknowledged write, and one read. */
@@ -75,6 +82,7 @@ inline end_read() { reading = 0; owed = 0; owed_in = 0; required = 0 }
 inline forget_as_holder() {
   for (i : 0 .. LEASES - 1) { drop(i) }
   highest_applied = 0;
+  first_proof = written[follows];
   end_read()
 }
 
@@ -130,6 +138,22 @@ inline on_role(l) {
   }
 }
 
+/* The question says whether the holder had caught up when it asked. To test that later only allows more. */
+#ifdef ANY_HOLDER_SKIPS_ROLE
+#define HAS_CAUGHT_UP true
+#else
+#define HAS_CAUGHT_UP (highest_applied >= first_proof)
+#endif
+inline skip_role(l) {
+  d_step {
+    L.stage == arrived && IS_HEARD && HAS_CAUGHT_UP;
+#ifndef NO_ROLE_SINCE_RESTART
+    L.floor = first_role;
+#endif
+    L.stage = role_answered
+  }
+}
+
 #ifdef GRANTS_WITHOUT_OWN_LEASE
 #define MAY_GRANT true
 #else
@@ -165,6 +189,7 @@ inline begin_to_lead() {
 #ifndef NEW_LEADER_DOES_NOT_WAIT
   waits = REMEMBERED;
 #endif
+  first_role = written[epoch];
   changed = true; safe = 0; reported = 0
 }
 
@@ -205,6 +230,7 @@ active [LEASES] proctype one_lease() {
   :: ask(l)
   :: on_question(l)
   :: on_role(l)
+  :: skip_role(l)
   :: grant(l)
   :: take(l)
   :: admit_read(l)
