@@ -199,6 +199,7 @@ void message_fields(Codec& codec, M& m) {
     codec(m.asked_ms, m.position);
   } else if constexpr (MaybeConst<M, AskReadLease>) {
     codec(m.asked_ms, m.applied);
+    if (codec.more(m.caught_up)) codec(m.caught_up);
   } else if constexpr (MaybeConst<M, ReadLeaseAnswer>) {
     codec(m.asked_ms, m.floor, m.granted);
   } else if constexpr (MaybeConst<M, Claim>) {

@@ -409,6 +409,7 @@ struct Saving {
 struct AskReadLease {
   std::uint64_t asked_ms = 0;  // the send time on the sender's clock; the answer repeats it
   Position applied;            // makes up for a lost HasApplied, but counts as no copy
+  bool caught_up = false;      // see LeaseHolder::has_caught_up(); older releases never send it
 
   friend bool operator==(const AskReadLease&, const AskReadLease&) = default;
 };

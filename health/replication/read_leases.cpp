@@ -101,8 +101,9 @@ std::optional<std::uint64_t> LeaseGrantor::grant(Instant now, std::string_view n
   Applicant& member = found->second;
   if (member.owed_since == kNever) member.owed = written.offset;
   if (now < member.barred_until || now > member.owed_since + kReportLateAfter) return std::nullopt;
-  // Further writes may have been acknowledged since Redis has answered.
-  const std::uint64_t floor = std::max(written.offset, safe_);
+  // Further writes may have been copied or acknowledged since Redis has answered.
+  std::uint64_t floor = std::max({written.offset, copied_, safe_});
+  if (!member.leases.empty()) floor = std::max(floor, member.leases.back().floor);
   if (defective(Defect::kOnlyNewestReadLease)) member.leases.clear();
   member.leases.push_back({floor, remembered_until(arrived)});
   all_ended_ = later_of(all_ended_, member.leases.back().until);
@@ -153,6 +154,7 @@ void LeaseHolder::follow(std::uint64_t epoch, bool exempt) {
     held_ = {epoch};
     pending_.clear();
     first_asked_ = kNever;
+    first_proof_.reset();
   }
   held_.exempt = exempt;
 }
@@ -178,6 +180,10 @@ void LeaseHolder::on_applied(Position applied) {
   if (applied.epoch != held_.epoch) return;
   held_.offset = std::max(held_.offset, applied.offset);
   take_reached();
+}
+
+void LeaseHolder::on_proof(Position written) {
+  if (written.epoch == held_.epoch && !first_proof_) first_proof_ = written.offset;
 }
 
 // A lease takes effect only once its floor is applied. Until then, reads use the previous lease.

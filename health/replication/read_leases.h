@@ -4,8 +4,8 @@
 //   LeaseHolder --AskReadLease-----> LeaseGrantor --ROLE--> the primary
 //   LeaseHolder <--ReadLeaseAnswer-- LeaseGrantor
 //
-// A lease's "floor" covers all that was written before its question arrived. A "report" is an
-// offset that the holder's Redis has applied.
+// A lease's "floor" covers all that was acknowledged before the grant. A "report" is an offset that
+// the holder's Redis has applied.
 //
 // Invariants: while a holder may use a lease, the safe offset does not exceed both that lease's
 // floor and the holder's highest report. A read under the lease requires both. No lease is revoked,
@@ -56,8 +56,8 @@ class LeaseGrantor {
   void on_question(Instant now, const std::string& node, Position applied);
   void on_report(Instant now, std::string_view node, Position applied);
   // Grants a lease and returns its floor, or returns nothing if `node` is too slow. The caller must
-  // have asked Redis for `written` after the question `arrived`, and must still hold the primary's
-  // lease.
+  // still hold the primary's lease, and must have asked Redis for `written` after the question
+  // `arrived`. If the holder has caught up, any offset that this process has asked for will do.
   std::optional<std::uint64_t> grant(Instant now, std::string_view node, Instant arrived,
                                      Position written);
 
@@ -77,7 +77,7 @@ class LeaseGrantor {
     Instant until;
   };
   struct Applicant {
-    std::deque<Granted> leases;  // the oldest first; floors and ends only grow
+    std::deque<Granted> leases;  // in the order of their grants; floors only grow
     Instant asked;
     std::uint64_t reported = 0;
     // What a punctual report must reach, and since when the quorum has had that; kNever if unknown.
@@ -129,6 +129,11 @@ class LeaseHolder {
   void on_answer(Instant now, Instant asked, Position floor, bool granted);
   // Call when Redis has reached `applied`. Publish held() before that position is reported.
   void on_applied(Position applied);
+  // Takes a proof (proxy/group/replication/proofs.h) that this process has asked for.
+  void on_proof(Position written);
+  // Whether held() covers all that earlier processes of this node have reported in this epoch. The
+  // leader may still rely on those reports, so until then each floor must come from a new ROLE.
+  bool has_caught_up() const { return first_proof_ && held_.offset >= *first_proof_; }
   const HeldLease& held() const { return held_; }
 
  private:
@@ -137,6 +142,7 @@ class LeaseHolder {
   HeldLease held_;
   Instant wanted_until_;
   Instant first_asked_ = kNever;
+  std::optional<std::uint64_t> first_proof_;
   std::map<Instant, std::uint64_t> pending_;  // the floors that Redis lacks, by their lease's end
 };
 

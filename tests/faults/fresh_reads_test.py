@@ -3,7 +3,7 @@
 Three members and a sidecar each have a writer and a reader, and two more readers use REST. Meanwhile the primary is
 switched over, and first a replica and then the primary is cut off, frozen and killed.
 """
-# load: 30 s, 35 % of a core
+# load: 36 s, 35 % of a core
 # full: release --rounds 10
 import argparse
 import contextlib
@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import regions
-from harness import Stage, free_port, freeze, held, only_azimuth, wait_until
+from harness import Stage, free_port, freeze, held, in_time, only_azimuth, wait_until
 from load import REFUSED, Loops, Repeater
 from netns import PlacedNode
 from regions import Regions
@@ -170,15 +170,49 @@ def i19_no_read_misses_an_acknowledged_write(stage: Stage) -> None:
 
 
 @only_azimuth
-def a_busy_primary_only_delays_reads(stage: Stage) -> None:
-    # The replica may lag for long, so that only its lease sends the read away, even on a machine that stalls.
+def a_slow_command_stops_no_read_at_a_replica(stage: Stage) -> None:
+    with Regions(stage, MEMBERS, sidecars=[SIDECAR], between_zones=True, listen='durability = "quorum"\n') as cluster:
+        primary, epoch = cluster["eu1"], cluster["eu1"].status()["epoch"]
+        cluster.write(primary, "k", "v")
+        with (primary.redis.connect() as script, primary.redis.connect() as admin,
+              cluster["eu3"].client() as at_member, cluster[SIDECAR].client() as at_sidecar):
+            def read() -> None:
+                replies = [reader.cmd("GET", "k") for reader in (at_member, at_sidecar)]
+                in_time(replies == [b"v", b"v"], f"the readers got {replies}")
+
+            def is_read_at_replicas() -> bool:
+                read()
+                return all(cluster[name].redis_info("cmdstat_get") for name in ("eu2", "eu3"))
+
+            def is_busy() -> bool:
+                admin.send("PING")
+                while admin.silent(0.02):
+                    read()
+                return str(admin.reply()).startswith("BUSY")
+
+            # Redis is first silent for longer than reads.lag_ms_max, and then answers -BUSY.
+            assert admin.cmd("CONFIG", "SET", "lua-time-limit", 2000) == "OK"
+            wait_until(is_read_at_replicas, 30, "reads at the replicas")
+            script.send("EVAL", "while true do end", 0)
+            try:
+                wait_until(is_busy, 30, "the primary is busy")
+                for _ in range(200):
+                    read()
+                in_time(cluster["eu2"].status()["epoch"] == epoch, "the reads have waited for a failover")
+            finally:
+                admin.cmd("SCRIPT", "KILL")
+
+
+@only_azimuth
+def a_busy_primary_only_delays_reads_without_a_lease(stage: Stage) -> None:
     with Regions(stage, MEMBERS, sidecars=[SIDECAR], between_zones=True, listen='durability = "quorum"\n',
-                 text="avoid_impaired = false\n[reads]\nlag_ms_max = 10000\n") as cluster:
+                 text="avoid_impaired = false\n") as cluster:
         primary = cluster.wait_whole().redis
         with primary.connect() as script, primary.connect() as admin, cluster[SIDECAR].client() as reader:
             assert admin.cmd("CONFIG", "SET", "lua-time-limit", 100) == "OK"
             wait_until(lambda: reader.cmd("GET", "k") is None and cluster["eu2"].redis_info("cmdstat_get"),
                        30, "a local read")
+            cluster.shape("eu2", round_trip_ms=60, to="eu1")  # Each lease has ended when it arrives.
             script.send("EVAL", "while true do end", 0)
             wait_until(lambda: str(admin.cmd("PING")).startswith("BUSY"), 30, "the primary is busy")
             reader.send("GET", "k")

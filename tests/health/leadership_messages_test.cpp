@@ -29,7 +29,8 @@ const std::map<std::size_t, std::set<std::size_t>> kAppended{
     {10, {1}},
     {11, {2}},
     {15, {18, 17, 15, 14, 13, 7, 5, 4}},
-    {19, {1}}};
+    {19, {1}},
+    {21, {1}}};
 
 std::vector<GroupMessage> one_of_each() {
   Renew renew{UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX, true, UINT64_MAX,
@@ -84,7 +85,7 @@ std::vector<GroupMessage> one_of_each() {
           HasOffset{77, {8, UINT64_MAX}},
           NewEra{largest_electorate(), UINT32_MAX},
           Saving{8, 300},
-          AskReadLease{5, {8, 300}},
+          AskReadLease{5, {8, 300}, true},
           ReadLeaseAnswer{5, {8, 300}, true}};
 }
 

@@ -63,6 +63,18 @@ TEST_CASE_METHOD(Granting, "I19: a floor covers what was acknowledged after Redi
   CHECK_FALSE(grantor.grant({1000}, "b", {1000}, {kLed - 1, 40}));
 }
 
+TEST_CASE_METHOD(Granting, "I19: a ROLE that answers late does not undercut a newer lease") {
+  REQUIRE(ask(1016, 30) == 30U);
+  CHECK(grantor.grant({1020}, "b", {1000}, {kLed, 10}) == 30U);
+}
+
+TEST_CASE_METHOD(Granting, "I17: renewals without a new ROLE do not prolong a write's wait") {
+  REQUIRE(ask(1000, 10));
+  REQUIRE(safe(1001, 30) == 10);
+  CHECK(ask(1005, 10) == 30U);
+  CHECK(safe(1056, 30) == 30);
+}
+
 TEST_CASE_METHOD(Granting, "I17: a late member gets no read lease") {
   REQUIRE(ask(1000, 10));
   safe(1000, 20);
@@ -153,6 +165,19 @@ TEST_CASE_METHOD(Leasing, "I19: only a grant for this process and epoch is a lea
   CHECK(at(1001) == LeaseStanding::kAwaited);
   holder.on_answer({1001}, {1000}, {kLed, 0}, false);
   CHECK(at(1001) == LeaseStanding::kRefused);
+}
+
+TEST_CASE_METHOD(Leasing, "I19: a holder has caught up once it has the epoch's first proof") {
+  holder.on_proof({kLed - 1, 5});
+  CHECK_FALSE(holder.has_caught_up());
+  holder.on_proof({kLed, 20});
+  CHECK_FALSE(holder.has_caught_up());
+  holder.on_proof({kLed, 40});
+  holder.on_applied({kLed, 20});
+  CHECK(holder.has_caught_up());
+  holder.follow(kLed + 1, false);
+  holder.on_applied({kLed + 1, 50});
+  CHECK_FALSE(holder.has_caught_up());
 }
 
 TEST_CASE_METHOD(Leasing, "read leases are asked for only on demand") {

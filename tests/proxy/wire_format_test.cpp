@@ -167,7 +167,7 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(HasOffset{v.n(), v.position()});
   add(NewEra{v.electorate(), v.n()});
   add(Saving{v.n(), v.n()});
-  add(AskReadLease{v.n(), v.position()});
+  add(AskReadLease{v.n(), v.position(), v.flag()});
   add(ReadLeaseAnswer{v.n(), v.position(), v.flag()});
   return all;
 }

@@ -200,6 +200,33 @@ void holder_delays_writes_once(Stage& stage) {
   }
 }
 
+// The primary's Redis stands still for longer than reads.lag_ms_max. One reader has a lease by
+// then, and the other begins only later.
+void reads_outlast_a_slow_command(Stage& stage) {
+  if (!put_primary_first(stage)) return;
+  World& world = stage.world;
+  stage.set_writing(false);
+  stage.pass(ms(500));
+  const ScriptedWrite write(world);
+  QuorumClient(world, kGrantorMachine).ask({write.set()});
+  std::deque<QuorumClient> readers;
+  for (const std::size_t machine : {kHolderMachine, world.size() - 1, kHolderMachine + 1})
+    read_steadily(world, readers.emplace_back(world, machine), 5);
+  stage.pass(seconds_of(3));
+  read_steadily(world, readers[0], 5);
+  read_steadily(world, readers[1], 5);
+
+  stage.faults.pause_redis(kGrantorMachine, seconds_of(3));
+  for (int round = 0; round < 40 && stage.going(); ++round) {
+    for (std::size_t each = 0; each < (round < 30 ? 2U : 3U); ++each) {
+      readers[each].send({ScriptedWrite::get()});
+      expect_staged(world, write.is_shown_in(readers[each].receive(ms(20))), "reads go on");
+    }
+    stage.pass(ms(50));
+  }
+  stage.set_writing(true);
+}
+
 // Reads of all sizes begin before, while and after the last lease ends. Each must get its value.
 void reads_wait_out_a_failover(Stage& stage) {
   if (!put_primary_first(stage)) return;
@@ -246,6 +273,7 @@ std::vector<Scenario> fresh_scenarios() {
       {"holders_in_sick_zones", 4, holders_and_a_sidecar, holders_in_sick_zones},
       {"leases_come_on_demand", 4, holders_and_a_sidecar, leases_come_on_demand},
       {"holder_delays_writes_once", 4, holders_and_a_sidecar, holder_delays_writes_once},
+      {"reads_outlast_a_slow_command", 4, holders_and_a_sidecar, reads_outlast_a_slow_command},
       {"reads_wait_out_a_failover", 4, holders_and_a_sidecar, reads_wait_out_a_failover},
   };
 }

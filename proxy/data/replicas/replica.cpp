@@ -158,6 +158,9 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
   }
   sight.current =
       freshness_.current(epoch_, now, settings.reads.lag_ms_max, settings.reads.lag_bytes_max);
+  // A busy primary gives no proofs. A read lease stands in for them, since its floor covers the
+  // primary's replication stream.
+  if (!sight.current && sight.lease.standing != LeaseStanding::kExempt) sight.current = 0;
   // A bound in writes cannot be checked here: only the primary knows its current count.
   if (client.session.consistency == Consistency::kBoundedStaleness &&
       !client.session.bound_in_writes) {

@@ -3,6 +3,8 @@
 #include <variant>
 
 #include "conf/limits.h"
+#include "health/replication/read_leases.h"
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 
 namespace azimuth {
@@ -18,6 +20,8 @@ constexpr std::uint64_t kUnasked = UINT64_MAX;
 // Redis sends its replicas a PING every few seconds, which needs no announcement. If the offset
 // advances by exactly this size, the cause must be a PING, because every write is longer.
 constexpr std::uint64_t kPingBytes = std::string_view("*1\r\n$4\r\nPING\r\n").size();
+// If one renewal of a read lease waits for ROLE, the next one finds it overdue.
+constexpr Duration kRoleOverdueAfter = milliseconds(kReadLeaseRenewal.ms / 2);
 
 }  // namespace
 
@@ -73,10 +77,22 @@ void Proofs::with_offset(const std::string& node, const GroupMessage& question, 
   ask_redis();
 }
 
+// The replication stream may show writes that Redis has made since the last ROLE.
+std::optional<Position> Proofs::position_while_busy(Instant now) const {
+  if (now < role_owed_since_ + kRoleOverdueAfter || !last_role_ || !view_.leader_ready ||
+      !lease_.holds(last_role_->epoch)) {
+    return std::nullopt;
+  }
+  const LocalRedis& facts = redis_.control().pilot().facts();
+  const std::uint64_t streamed = facts.replid == view_.replid ? facts.offset : 0;
+  return Position{last_role_->epoch, std::max(last_role_->offset, streamed)};
+}
+
 void Proofs::ask_redis() {
   if (!view_.leading || !view_.leader_ready) waiting_.clear();
   if (waiting_.empty() || !asked_.empty()) return;
   asked_.swap(waiting_);
+  role_owed_since_ = earlier_of(role_owed_since_, clock_now());
   redis_.control().ask_offset(
       [this, epoch = view_.epoch](std::optional<std::uint64_t> offset) { answer(epoch, offset); });
 }
@@ -84,6 +100,8 @@ void Proofs::ask_redis() {
 void Proofs::answer(std::uint64_t epoch, std::optional<std::uint64_t> offset) {
   const auto asked = std::exchange(asked_, {});
   if (!offset || !lease_.holds(epoch)) return;
+  last_role_ = {epoch, *offset};
+  role_owed_since_ = kNever;
   for (const auto& [question, then] : asked) then({epoch, *offset});
   ask_redis();
 }

@@ -60,6 +60,9 @@ class Proofs {
   // never called if they cannot be met, or if a later `question` of that kind and node replaces it.
   using Then = std::function<void(Position written)>;
   void with_offset(const std::string& node, const GroupMessage& question, Then then);
+  // On the leader, while its lease holds and ROLE is overdue, as behind a slow command: returns the
+  // primary's last known position. That covers a ROLE of this process, but is no proof.
+  std::optional<Position> position_while_busy(Instant now) const;
   // Returns an upper bound on the local replica's staleness. Returns nothing on the primary, or if
   // the replica has not reached any proof's offset yet.
   std::optional<Duration> lag(Instant now) const;
@@ -90,6 +93,8 @@ class Proofs {
   // its question. The ROLE command in flight will answer the questions in `asked_`, and the next
   // ROLE those in `waiting_`.
   std::map<std::pair<std::string, std::size_t>, Then> waiting_, asked_;
+  std::optional<Position> last_role_;
+  Instant role_owed_since_ = kNever;  // when the first ROLE since `last_role_` was sent
 };
 
 // Sends the primary's offset to the members of its region, independently of the replication stream.

@@ -18,6 +18,7 @@ ReadLeaseKeeper::ReadLeaseKeeper(uv_loop_t* loop, const GroupView& view, const G
       proofs_(proofs),
       board_(board),
       hooks_(std::move(hooks)),
+      started_(clock_now()),
       limit_timer_(loop, hooks_.on_limit),
       renewal_timer_(loop, [this] { renew(); }) {}
 
@@ -31,12 +32,14 @@ bool ReadLeaseKeeper::on_message(Instant now, const std::string& from,
   if (const auto* const report = std::get_if<HasApplied>(&message))
     grantor_.on_report(now, from, report->position);
   if (const auto* const question = std::get_if<AskReadLease>(&message)) {
-    grantor_.on_question(now, from, question->applied);
-    hooks_.on_limit();
-    proofs_.with_offset(
-        from, message,
-        std::bind_front(&ReadLeaseKeeper::answer, this, from, question->asked_ms, now));
+    on_question(now, from, *question);
     return true;
+  }
+  // An announcement has a time in the future, and an earlier process's proof one before `started_`.
+  const auto* const proof = std::get_if<HasOffset>(&message);
+  if (proof != nullptr && from == view_.leader && std::cmp_greater(proof->asked_ms, started_.ms) &&
+      std::cmp_less_equal(proof->asked_ms, now.ms)) {
+    holder_.on_proof(proof->position);
   }
   const auto* const told = std::get_if<ReadLeaseAnswer>(&message);
   if (told == nullptr) return false;
@@ -47,6 +50,17 @@ bool ReadLeaseKeeper::on_message(Instant now, const std::string& from,
 }
 
 // --- as the primary's node -----------------------------------------------------------------------
+
+void ReadLeaseKeeper::on_question(Instant now, const std::string& node,
+                                  const AskReadLease& question) {
+  grantor_.on_question(now, node, question.applied);
+  hooks_.on_limit();
+  const std::optional<Position> known = proofs_.position_while_busy(now);
+  if (known && question.caught_up) return answer(node, question.asked_ms, now, *known);
+  proofs_.with_offset(
+      node, question,
+      std::bind_front(&ReadLeaseKeeper::answer, this, node, question.asked_ms, now));
+}
 
 // Only the members whose copies count are asked to report, so no other may hold a lease.
 void ReadLeaseKeeper::answer(const std::string& node, std::uint64_t asked_ms, Instant arrived,
@@ -94,7 +108,8 @@ void ReadLeaseKeeper::renew() {
   const Instant now = clock_now();
   const bool follows = view_.leader_ready && !view_.leading && gossip_.self().readable;
   if (!follows || !holder_.is_wanted(now)) return;
-  messenger_.send(view_.leader, AskReadLease{static_cast<std::uint64_t>(now.ms), holder_.ask(now)});
+  messenger_.send(view_.leader, AskReadLease{static_cast<std::uint64_t>(now.ms), holder_.ask(now),
+                                             holder_.has_caught_up()});
   renewal_timer_.start(static_cast<std::uint64_t>(kReadLeaseRenewal.ms));
 }
 

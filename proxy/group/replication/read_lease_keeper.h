@@ -44,6 +44,7 @@ class ReadLeaseKeeper {
   void on_applied(Position applied);
 
  private:
+  void on_question(Instant now, const std::string& node, const AskReadLease& question);
   void answer(const std::string& node, std::uint64_t asked_ms, Instant arrived, Position written);
   void renew();
   void publish();
@@ -54,6 +55,7 @@ class ReadLeaseKeeper {
   Proofs& proofs_;
   ReadLeaseBoard& board_;
   const Hooks hooks_;
+  const Instant started_;
   LeaseGrantor grantor_;
   LeaseHolder holder_;
   Timer limit_timer_, renewal_timer_;
