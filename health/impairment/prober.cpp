@@ -103,9 +103,12 @@ void Prober::on_message(Instant now, std::string_view from, const Message& messa
 
 void Prober::on_tick(Instant now) {
   if (now < next_wakeup()) return;
-  const bool doubtful = std::ranges::any_of(targets_, [&](const auto& each) {
+  const auto doubtful_paths = std::ranges::count_if(targets_, [&](const auto& each) {
     return each.second.alive && each.second.path.is_doubtful(now);
   });
+  // One bad path may be the other node's trouble.
+  if (doubtful_paths >= 2) transfers_.on_trouble(now);
+  const bool doubtful = doubtful_paths != 0;
   if (doubtful) quick_until_ = now + kQuickAfterDoubt;
   const bool quick = now < quick_until_;
   next_tick_ = now + (quick ? kQuickEvery : kCalmEvery);

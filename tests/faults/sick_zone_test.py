@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Tests a zone that is impaired but not dead. The faults are network delay, packet loss, dropped large packets, low
 bandwidth and slow disks."""
-# load: 140 s, 15 % of a core
+# load: 165 s, 15 % of a core
 # checks: release
+import functools
 import os
 import re
 import subprocess
@@ -12,11 +13,12 @@ from typing import Any
 
 import regions
 from harness import Stage, in_time, only_azimuth, wait_until
-from load import Loops, Repeater, ask_anew
+from load import Loops, Repeater
 from netns import PlacedNode
 from node import hang_up
 from resp import Client
 from sick_zone import MEMBERS, Zones, doctor
+from splits import open_values
 from writers import Writers
 
 PATIENCE_S = 90
@@ -206,11 +208,11 @@ def the_primary_leaves_a_zone_whose_large_packets_vanish(stage: Stage) -> None:
             # exists only at the old primary.
             stranded = os.urandom(3000)
             cluster.write(sick, "stranded", stranded)
-            successor = wait_successor(cluster, sick)
+            wait_successor(cluster, sick)
             finish(writer)
         eventually(lambda: "large" in impaired(healthy).get(sick.id, {}).get("cause", ""), "/status names the cause")
         cluster.shape(sick.id)
-        eventually(lambda: ask_anew(successor, "GET", "stranded") == stranded, "the old primary's write is merged")
+        eventually(lambda: open_values(sick).get("stranded") == stranded, "the old primary's write is set aside")
 
 
 @only_azimuth
@@ -234,6 +236,25 @@ def a_lossy_replica_delays_no_write_and_moves_nothing(stage: Stage) -> None:
         # A stall of the test machine can make the healthy replica lag too, and azimuth is then right to delay writes.
         # So use in_time(), which reports a failure as a possible stall.
         in_time(delays()["count"] == before["count"], f"writes were delayed: {before}, then {delays()}")
+        check_still_leads(cluster, primary, epoch)
+
+
+@only_azimuth
+def readers_that_fill_the_line_move_nothing(stage: Stage) -> None:
+    with Zones(stage) as cluster:
+        primary, *others = cluster.nodes
+        epoch, page = primary.status()["epoch"], os.urandom(200_000)
+        cluster.write(primary, "page", page)
+        wait_lines_measured(cluster)
+        for node in others:
+            cluster.shape_way(primary.id, node.id, mbit=10)
+
+        def fetch(client: Client) -> bool:  # A script runs at the primary, wherever that is.
+            return bool(client.cmd("EVAL", "return redis.call('GET', KEYS[1])", 1, "page") == page)
+        with Loops(Repeater(f"a reader at {node.id}", functools.partial(node.client, timeout=PATIENCE_S), fetch)
+                   for node in others * 2) as readers:
+            readers.progress(60, PATIENCE_S)  # That takes the line 20 s, and a verdict takes less than 10.
+            readers.stop()
         check_still_leads(cluster, primary, epoch)
 
 

@@ -68,6 +68,9 @@ class Zones {
   // The id of a node whose process is paused, if any. Datagrams for that node are queued, not lost.
   std::string stopped;
   std::string sending;  // the id of a node that sends a copy or a backup, if any
+  // What the Redis of "a" says in INFO.
+  std::string role = "master";
+  unsigned load_kib = 0;
   std::size_t sent = 0;
 
  private:
@@ -78,6 +81,10 @@ class Zones {
       inbox.erase(inbox.begin());
     }
     if (id == sending && now_.ms % 1000 == 0) prober.transfers().on_transfer(now_);
+    if (id == "a" && now_.ms % 500 == 0) {
+      const std::string load = "instantaneous_output_kbps:" + std::to_string(load_kib) + ".25\r\n";
+      prober.transfers().on_info(now_, InfoFields(load + "role:" + role + "\r\n"));
+    }
     prober.on_tick(now_);
     for (const auto& [to, message] : prober.take_outbox().sends) {
       ++sent;
@@ -157,6 +164,45 @@ TEST_CASE("I17: a sick zone is found as quickly during a transfer") {
   Zones zones({"a", "b", "c"});
   zones.sending = "a";
   zones.run(5000);
+  zones.lines['a'] = line;
+  CHECK(zones.run(within_ms) == Ids{"a"});
+}
+
+TEST_CASE("I17: a primary is not impaired by the link that a surge of its load fills") {
+  const std::int64_t uptime_ms = GENERATE(1500, 15'000);
+  Zones zones({"a", "b", "c"});
+  SECTION("its clients ask for more") { zones.load_kib = 1000; }
+  SECTION("it has just taken over, and served as many reads before") {
+    zones.role = "slave";
+    zones.load_kib = 2500;
+  }
+  zones.run(uptime_ms);
+  zones.role = "master";
+  zones.load_kib = 2500;
+  zones.run(1000);
+  zones.lines['a'] = {.delay_ms = 50, .loss_percent = 1};
+  CHECK(zones.run(90'000).empty());
+  zones.load_kib = 100;  // The delay outlasts the load, so the load was not its cause.
+  CHECK(zones.run(12'000) == Ids{"a"});
+}
+
+TEST_CASE("I17: a sick zone is found as quickly under load") {
+  const auto [role, before_kib, after_kib, line, within_ms] =
+      GENERATE(table<std::string, unsigned, unsigned, Line, std::int64_t>(
+          {{"master", 2500, 2500, {.delay_ms = 50}, 9000},
+           {"master", 2500, 4000, {.delay_ms = 50}, 9000},
+           {"master", 2500, 300, {.delay_ms = 50}, 9000},
+           {"master", 0, 200, {.delay_ms = 50}, 9000},
+           {"master", 0, 2500, {.delay_ms = 200}, 9000},
+           {"master", 0, 2500, {.loss_percent = 18}, 12'000},
+           {"slave", 0, 2500, {.delay_ms = 50}, 9000}}));
+  CAPTURE(role, before_kib, after_kib);
+  Zones zones({"a", "b", "c"});
+  zones.role = role;
+  zones.run(5000);
+  zones.load_kib = before_kib;
+  zones.run(5000);
+  zones.load_kib = after_kib;
   zones.lines['a'] = line;
   CHECK(zones.run(within_ms) == Ids{"a"});
 }
