@@ -26,6 +26,7 @@ void quiet_zones(Plan& plan, Random& random) {
   plan.write_every = ms(100);
   plan.sessions = 2;
   plan.audits_merges = true;
+  plan.merges_all = true;
 }
 
 void quiet_with_a_witness(Plan& plan, Random& random) {
