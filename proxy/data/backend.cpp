@@ -111,6 +111,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
     // The new primary may lack the cached scripts. The scripts are also marked as doubtful whenever
     // a connection is lost, but a sidecar may have no connection to lose.
     scripts_.doubt_all();
+    away_before_ms_ += away_ms(worker_.now_ms());
     away_since_ms_ = 0;  // the new primary gets the full hold timeout
     logged_losses_.clear();
     pool_.retarget();
@@ -281,11 +282,14 @@ uint64_t Backend::away_since_ms() const {
 
 // One connection may be lost long before the others, so the outage counts from the loss of the last
 // connection. A primary that holds requests for a switchover is not away.
+uint64_t Backend::away_ms(uint64_t now_ms) const {
+  if (away_since_ms_ == 0) return 0;
+  return now_ms - std::max({away_since_ms_, reached_ms_, succession_.far_hold_ms()});
+}
+
 void Backend::measure_outage(uint64_t now_ms) {
   if (away_since_ms_ == 0 || pool_.any_of(reaches_primary)) reached_ms_ = now_ms;
-  const uint64_t away_ms =
-      now_ms - std::max({away_since_ms_, reached_ms_, succession_.far_hold_ms()});
-  worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms));
+  worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms(now_ms)));
 }
 
 // Returns the time since which the primary has served no writes, because writes are held, the
@@ -307,6 +311,7 @@ uint64_t Backend::stalled_since_ms() {
 }
 
 void Backend::end_pause() {
+  losses_.drop_gone(std::exchange(away_before_ms_, 0));
   const std::optional<uint64_t> pause_ms = pause_.end(worker_.now_ms(), target_.epoch);
   // A sidecar keeps no connections, so it cannot tell when the primary went away.
   if (!pause_ms || sparing() || worker_.shards() != nullptr) return;

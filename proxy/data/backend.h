@@ -166,6 +166,7 @@ class Backend {
   bool awaits_work();
   void report_busy();
   void end_move();
+  uint64_t away_ms(uint64_t now_ms) const;
   void measure_outage(uint64_t now_ms);
   uint64_t stalled_since_ms();
   void end_pause();
@@ -187,8 +188,9 @@ class Backend {
   } hold_;
   uint64_t hand_over_ = 0;
 
-  uint64_t away_since_ms_ = 0;  // 0: Redis is not known to be away
-  uint64_t lapsed_ms_ = 0;      // when the primary's lease lapsed; 0 if it has not
+  uint64_t away_since_ms_ = 0;   // 0: Redis is not known to be away
+  uint64_t away_before_ms_ = 0;  // how long this outage had lasted when the target last changed
+  uint64_t lapsed_ms_ = 0;       // when the primary's lease lapsed; 0 if it has not
   uint64_t lapse_ms_max_ = 0;
   uint64_t reached_ms_ = 0;              // when a connection to the primary was last ready
   std::set<std::string> logged_losses_;  // the reasons logged since the primary last changed

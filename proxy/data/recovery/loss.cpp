@@ -42,7 +42,6 @@ std::string why_unreachable(Canned canned, const Topology& topology, const Conne
 // than a quarter of a core. With few clients, the limit causes hardly any delay.
 constexpr size_t kDisconnectedPerTickMax = 200;
 
-constexpr uint64_t kAwayMsMin = 50;
 // After a write whose outcome is unknown, the client's later writes fail until its socket has no
 // more input. If the client never stops sending, the writes fail for this many socket reads
 // instead. So many reads consume more than both ends' socket buffers hold, and so everything sent

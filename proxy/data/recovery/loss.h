@@ -66,6 +66,9 @@ ErrorKind error_kind(Canned canned);
 // command.
 void disown_requests(Worker& worker, Client& client);
 
+// A shorter outage or refusal spares the requests of clients that have hung up.
+inline constexpr uint64_t kAwayMsMin = 50;
+
 class Losses {
  public:
   explicit Losses(Worker& worker) : worker_(worker) {}
