@@ -50,7 +50,8 @@ bool RedisPilot::may_attach_tap() const {
 }
 
 bool RedisPilot::wants_tap() const {
-  if (!is_supported()) return false;
+  // A Redis that shuts down would wait in vain for the tap, which never acknowledges an offset.
+  if (!is_supported() || known_.info.has("shutdown_in_milliseconds")) return false;
   const bool attached = process_.tap.has_value();
   if (released_) return attached;
   // When azimuth stops and Redis is to stay writable, keep the tap (azimuth's replica connection)
