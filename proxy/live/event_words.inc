@@ -69,6 +69,7 @@
 {"redis_log", "Redis logged a warning at {}"},
 {"redis_save_given_up", "{} gave up waiting for Redis's last snapshot"},
 {"redis_not_started", "{} could not start Redis"},
+{"redis_not_restarted", "{} stops, because its Redis has died"},
 {"redis_still_running", "{} waits for an earlier Redis to exit"},
 {"aof_trimmed", "{} cut a damaged end off its AOF"},
 {"aof_not_trimmed", "{} could not repair its AOF"},

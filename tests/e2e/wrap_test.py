@@ -193,6 +193,32 @@ def shutdown_saves_as_told_and_ends_the_process(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_dead_primary_is_restarted_only_if_its_replica_loses_nothing(stage: Stage) -> None:
+    for appendonly in ("no", "yes"):
+        folder, replica = Folder(stage), stage.redis()
+        options = ["--appendonly", appendonly, "--appendfsync", "always", "--repl-diskless-sync", "no"]
+        with open(folder.path / "log", "wb") as log:
+            process = spawn([*folder.wrap, "redis-server", *folder.local, *options], log, stdout=log, cwd=folder.path)
+        with replica.connect() as copy:
+            wait_until(lambda: folder.ready().returncode == 0)
+            assert copy.cmd("REPLICAOF", "127.0.0.1", folder.port) == "OK"
+            wait_until(lambda: b"master_link_status:up" in copy.cmd("INFO", "replication"))
+            assert folder.ask("SET", "k", "v") == "OK"
+            wait_until(lambda: copy.cmd("GET", "k"))
+            assert folder.ask("CONFIG", "SET", "hz", 20) == "OK"  # Azimuth looks at Redis before it answers this.
+            os.kill(int((folder.path / "azimuth/redis/redis.pid").read_text()), signal.SIGKILL)
+            wait_until(lambda: process.poll() is not None or folder.log().count("eady to accept") == 2)
+            if appendonly == "no":
+                assert process.poll() == 1 and "event=redis_not_restarted" in folder.log(), folder.log()
+                assert copy.cmd("GET", "k") == b"v"
+            else:
+                assert folder.ask("GET", "k") == b"v"
+                assert copy.cmd("REPLICAOF", "NO", "ONE") == "OK"
+                assert terminate(process, stage.slow) == 0, folder.log()
+        sanitizer.check(folder.log())
+
+
+@only_azimuth
 def redis_decides_whether_shutdown_is_allowed(stage: Stage) -> None:
     folder = Folder(stage)
     options = "--requirepass x --user app on >y ~* +@all -shutdown --lua-time-limit 10".split()

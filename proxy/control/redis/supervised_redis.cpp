@@ -420,17 +420,26 @@ void SupervisedRedis::turn(bool has_primary) {
 }
 
 void SupervisedRedis::on_end(const Child::End& end, bool has_primary) {
-  // Under `azimuth wrap` without a cluster, azimuth takes the place of a plain redis-server. So a
-  // clean exit of Redis, as after SHUTDOWN, ends azimuth too.
-  if (plan_.as_stock() && end.exit_code == 0 && end.signal == 0) {
-    start_at_ = kNever;
-    log_info("redis_stopped", {{"how", end.text()}});
-    return void(::raise(SIGTERM));
-  }
   // If Redis crashed during a background save, kill the forked child too. It would otherwise hold
   // the lock on the files, perhaps for minutes.
   if (end.signal != 0 && end.signal != SIGTERM && files_in_use()) child_.signal(SIGKILL);
-  restart_later(end, !prepare_retry(end) && has_primary);
+  // Under `azimuth wrap` without a cluster, azimuth takes the place of a plain redis-server. So a
+  // clean exit of Redis, as after SHUTDOWN, ends azimuth too. So does the death of a primary
+  // without an AOF: it would come back empty or from an older snapshot, and its replicas would copy
+  // that.
+  const bool ended_well = end.exit_code == 0 && end.signal == 0;
+  if (!plan_.as_stock() || !(ended_well || (has_replicas_ && aof_off_)))
+    return restart_later(end, !prepare_retry(end) && has_primary);
+  start_at_ = kNever;
+  left_dead_ = !ended_well;
+  if (left_dead_) {
+    log_error(
+        "redis_not_restarted",
+        {{"how", end.text()}, {"reason", "it has no AOF, and would erase its replicas' data"}});
+  } else {
+    log_info("redis_stopped", {{"how", end.text()}});
+  }
+  ::raise(SIGTERM);
 }
 
 // Schedules the next start of Redis. Damaged data files are moved aside right now, while they are
@@ -567,7 +576,7 @@ bool SupervisedRedis::stop() {
   if (last_save_ != LastSave::kNone && ended_well && now.snapshot != snapshot_before) {
     log_if_failed(files_->replace(kLastSaveFile, now.snapshot + now.aof));
   }
-  return !killed;
+  return !killed && !left_dead_;
 }
 
 }  // namespace azimuth

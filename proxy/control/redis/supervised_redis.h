@@ -52,21 +52,24 @@ class SupervisedRedis {
   // Call stop() later, whatever the result. No other thread may exist during start() or stop().
   Result<bool> start();
   // Copies Redis's log into azimuth's, and restarts a Redis that has died. The exception is
-  // `azimuth wrap` without a cluster, where a clean exit of Redis ends azimuth too. Call many times
-  // a second. `has_primary` says whether there is a primary to resync from (see
-  // has_primary_to_copy()).
+  // `azimuth wrap` without a cluster, where azimuth ends too if Redis has exited cleanly, or if a
+  // restart would erase its replicas' data. Call many times a second. `has_primary` says whether
+  // there is a primary to resync from (see has_primary_to_copy()).
   void turn(bool has_primary);
   // Call just before stop(). Asks Redis whether its AOF is on, and whether it will save at exit.
   // May block for a second. `login` is the encoded command that authenticates azimuth.
   void take_last_look(std::string login);
   // Asks Redis to save and exit, and waits for as long as that takes. If azimuth receives another
-  // SIGTERM or SIGINT during the wait, kills Redis and returns false.
+  // SIGTERM or SIGINT during the wait, kills Redis and returns false. Also returns false if the
+  // node ends because Redis has died.
   bool stop();
 
   // Redis's process id, or 0 while Redis is not running.
   int pid() const { return child_.running() ? child_.pid() : 0; }
   // Call when Redis is seen to have loaded its data.
   void on_loaded() { repair_.on_loaded(); }
+  // Records whether Redis was last seen to be a primary with replicas.
+  void note_replicas(bool any) { has_replicas_ = any; }
   // Explains to the operator why Redis is down.
   Finding down_finding() const;
   Findings file_findings() const { return aside_findings(conf_); }
@@ -124,8 +127,9 @@ class SupervisedRedis {
   Child child_;
   DataRepair repair_;
   bool awaits_aof_ = false, awaits_users_ = false;
-  bool aof_off_ = false;
-  bool parked_ = false;  // whether Redis was last started parked (see the top of this file)
+  bool aof_off_ = false, has_replicas_ = false;
+  bool left_dead_ = false;  // Redis has died, and azimuth ends instead of restarting it
+  bool parked_ = false;     // whether Redis was last started parked (see the top of this file)
   LastSave last_save_ = LastSave::kNone;
   std::string login_;
   Backoff backoff_;

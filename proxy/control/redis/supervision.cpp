@@ -100,7 +100,8 @@ void Supervision::ask() {
 std::vector<std::string> Supervision::questions() {
   using Words = std::vector<std::string_view>;
   std::vector<std::string> requests = {own_request(Words{"PING"}),
-                                       own_request(Words{"INFO", "persistence"})};
+                                       own_request(Words{"INFO", "persistence"}),
+                                       own_request(Words{"INFO", "replication"})};
   aof_asked_ = loaded_ && redis_.awaits_aof() && clock_now() >= start_aof_at_;
   if (aof_asked_) requests.push_back(own_request(Words{"CONFIG", "SET", "appendonly", "yes"}));
   if (redis_.awaits_users()) requests.push_back(own_request(Words{"ACL", "LIST"}));
@@ -120,10 +121,12 @@ void Supervision::on_round(const PolledServer::Round& round) {
   const std::string fault(failed == round.replies.end() ? "" : error_text(*failed));
   if (!fault.empty()) log_error("redis_not_configured", {{"reason", fault}});
   redis_.note_aof(aof_use(round.replies[1]));
-  if (redis_.awaits_users()) redis_.on_users(round.replies[aof_asked_ ? 3 : 2]);
+  const InfoFields replication(round.replies[2]);
+  redis_.note_replicas(replication.text("role") == "master" && replication.has("slave0"));
+  if (redis_.awaits_users()) redis_.on_users(round.replies[aof_asked_ ? 4 : 3]);
   if (aof_asked_) {
     start_aof_at_ = clock_now() + kStartAofEvery;
-    if (round.replies[2].starts_with('+')) redis_.on_aof_started();
+    if (round.replies[3].starts_with('+')) redis_.on_aof_started();
   }
   settle([](const Waiting& each) { return each.asked; }, fault);
   if (waiting_.empty()) password_.reset();
