@@ -128,10 +128,14 @@ Finding memory_finding(const RedisSight& sight) {
   const std::string limited = uses + " of its maxmemory of " + size_text(state.memory_max);
   const bool too_high = sight.machine_bytes != 0 && state.memory_max > sight.machine_bytes;
   if (state.memory_max != 0 && !too_high) return fine("memory", sight.address, limited);
-  return warning_of("memory", sight.address,
-                    too_high ? limited + ", but its machine has " + size_text(sight.machine_bytes)
-                             : uses + " and has no maxmemory",
-                    "set maxmemory to about 60 % of the memory, or the kernel may kill Redis");
+  // A maxmemory below the data would make Redis refuse writes, or evict keys, at once.
+  const bool fits = sight.machine_bytes == 0 || state.memory_used < sight.machine_bytes / 5 * 3;
+  const std::string first = fits ? "" : "add memory or delete data, and only then ";
+  return warning_of(
+      "memory", sight.address,
+      too_high ? limited + ", but its machine has " + size_text(sight.machine_bytes)
+               : uses + " and has no maxmemory",
+      first + "set maxmemory to about 60 % of the memory, or the kernel may kill Redis");
 }
 
 std::string advice_or_log(const RedisTrouble& trouble) {

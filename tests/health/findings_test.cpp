@@ -86,6 +86,17 @@ TEST_CASE("an old server, a node of a Redis Cluster and too high a maxmemory are
         Names{"problem version", "problem mode", "warning memory"});
 }
 
+TEST_CASE("nobody is advised to set a maxmemory below the data") {
+  const auto advice = [](const std::string& used) {
+    RedisSight sight{"127.0.0.1:6379"};
+    apply_info(sight.state, "redis_version:7.0.15\r\nused_memory:" + used + "\r\n");
+    sight.machine_bytes = 1000;
+    return redis_findings(sight).back().advice;
+  };
+  CHECK(advice("500").starts_with("set maxmemory"));
+  CHECK(advice("700").starts_with("add memory"));
+}
+
 TEST_CASE("the seconds that a crash of all can lose follow from Redis's settings") {
   RedisSight sight{"127.0.0.1:6379"};
   const auto says = [&](const char* save, const char* fsync, const char* skips, const char* words) {
