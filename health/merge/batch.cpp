@@ -58,6 +58,13 @@ void BatchPlanner::plan_unit(Items unit) {
 }
 
 std::string_view BatchPlanner::reason_to_file(Items unit) const {
+  // Withheld deletions that the winner has made too, as of keys that have expired, need no line.
+  const auto is_void = [&](const Item& item) {
+    const Change& change = item.change;
+    return change.type == Kind::kNone && !change.withheld.empty() && needs_reading(change) &&
+           item.plan.verdict != Verdict::kSetAside;
+  };
+  if (std::ranges::all_of(unit, is_void)) return {};
   const bool atomic = unit[0].change.share.atomic;
   for (const Item& item : unit) {
     if (atomic && !item.change.withheld.empty()) return item.change.withheld;

@@ -77,7 +77,7 @@ class Planner {
     if (loser_.written == 0 && loser_.ttl == 0 && change_.withheld.empty())
       return Verdict::kUnchanged;
     // A deletion leaves no trace once the winner has deleted or set the key too.
-    if (gone && winner_.replaced >= std::max<Timestamp>(loser_.written, 1))
+    if (gone && winner_.replaced >= std::max<Timestamp>(loser_.written, 1) && !winner_.recomputed)
       return Verdict::kSuperseded;
     if (!change_.withheld.empty()) {
       plan_.losses = losses_of(change_, change_.withheld);
@@ -409,8 +409,9 @@ class Planner {
   void take(const Write& write) { append_commands(plan_.commands, key_, write); }
 
   // Whether a client has certainly replaced, at the time `theirs`, what the loser wrote at `ours`.
+  // A deletion at the winner may be an expiry or an eviction.
   bool replaces(Timestamp theirs, Timestamp ours) const {
-    return theirs >= ours && !winner_.replaced_in_doubt;
+    return theirs >= ours && !winner_.deleted && !winner_.recomputed;
   }
 
   // Unlike a rejected value, a rejected TTL causes no conflict.
@@ -486,13 +487,12 @@ std::vector<Loss> losses_of(const Change& change, std::string_view why) {
     const bool keeps_ttl = write.timestamp == 0 || !write.increment.empty();
     if (keeps_ttl && write.ttl != 0) losses.push_back({field_ttl_write(change.key, write), text});
   }
-  // Pops leave no value to log. Without a line, nothing would show that they are missing.
-  const bool has_popped = change.did.popped_shared() || change.did.trimmed != 0;
-  if (losses.empty() && has_popped && !change.withheld.empty())
-    losses.push_back({{Kind::kPops}, text});
   if (change.expires_ms != 0 || change.did.ttl > change.did.replaced) {
     losses.push_back({ttl_write(change.expires_ms), text});
   }
+  // Pops leave no value to log. Without a line, nothing would show that they are missing.
+  if (change.is_whole() ? only_trimmed : change.did.popped_shared())
+    losses.push_back({{Kind::kPops}, text});
   return losses;
 }
 

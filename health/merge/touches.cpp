@@ -30,7 +30,7 @@ void raise_to(Timestamp& timestamp, Timestamp least) { timestamp = std::max(time
 
 void replace(Touch& touch, Op op, Timestamp timestamp) {
   touch.deleted = touch.deleted || op == Op::kDelete;
-  touch.replaced_in_doubt = touch.replaced_in_doubt || op != Op::kReplace;
+  touch.recomputed = touch.recomputed || (op == Op::kOverwrite && touch.replaced == 0);
   touch.had_ttl = touch.had_ttl || (op == Op::kDelete && touch.ttl != 0);
   raise_to(touch.written, timestamp);
   touch.replaced = touch.written;
@@ -189,7 +189,7 @@ void Touches::replace_everywhere(const Effect& effect) {
     Touch* const touch = find(db, effect.key);
     if (touch == nullptr) continue;
     replace(*touch, Op::kReplace, kLatest);
-    touch->replaced_in_doubt = true;
+    touch->recomputed = true;
   }
 }
 

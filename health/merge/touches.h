@@ -74,9 +74,8 @@ struct Touch : Summary {
   bool has_shrunk = false;  // some write since the fork removed something
   bool in_unit = false;     // a unit wrote the key, and no single write has replaced it since
   bool unknown = false;     // a command that effects.h does not know wrote the key
-  // The key was deleted, or set by a command that may have computed its value from the old one. So
-  // `replaced` may be the time of an expiry, an eviction or an INCRBYFLOAT.
-  bool replaced_in_doubt = false;
+  // `replaced` is set, but the value may still derive from the one at the fork, as by INCRBYFLOAT.
+  bool recomputed = false;
   // Winner only: this merge has already applied the key's writes that belong to no unit.
   bool merged = false;
   long double sum = 0;  // the sum of the increments, for Style::kCounter

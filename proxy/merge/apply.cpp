@@ -208,9 +208,9 @@ class Applier {
     }
     winner.catch_up();
     losers_.sync();
-    if (primary_.keys && !winner.has_tail() && count(Verdict::kSetAside) != 0) {
-      throw LastingFailure(winner.why_no_tail());
-    }
+    if (winner.has_tail() || count(Verdict::kSetAside) == 0) return;
+    if (primary_.keys) throw LastingFailure(winner.why_no_tail());
+    if (may_have_merged_more_) doubt_additions();
   }
 
   void read_history(Winner& winner) {
@@ -254,7 +254,7 @@ class Applier {
       change.shift(shift_ms_);
       if (change.withheld.empty() && !planner_.was_merged(change))
         change.withheld = reason_to_withhold(change);
-      if (!at_fork_ && change.withheld.empty()) change.forget_pops();
+      if (!at_fork_ && change.withheld.empty()) losers_.take_pops(change);
     }
   }
 

@@ -20,7 +20,7 @@ struct Primary {
   std::vector<Fork> forks;   // the primary's history, ending with its own epoch
   std::size_t replicas = 0;  // how many replicas must also hold a write, for a quorum
   // The patterns of the keys to merge (merged_keys() in conf/settings.h). If unset, no key is
-  // written, and each write that the primary lacks goes to the conflict log as `unmerged` (I20).
+  // written, and each write goes to the conflict log as `unmerged` (I20).
   std::optional<std::vector<std::string>> keys = {};
 };
 

@@ -161,7 +161,8 @@ LosersFile::LosersFile(std::filesystem::path data_dir, std::string merge_id,
 void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const Loss& loss,
                      UnitId unit) {
   if (!file_) open();
-  const std::string line = to_line({time_, merge_id_, db, key, offset, loss, unit, of_cache_});
+  const bool of_cache = of_cache_ && loss.reason != reason::kNotCarried;
+  const std::string line = to_line({time_, merge_id_, db, key, offset, loss, unit, of_cache});
   if (known_.contains(line_hash(line))) return;
   if (file_->size() >= bytes_max_) make_room();
   file_->append(line + "\n");
@@ -172,6 +173,14 @@ void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const
 
 void LosersFile::add(const Change& change, const std::vector<Loss>& losses, UnitId unit) {
   for (const Loss& loss : losses) add(change.db, change.key, change.did.offset, loss, unit);
+}
+
+void LosersFile::take_pops(Change& change) {
+  const bool has_pops = change.did.popped_shared() && !change.is_whole();
+  change.forget_pops();
+  if (!has_pops) return;
+  const std::string why(change.withheld.empty() ? reason::kUnmerged : change.withheld);
+  add(change, {{{Kind::kPops}, why}}, change.share.atomic ? change.share.unit : 0);
 }
 
 void LosersFile::sync() {

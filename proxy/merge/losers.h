@@ -38,7 +38,7 @@ struct Loser {
   // Lines of one merge with the same number form one transaction. 0 means that the line stands
   // alone.
   UnitId unit = 0;
-  // The primary was a cache, which may evict any key. A missing write then raises no warning.
+  // Redis was a cache, which may evict any key. A missing write then raises no warning.
   bool of_cache = false;
 };
 
@@ -89,10 +89,13 @@ class LosersFile {
   LosersFile(std::filesystem::path data_dir, std::string merge_id,
              std::uint64_t bytes_max = kLosersBytesMax);
 
-  // Sets `Loser::of_cache` for the lines that are added from now on.
+  // Sets `Loser::of_cache` for the lines that are added from now on, except for commands without
+  // a key: a lost flush leaves the whole cache stale.
   void set_cache(bool is_cache) { of_cache_ = is_cache; }
   void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss, UnitId unit = 0);
   void add(const Change& change, const std::vector<Loss>& losses, UnitId unit = 0);
+  // Removes the pops from `change` (Change::forget_pops()), and logs that there were some.
+  void take_pops(Change& change);
   // Blocks until all added lines are on disk.
   void sync();
   // Returns this merge's transactions (`Loser::unit`) that are already in the log, each with the

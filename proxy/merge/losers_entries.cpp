@@ -43,6 +43,7 @@ class EntryIndex {
   // Returns the index of the entry that a new write joins, or else the next free index. Writes to
   // one key are joined, or the first one's value would look like newer data to the second.
   std::size_t entry_for(const Loser& loser) {
+    if (loser.unit == 0 && loser.loss.write.kind == Kind::kPops) return entries_.size();
     std::set<DbKey> keys = {{loser.db, loser.key}};
     for (const DbCommand& each : commands_of(loser, kUnknownDb)) keys.merge(keys_written_by(each));
     const auto hash = [&](const DbKey& key) {

@@ -41,6 +41,8 @@ WriteId write_id(const LoggedLine& line) {
   } else {
     write(loser.merge, loser.unit, loser.db, loser.loss.of_winner);
   }
+  // Pops are never applied, so they stay open after the key's other lines have been.
+  if (loser.loss.write.kind == Kind::kPops) write(loser.loss.write.kind);
   return fnv1a(encode(write.record));
 }
 

@@ -53,6 +53,8 @@ std::string refusal_among(const std::vector<Reply>& replies) {
 std::string obstacle_in(const Loser& loser, const LosersOptions& wanted) {
   const std::string_view why = reason::present_name(loser.loss.reason);
   if (why == reason::kNotCarried) return "commands such as FLUSHDB and FUNCTION are never applied";
+  if (loser.loss.write.kind == Kind::kPops)
+    return "pops are never applied, since other elements may be first by now";
   if (loser.db == kUnknownDb && wanted.db < 0) return "its database is not known; add --db";
   if (why == reason::present_name(wanted.reason)) return {};
   if (why == reason::kInherited)

@@ -79,6 +79,8 @@ struct Info : InfoFields {
   bool backlog_reaches(std::uint64_t offset) const;
   // Whether any field of a hash has a TTL, or has expired since Redis started.
   bool has_field_ttls() const;
+  // Whether Redis may evict any key.
+  bool is_cache() const { return text("maxmemory_policy").starts_with("allkeys-"); }
 };
 
 class Redis {

@@ -66,6 +66,12 @@ bool is_deletion(const Words& words) {
   return equal_ignoring_case(words[0], "del") || equal_ignoring_case(words[0], "unlink");
 }
 
+// Whether `key` was written in any database.
+bool has_key(const Touches& touches, std::string_view key) {
+  return std::ranges::any_of(touches.databases(),
+                             [key](const auto& each) { return each.second.contains(key); });
+}
+
 // Makes a key count as replaced, so that its value is compared with the new primary's. The lowest
 // timestamp keeps that value from overriding a known write of the new primary.
 void mark_for_comparison(Touch& touch, std::uint64_t offset) {
@@ -87,6 +93,7 @@ class Saver {
                        : split_.evidence == Evidence::kProcess &&
                              info_.backlog_reaches(split_.begin)),
         losers_(data_dir, split_.id()) {
+    losers_.set_cache(info_.is_cache());
     if (!has_tail_) return;
     split_.end = aof_ ? replay_aof(aof_->commands, split_.begin, [](const Words&, std::uint64_t) {})
                       : info_.number("master_repl_offset");
@@ -132,10 +139,8 @@ class Saver {
     const Timestamp untimed = std::min(split_.epoch, kBeforeClockRecords - 1);
     each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
       // A Redis that refuses writes deletes only keys that expire, or that it evicts.
-      if (!aof_ && offset > loser_.fenced_at.value_or(UINT64_MAX) && is_deletion(words)) {
-        expired_.emplace(words.back());
-        return;
-      }
+      const bool is_fenced = !aof_ && offset > loser_.fenced_at.value_or(UINT64_MAX);
+      if (is_fenced && is_deletion(words) && !has_key(touches, words.back())) return;
       touches.add(words, offset, survey.timeline().at(offset, untimed));
       if (touches.bytes() > kTouchesBytesMax)
         throw LastingFailure("there are too many unreplicated writes");
@@ -262,7 +267,7 @@ class Saver {
       else
         shares.push_back(std::move(change));
       for (Change& share : shares) {
-        if (!pops_are_sure_) share.forget_pops();
+        if (!pops_are_sure_) losers_.take_pops(share);
         const std::string record = encode(to_record(share));
         const bool waits = !touch.acts.empty() && share.share.unit != 0;
         if (!waits) file.add(record);
@@ -349,10 +354,7 @@ class Saver {
   // themselves trigger expiries.
   void note_expiries(const Touches& touches) {
     const auto note = [&](const Words& words, std::uint64_t) {
-      if (!is_deletion(words)) return;
-      for (const auto& [db, keys] : touches.databases()) {
-        if (keys.contains(words.back())) expired_.emplace(words.back());
-      }
+      if (is_deletion(words) && has_key(touches, words.back())) expired_.emplace(words.back());
     };
     if (aof_) {
       replay_aof(std::exchange(aof_->expiries, {}), split_.end, note);

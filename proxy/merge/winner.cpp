@@ -287,7 +287,7 @@ bool Winner::read_history(bool timed) {
   return timed_until != 0;
 }
 
-bool Winner::is_cache() { return redis_->info().text("maxmemory_policy").starts_with("allkeys-"); }
+bool Winner::is_cache() { return redis_->info().is_cache(); }
 
 std::uint64_t Winner::offset() {
   const Reply role = redis_->ask({"ROLE"});

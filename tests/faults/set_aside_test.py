@@ -159,6 +159,49 @@ def a_key_that_expires_at_a_fenced_primary_is_no_lost_write(stage: Stage) -> Non
         wait_open(cluster, loser, 0)
 
 
+@only_azimuth
+def lost_pops_stay_open_and_keep_their_transaction_from_being_applied(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "RPUSH todo j1 j2", "RPUSH mail m1 m2", "ZADD due 1 a 2 b")
+        split = Split(cluster).write(
+            loser=["MULTI", "LPOP todo", "RPUSH doing j1", "EXEC", "RPUSH mail m3", "LPOP mail", "ZPOPMIN due"])
+        split.heal()
+        assert "pops are never applied" in output_of(split.loser, "conflicts --apply", 1)
+        assert ask(split.winner, "LLEN doing", "LRANGE mail 0 -1") == [0, [b"m1", b"m2", b"m3"]]
+        assert {(line["key"], line["type"]) for line in losers_of(split.loser, "--open")} == {
+            ("todo", "pops"), ("doing", "list"), ("mail", "pops"), ("due", "pops")}
+
+
+@only_azimuth
+def a_lost_pop_is_logged_although_the_backlog_names_no_database(stage: Stage) -> None:
+    with PlacedCluster(stage) as cluster:
+        ask(cluster.wait_whole(), "RPUSH jobs a b", *[["SET", "filler", "x" * 500_000]] * 40)
+        loser, _ = cut_off(cluster, ["LPOP jobs"])
+        reconnect(cluster, loser)
+        assert [(line["key"], line["type"]) for line in losers_of(loser, "--open")] == [("jobs", "pops")]
+
+
+@only_azimuth
+def a_lost_deletion_is_open_unless_the_key_is_gone_or_set_anew(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "MSET balance 100 price 5")
+        split = Split(cluster).write(
+            loser=["DEL balance", "DEL price", "MULTI", "SET t1 x PX 1", "SET t2 x PX 1", "EXEC"],
+            winner=["INCRBYFLOAT balance 1.5", "SET price 6"])
+        split.heal()
+        assert reasons_at(split.loser) == {"balance": "unmerged"}
+
+
+@only_azimuth
+def a_lost_ttl_is_merged_although_the_key_has_expired_behind_the_fence(stage: Stage) -> None:
+    with PlacedCluster(stage, text=MERGE_ALL) as cluster:
+        ask(cluster.wait_whole(), "HSET cart book 1 pen 2")
+        loser, winner = cut_off(cluster, ["HDEL cart book", "PEXPIRE cart 3000"])
+        wait_until(lambda: loser.redis_info("expired_keys") == "1", 60, "the key has expired at the loser")
+        reconnect(cluster, loser)
+        assert ask(winner, "EXISTS cart") == [0]
+
+
 def reload_all(cluster: Cluster, text: str) -> None:
     cluster.text = text
     for node in cluster.nodes:
