@@ -88,11 +88,12 @@ TEST_CASE("merge.keys is read from the file and from overrides") {
 }
 
 TEST_CASE("keys are merged only if a setting asks for it") {
-  CHECK_FALSE(merged_keys(parsed(kCluster)).has_value());
+  const std::string member = kCluster + "bootstrap_expect = 1\n";
+  CHECK_FALSE(merged_keys(parsed(member)).has_value());
   CHECK_FALSE(merged_keys(parsed(annotated_defaults())).has_value());
-  CHECK(merged_keys(parsed(kCluster, {"merge.keys=views:*"})) == Texts{"views:*"});
-  CHECK(merged_keys(parsed(kCluster, {"cluster.partition=merge"})) == Texts{"*"});
-  CHECK(merged_keys(parsed(kCluster, {"cluster.partition=merge", "merge.keys=[]"})) == Texts{});
+  CHECK(merged_keys(parsed(member, {"merge.keys=views:*"})) == Texts{"views:*"});
+  CHECK(merged_keys(parsed(member, {"cluster.partition=merge"})) == Texts{"*"});
+  CHECK(merged_keys(parsed(member, {"cluster.partition=merge", "merge.keys=[]"})) == Texts{});
 }
 
 TEST_CASE("merge.keys refuses what is no pattern, or could be misread") {
