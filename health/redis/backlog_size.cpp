@@ -20,9 +20,9 @@ constexpr double kRiseMs = 5'000, kFallMs = 300'000;
 constexpr std::uint64_t kPlentyTimes = 4;
 constexpr Duration kPlentyFor = seconds(600);
 constexpr std::uint64_t kStockBacklogBytes = 1 * kMiB;
-// Redis is asked for its memory twice a second. So the data is expected to grow by several times
+// Redis is asked for its memory twice a second. So the data is expected to grow by twice
 // its recent growth, and most of the memory that is left then stays free for a sudden burst.
-constexpr double kRecentGrowthMs = 1'000, kExpectedGrowthTimes = 4;
+constexpr double kRecentGrowthMs = 1'000, kExpectedGrowthTimes = 2;
 constexpr std::uint64_t kFreeMemoryParts = 3;
 constexpr Duration kCeilingRisesAfter = seconds(30);
 
@@ -129,6 +129,7 @@ std::uint64_t BacklogSizer::affordable_bytes() const {
 // Returns the largest size that the data leaves room for, or else the size that somebody has
 // written. `part` is the tenth of maxmemory.
 std::uint64_t BacklogSizer::allowed_by_data(std::uint64_t part) const {
+  if (serves_merges_ && room_.evicts) return UINT64_MAX;
   const bool is_written = rules_.least != BacklogRules{}.least;
   return std::max({ceiling_.bytes(), floor_, is_written ? std::min(rules_.least, part) : 0});
 }

@@ -88,6 +88,9 @@ class BacklogSizer {
   // Pass true to keep the backlog at its maximum size regardless of the write rate, so that it
   // lasts through a network split. Pass false to return to normal sizing.
   void stretch(bool wanted) { stretched_ = wanted; }
+  // Pass true if the user has asked for merges, which read the backlog. A Redis that evicts keys is
+  // usually full, so its backlog then keeps its size, as that of a cache does.
+  void serve_merges(bool wanted) { serves_merges_ = wanted; }
   // Pass true while another member restarts. The backlog then takes what memory can be spared, up
   // to `most`, or else to about the size of the data. Beyond that size, a full copy is cheaper.
   void await_member(bool awaited) { awaits_member_ = awaited; }
@@ -125,6 +128,7 @@ class BacklogSizer {
   std::uint64_t size_before_wait_ = 0;  // the size to return to after await_member(); else 0
   bool resizable_ = false;
   bool stretched_ = false;
+  bool serves_merges_ = false;
   bool awaits_member_ = false;
   bool inherited_ = true;  // the Redis process was running before this azimuth process
   Instant plenty_since_ = kNever;

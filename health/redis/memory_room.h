@@ -29,6 +29,7 @@ struct MemoryRoom {
   // The memory for replicas' buffers at a Redis that evicts keys, if it is known that Redis's own
   // limit does not fit beside the data and a fork. Otherwise 0.
   std::uint64_t small_buffer_bytes = 0;
+  bool evicts = false;  // Redis has a maxmemory, and evicts keys there
 };
 
 // `info` is Redis's INFO. `usable_bytes` is the memory that Redis may use, or 0 if that is unknown.
@@ -56,7 +57,8 @@ inline MemoryRoom memory_room(const InfoFields& info, std::uint64_t usable_bytes
     room.below_maxmemory_bytes =
         less(maxmemory, less(room.data_bytes, info.number("mem_aof_buffer")));
   }
-  if (policy == "noeviction") return room;
+  room.evicts = policy != "noeviction";
+  if (!room.evicts) return room;
   const std::uint64_t memory =
       std::min(usable_bytes != 0 ? usable_bytes : maxmemory / 2 * 5, machine);
   const std::uint64_t beside_fork = less(less(memory, maxmemory), maxmemory);

@@ -98,6 +98,8 @@ class RedisPilot {
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
+  // See BacklogSizer::serve_merges().
+  void keep_backlog_for_merges(bool wanted) { backlog_.serve_merges(wanted); }
   // See BacklogSizer::await_member().
   void await_member(bool awaited) { backlog_.await_member(awaited); }
   // Pass true to make Redis wait about a second before it forks for a full copy, so that replicas

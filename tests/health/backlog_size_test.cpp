@@ -303,6 +303,7 @@ TEST_CASE("the backlog gives its memory to the data in time, and takes it again 
   redis.policy = GENERATE("noeviction", "volatile-lru");
   redis.resizable = GENERATE(true, false);
   redis.sizer.stretch(GENERATE(true, false));
+  redis.sizer.serve_merges(redis.policy == "noeviction");
   const std::uint64_t usual = (redis.resizable ? 64 : 16) * kMiB;
   redis.hold(0, 1);
   redis.hold(500, 600);
@@ -313,6 +314,15 @@ TEST_CASE("the backlog gives its memory to the data in time, and takes it again 
   redis.hold(500, 1);
   redis.hold(500, 60);
   CHECK(redis.size == usual);
+}
+
+TEST_CASE("a short spike of data in a nearly empty Redis leaves the backlog alone") {
+  Limited redis;
+  redis.hold(60, 1);
+  redis.hold(60, 600);
+  const std::uint64_t before = redis.size;
+  redis.hold(280, 1);
+  CHECK(redis.size == before);
 }
 
 TEST_CASE("a queue that fills and drains does not resize the backlog each time") {
@@ -329,6 +339,10 @@ TEST_CASE("a full Redis keeps the backlog that somebody has written, and a cache
   Limited redis;
   std::uint64_t kept = 64 * kMiB;
   SECTION("a cache") { redis.policy = "allkeys-lfu"; }
+  SECTION("a Redis that evicts, if merges are asked for") {
+    redis.policy = "volatile-lru";
+    redis.sizer.serve_merges(true);
+  }
   SECTION("repl-backlog-size") {
     redis.size = kept = kMiB * GENERATE(4U, 10U, 16U, 128U);
     redis.sizer.set_found(kept);

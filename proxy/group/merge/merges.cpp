@@ -155,6 +155,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   collect(sight.now);
   if (has_begun) keep_custody(wanted, sight);
   note_past(wanted, has_begun, sight);
+  sight.redis.pilot().keep_backlog_for_merges(keys_ && !keys_->empty());
   if (sides_.go_on && !closed_) prepare_for_merge(sight);
   // Retry the merge as soon as the local Redis follows the primary. The merge keeps a copy of the
   // primary's replication stream (the spool). A full resync restarts this Redis's backlog, so there
