@@ -21,7 +21,8 @@ LossStanding standing_after(const Words& ours, const Words& theirs, Kind type = 
   winner.add(theirs, 2, kLatest);
   Change change = begin_change(0, "k", loser.track(0, "k"), type);
   add_values(change, loser.track(0, "k"), {Reply{value}});
-  const Plan plan = plan_merge(change, winner.track(0, "k"), {type, 0, 1000, {}, false}, "marker");
+  const Present present{theirs[0] == "DEL" ? Kind::kNone : type, 0, 1000, {}, false};
+  const Plan plan = plan_merge(change, winner.track(0, "k"), present, "marker");
   REQUIRE(plan.losses.size() == 1);
   return standing_of(plan.losses[0]);
 }
