@@ -20,6 +20,9 @@ constexpr std::uint64_t kNotablePauseMs = 1000;
 struct Succession : Began {
   Resigned resigned = {};
   std::vector<Tail> tails = {};
+  // No fact says that `before` began, although earlier terms are known. Its primary may have
+  // crashed before it led, and then no other record covers the term that it followed.
+  bool follows_gap = false;
 
   bool in_split() const { return is_split_epoch(term.epoch); }
   bool same_process() const { return term.lineage == before.lineage; }
@@ -29,7 +32,7 @@ struct Succession : Began {
   // Whether no other primary can have led since `before`. A majority would have accepted its epoch,
   // and one of that majority has voted in this election.
   bool is_direct() const {
-    return !forced && !begins_era() &&
+    return !forced && !begins_era() && !follows_gap &&
            (last_accepted != 0 ? last_accepted : term.epoch - 1) == before.epoch;
   }
   // The term whose writes may be lost. A side without a majority risks its own writes.
@@ -48,6 +51,7 @@ std::string count_of_writes(std::uint64_t count) {
 
 // A new primary may have missed a term, or may not know who led it.
 void correct_predecessor(Succession& change, const std::vector<Succession>& earlier) {
+  std::uint64_t latest = 0;
   for (const Succession& each : earlier) {
     const Term& known = each.term;
     if (each.in_split() || known.epoch >= change.term.epoch) continue;
@@ -55,7 +59,9 @@ void correct_predecessor(Succession& change, const std::vector<Succession>& earl
     if (missed) change.holds.reset();
     if (missed || (known.epoch == change.before.epoch && known.lineage == change.before.lineage))
       change.before = known;
+    latest = std::max(latest, known.epoch);
   }
+  change.follows_gap = latest != 0 && latest < change.before.epoch;
 }
 
 void attach(const Tail& tail, std::vector<Succession>& changes) {

@@ -100,6 +100,15 @@ TEST_CASE("history: a member's later number wins although its clock has gone bac
   CHECK(account_of(exchange.facts()).unresolved.empty());
 }
 
+TEST_CASE_METHOD(Failover, "history: a primary that crashed before it led proves nothing") {
+  // b has won epoch 7 without a's last writes, and first leads in epoch 8 with the same Redis.
+  state(Began{.term = of_a},
+        Began{.term = {8, of_b.lineage, "b"}, .before = of_b, .last_accepted = 7, .holds = 500});
+  CHECK(last().fate == Fate::kUnknown);
+  state(began);
+  CHECK(last().fate == Fate::kNothingLost);
+}
+
 TEST_CASE_METHOD(Failover, "history: the outcome follows the former primary's return") {
   state(began);
   CHECK(last().title == "failover from a to b");
