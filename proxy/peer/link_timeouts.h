@@ -53,7 +53,8 @@ class LinkTimeouts {
   }
   // Whether the peer has missed no heartbeat. It has a whole further interval to answer a PING.
   bool has_heartbeat(std::uint64_t now_ms) const {
-    return since(silent_from_ms(), now_ms) < milliseconds(2 * kLinkPingMs) + round_trip_.smoothed();
+    const Duration interval = milliseconds(kLinkPingMs);
+    return since(silent_from_ms(), now_ms) < interval + interval + round_trip_.smoothed();
   }
   void on_gossip(const PingRecord& record, std::uint64_t now_ms) {
     const bool answered = record.answers > gossip_.answers;
