@@ -101,12 +101,12 @@ TEST_CASE("history: a member's later number wins although its clock has gone bac
 }
 
 TEST_CASE_METHOD(Failover, "history: a primary that crashed before it led proves nothing") {
-  // b has won epoch 7 without a's last writes, and first leads in epoch 8 with the same Redis.
-  state(Began{.term = of_a},
-        Began{.term = {8, of_b.lineage, "b"}, .before = of_b, .last_accepted = 7, .holds = 500});
-  CHECK(last().fate == Fate::kUnknown);
-  state(began);
-  CHECK(last().fate == Fate::kNothingLost);
+  // b has won epoch 7, perhaps without a's last writes, and leads epoch 8 with the same Redis.
+  const bool has_led = GENERATE(false, true);
+  state(Began{.term = of_a});
+  if (has_led) state(began);
+  state(Began{.term = {8, of_b.lineage, "b"}, .before = of_b, .last_accepted = 7, .holds = 500});
+  CHECK(last().fate == (has_led ? Fate::kNothingLost : Fate::kUnknown));
 }
 
 TEST_CASE_METHOD(Failover, "history: the outcome follows the former primary's return") {
