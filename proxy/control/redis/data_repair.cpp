@@ -77,7 +77,7 @@ Result<std::uint64_t> trim_file(const fs::path& path, bool drops_writes,
   if (::ftruncate(file.fd, static_cast<off_t>(kept)) != 0) return repair_fault("shorten", path);
   trimmed.push_back({path, kept, bytes - kept});
   // Truncating has updated the file's modification time, so restore the old one.
-  // must_load_snapshot() compares modification times to decide whether the AOF or the snapshot has
+  // choose_start_file() compares modification times to decide whether the AOF or the snapshot has
   // the newer data.
   const timespec times[] = {found.st_atim, found.st_mtim};
   ::futimens(file.fd, times);

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
 #include <cstring>
 #include <fstream>
 #include <optional>
@@ -83,25 +84,35 @@ AofUse aof_use(std::string_view info) {
   return whole ? AofUse::kOn : AofUse::kUnknown;
 }
 
-Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last) {
+StartFacts start_facts(const RedisConf& conf) {
+  const auto since_1970_ns = [](fs::file_time_type time) -> std::int64_t {
+    return std::chrono::nanoseconds(std::chrono::file_clock::to_sys(time).time_since_epoch())
+        .count();
+  };
+  StartFacts facts{.wants_aof = has_aof(conf), .has_save_points = has_save_points(conf)};
   std::error_code error;
   const fs::file_time_type saved = fs::last_write_time(data_paths(conf).snapshot, error);
-  const bool has_snapshot = !error;
-  const std::optional<AofFiles> aof = find_aof(conf);
-  if (!aof) return has_snapshot && has_aof(conf);
+  if (!error) facts.snapshot_written_ns = since_1970_ns(saved);
+  if (const auto aof = find_aof(conf)) facts.aof_written_ns = since_1970_ns(aof->appended);
+  return facts;
+}
 
-  const std::string path = aof->path.string();
-  const bool aof_is_newer = !has_snapshot || aof->appended > saved;
-  if (!has_aof(conf)) {
-    if (last != AofUse::kOn || !aof_is_newer || !has_save_points(conf)) return false;
+Result<StartChoice> prepare_start(const RedisConf& conf, AofUse last, bool is_last_save) {
+  StartFacts facts = start_facts(conf);
+  facts.last_aof = last;
+  facts.is_last_save = is_last_save;
+  const StartChoice choice = choose_start_file(facts);
+  const std::string path = find_aof(conf).value_or(AofFiles{}).path;
+  if (choice.file == StartFile::kRefused) {
     return system_fault("appendonly is now off, but the latest writes are only in " +
                         printable(path) + ". Start once more with appendonly yes, and run CONFIG " +
                         "SET appendonly no, then SAVE. To drop those writes instead, delete it");
   }
-  if (last != AofUse::kOff || aof_is_newer) return false;
+  if (choice.old_aof == OldAof::kStays || path.empty()) return choice;
+  std::error_code error;
   fs::remove_all(path + ".outdated", error);
   fs::rename(path, path + ".outdated", error);
-  if (!error) return true;
+  if (!error) return choice;
   return system_fault("cannot rename " + printable(path) + ": " + error.message());
 }
 

@@ -1,6 +1,5 @@
-// Inspects the data files of a Redis that is about to start. With `appendonly yes` Redis ignores
-// its snapshot, and with `appendonly no` it ignores its AOF. If the ignored file is the newer one,
-// Redis starts with old data or none, and later overwrites that file.
+// Inspects the data files of a Redis that is about to start. health/operations/start_file.h decides
+// which of them Redis loads.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +10,7 @@
 
 #include "conf/result.h"
 #include "health/config/redis_conf.h"
+#include "health/operations/start_file.h"
 
 namespace azimuth {
 
@@ -18,24 +18,18 @@ namespace azimuth {
 // names or includes are read from disk.
 Result<RedisCommand> load_redis_command(const std::vector<std::string>& words);
 
-// Whether Redis is appending its writes to a complete AOF, from which it could restart.
-enum class AofUse : std::uint8_t { kUnknown, kOn, kOff };
-
 // Derives the AOF's state from a reply to INFO persistence. Returns kUnknown while Redis is
 // loading, and while a rewrite is pending or has failed. The rewrite might be the initial one that
 // creates the AOF, and in that case no usable AOF exists yet.
 AofUse aof_use(std::string_view info);
 
-// Returns whether Redis must start with `appendonly no`, because its latest data is in the
-// snapshot. `last` says whether the previous Redis process wrote an AOF.
-//
-// If the previous process wrote no AOF (kOff) and `conf` enables it, a leftover AOF that is older
-// than the snapshot is renamed to NAME.outdated.
-//
-// If the previous process wrote an AOF (kOn) that is newer than the snapshot, and `conf` disables
-// it, the call fails because the latest writes would be lost. The exception is a `conf` that also
-// has `save ""`, and so asks for no persistence at all.
-Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last);
+// Returns the facts that `conf` and the times of the data files give. The caller adds the others.
+StartFacts start_facts(const RedisConf& conf);
+
+// Chooses the file for a Redis that azimuth runs. `last` and `is_last_save` are as in StartFacts.
+// An AOF that must be set aside is renamed to NAME.outdated. Fails if that is impossible, and in
+// place of StartFile::kRefused.
+Result<StartChoice> prepare_start(const RedisConf& conf, AofUse last, bool is_last_save);
 
 // Fails if `conf` makes Redis save to a folder that this process cannot write to. Such a Redis
 // would start normally, but lose its data when it stops.

@@ -207,16 +207,13 @@ Outcome SupervisedRedis::write_conf() {
   // by the operator.
   awaits_users_ = !plan_.member;
   const DataSignatures data = data_signatures(conf_);
-  parked_ = plan_.member && !data.snapshot.empty() &&
-            files_->read(kLastSaveFile) == data.snapshot + data.aof;
+  const bool is_last_save = plan_.member && files_->read(kLastSaveFile) == data.snapshot + data.aof;
   AofUse last = before->empty() ? AofUse::kUnknown : AofUse::kOn;
   if (aof_off_ || (!left->empty() && !has_aof(*left))) last = AofUse::kOff;
-  // A parked Redis always loads its snapshot. But an AOF that was off may hold writes that the
-  // snapshot lacks, so must_load_snapshot() must still set that file aside.
-  const bool is_covered = parked_ && last != AofUse::kOff;
-  const Result<bool> snapshot = is_covered ? Result<bool>(true) : must_load_snapshot(conf_, last);
-  if (!snapshot.ok()) return snapshot.error();
-  awaits_aof_ = parked_ ? has_aof(conf_) : *snapshot;
+  const Result<StartChoice> start = prepare_start(conf_, last, is_last_save);
+  if (!start.ok()) return start.error();
+  parked_ = start->parked;
+  awaits_aof_ = start->file == StartFile::kSnapshotThenAof;
   // Write a file only if its content has changed, so that Redis can start on a full disk. Outside a
   // cluster, this helps only when Redis alone restarts. When azimuth restarts too, it generates a
   // new password for its Redis login, which changes both redis.conf and planned.conf.
@@ -228,7 +225,7 @@ Outcome SupervisedRedis::write_conf() {
   // Record in the file aof.off whether the AOF will miss writes after this start. Skip that for a
   // "parked" start, in which Redis loads the snapshot from its last orderly stop
   // (health/redis/parked.h). The existing AOF then stays valid until Redis has loaded the snapshot.
-  if (!parked_) note_aof(has_aof(conf_) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
+  if (!parked_) note_aof(start->file == StartFile::kAof ? AofUse::kOn : AofUse::kOff);
   return Done{};
 }
 
