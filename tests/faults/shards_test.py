@@ -32,6 +32,7 @@ CLIENTS = 6
 KEY_NUMBERS = itertools.count()
 GET_AT_PRIMARY = "return redis.call('get', KEYS[1])"
 UNCERTAIN = RespError("UNCERTAIN azimuth")
+SERVERS_REFUSAL = "CLUSTERDOWN The cluster is down"
 NOT_RUN = ("CLUSTERDOWN azimuth", "EXECABORT")
 OUT_OF_TURN = ("has overtaken it", "a command in front of it was lost")
 
@@ -117,10 +118,19 @@ class Player:
         """Returns whether, since the last call, a server has refused one of this client's commands but run a later one.
 
         That can happen in a planned failover, when a server briefly considers the cluster down. In tests that kill
-        nothing, it is the only accepted reason for an error or a disconnect.
+        nothing, this and is_refused_script() are the only accepted reasons for an error or a disconnect.
         """
         before, self.overtaken = self.overtaken, self.site.overtaken(self.id)
         return self.overtaken > before and outages(self.site.cluster) > self.outages_before
+
+    def is_refused_script(self, operation, reply):
+        """Returns whether `reply` is a server's own refusal of a script, from an outage that its log confirms.
+
+        A script can return the same error after it has written. So if the outage ends before azimuth has checked the
+        error, azimuth must pass it on (I6). The model then insists that the script has not run.
+        """
+        return (reply == SERVERS_REFUSAL and operation.commands[0][0] in ("EVAL", "EVALSHA")
+                and outages(self.site.cluster) > self.outages_before)
 
     def value(self):
         return b"%d," % self.random.randrange(10 ** 6) * (3000 if self.random.random() < 0.003 else 1)
@@ -161,9 +171,10 @@ class Player:
                 "a client was disconnected, though no server was lost")
             self.client = wait_until(self.connect, 90, "a new connection")
         else:
-            errors = [reply for reply in replies if isinstance(reply, RespError)]
+            errors = [(operation.commands[0][0], reply) for operation, reply in zip(operations, replies)
+                      if isinstance(reply, RespError) and not self.is_refused_script(operation, reply)]
             if errors and not self.kills:
-                explained = all(any(why in each for why in OUT_OF_TURN) for each in errors)
+                explained = all(any(why in reply for why in OUT_OF_TURN) for _, reply in errors)
                 assert explained and self.was_overtaken(), f"errors, though no server was lost: {errors}"
         return replies + [UNCERTAIN] * (len(operations) - len(replies))
 
@@ -174,7 +185,8 @@ class Player:
         self.history.extend(zip(operations, replies))
         for operation, reply in zip(operations, replies):
             if isinstance(reply, RespError):
-                assert reply.startswith((UNCERTAIN, *NOT_RUN)), self.describe(operation, operations)
+                assert reply.startswith((UNCERTAIN, *NOT_RUN)) or self.is_refused_script(operation, reply), (
+                    self.describe(operation, operations))
                 self.doubts += 1
                 if reply.startswith(UNCERTAIN):
                     self.model.may_have_run(operation)
