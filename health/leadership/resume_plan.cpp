@@ -2,9 +2,8 @@
 
 #include <algorithm>
 #include <iterator>
-#include <utility>
 
-#include "health/redis/parked.h"
+#include "health/leadership/loaded_data.h"
 
 namespace azimuth {
 
@@ -13,24 +12,22 @@ std::optional<ResumePlan> ResumePlanner::plan(const RedisOrder& order, const Loc
   if (!redis.alive || redis.diverged) return std::nullopt;
   // Redis may be neither parked nor a primary any more, and still hold just what it has loaded: it
   // may have been told to follow the last epoch, whose leader has restarted and serves no replica.
-  const bool has_own_id = std::ranges::count(forks, redis.replid, &Fork::replid) == 0;
-  // Under an id of its own, a Redis without a backlog may have taken writes that no offset counts.
-  const bool never_synced =
-      !redis.master && !has_backlog && (!has_own_id || redis.primary == kParkedPrimary);
+  const LoadedData data = loaded_data({}, redis, {forks.begin(), forks.end()});
+  const bool has_own_id = data.replid != redis.replid;
+  const bool never_synced = !redis.master && !has_backlog && !has_own_id && !data.written;
   ResumePlan next{redis.replid, redis.offset, redis.replid};
   if (order.kind == OrderKind::kLead && never_synced) return next;
   if (order.kind != OrderKind::kFollow) return std::nullopt;
 
   // With a backlog, any change since the load would have moved the offset.
-  const bool is_as_loaded = !redis.loading && has_backlog && has_own_id &&
-                            std::cmp_equal(redis.offset + 1, redis.second_offset);
-  if (is_as_loaded) next.new_replid = redis.replid2;
+  const bool is_as_loaded = !redis.loading && has_backlog && has_own_id && !data.written;
+  if (is_as_loaded) next.new_replid = data.replid;
   // Such a Redis has forgotten which database the stream had selected. So it may resume only where
   // the primary's own stream begins, since that selects one anew.
   const auto fork = std::ranges::find(forks, order.replid, &Fork::replid);
   if (fork != forks.end() && fork != forks.begin() && std::prev(fork)->replid == next.new_replid) {
     const bool is_level = redis.offset == fork->begin;
-    next.pings = redis.offset + kStreamPing.size() == fork->begin;
+    next.pings = redis.offset + kStreamPingBytes == fork->begin;
     if (is_as_loaded && (is_level || next.pings)) return renamed_ = next;
     if (never_synced && next.pings) return next;
     if (is_level) return std::nullopt;

@@ -7,15 +7,12 @@
 #include <optional>
 #include <span>
 #include <string>
-#include <string_view>
 
 #include "health/leadership/group_state.h"
 #include "health/redis/local_redis.h"
+#include "health/redis/stream_ping.h"
 
 namespace azimuth {
-
-// Every write is longer than this, so a gap of this length in a stream is a ping.
-inline constexpr std::string_view kStreamPing = "*1\r\n$4\r\nPING\r\n";
 
 struct ResumePlan {
   std::string replid;  // Redis must ask for this id, and be at `offset`

@@ -3,6 +3,7 @@
 #include <variant>
 
 #include "conf/limits.h"
+#include "health/redis/stream_ping.h"
 #include "health/replication/read_leases.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
@@ -17,9 +18,6 @@ constexpr Duration kAskOlderEvery = seconds(2);
 // This value in HasOffset::asked_ms marks the message as an announcement, rather than the answer to
 // an AskOffset. Older releases read the value as a time in the future, and so ignore the message.
 constexpr std::uint64_t kUnasked = UINT64_MAX;
-// Redis sends its replicas a PING every few seconds, which needs no announcement. If the offset
-// advances by exactly this size, the cause must be a PING, because every write is longer.
-constexpr std::uint64_t kPingBytes = std::string_view("*1\r\n$4\r\nPING\r\n").size();
 // If one renewal of a read lease waits for ROLE, the next one finds it overdue.
 constexpr Duration kRoleOverdueAfter = milliseconds(kReadLeaseRenewal.ms / 2);
 
@@ -111,7 +109,8 @@ void Proofs::answer(std::uint64_t epoch, std::optional<std::uint64_t> offset) {
 void Announcer::on_written(std::string_view replid, std::uint64_t offset) {
   if (!view_.leader_ready || replid != view_.replid) return;
   const Position before = std::exchange(written_, {view_.epoch, offset});
-  const bool is_ping = written_ == Position{before.epoch, before.offset + kPingBytes};
+  // A ping needs no announcement.
+  const bool is_ping = written_ == Position{before.epoch, before.offset + kStreamPingBytes};
   if (!due_ && written_ != before && !is_ping) start_tick();
 }
 
