@@ -345,15 +345,9 @@ class Consensus : private ConsensusState {
   void watch_persistence(Instant now);
   WriteRecord writes_so_far(Instant now) const;
   void learn_writes(const Renew& renew);
-  bool holds_nothing() const;
-  DiskReport disk_report(const Promise& promise) const;
 
   // --- splits.cpp ---
 
-  // The last epoch that this node accepted from a leader with a majority.
-  std::uint64_t majority_epoch() const {
-    return in_split() ? state.split.accepted : state.accepted;
-  }
   bool is_cut_off(Instant now) const;
   void split_progress(Instant now);
   std::optional<Claim> own_claim(Instant now) const;
@@ -375,10 +369,7 @@ class Consensus : private ConsensusState {
     return last_now < reluctant_until_ || redis.refuses_users || redis.aof_pending;
   }
   bool is_copy() const { return in_sync() && redis.counts_as_copy(); }
-  bool holds_untaken() const { return state.restoring && !own_position(); }
-  bool holds_unplaced() const;
   bool intact() const;
-  bool restarted() const;
   // Updates state.intact_run_id. A Redis process is intact if it has lost no acknowledged write.
   void watch_intactness();
   bool may_adopt();

@@ -4,7 +4,8 @@
 
 #include "conf/limits.h"
 #include "health/leadership/consensus/consensus.h"
-#include "health/redis/parked.h"
+#include "health/leadership/consensus/report.h"
+#include "health/leadership/loaded_data.h"
 
 namespace azimuth {
 
@@ -12,30 +13,7 @@ Position Consensus::checkpoint() const {
   return ready_redis() ? checkpoint_of(state, redis).value_or(Checkpoint{}).position : Position{};
 }
 
-// Whether Redis may hold "unplaced" data: cluster data whose position is unknown. This happens when
-// Redis does not answer, is taking a full copy, or has loaded a file without a replication id.
-// Returns false after a failed full copy (`loading` without `copying`), as Redis then has no data.
-bool Consensus::holds_unplaced() const {
-  if (!settings.has_redis || !state.adopted) return false;
-  if (!redis.alive || redis.copying) return true;
-  return !redis.loading && !redis.empty && !own_position() && !state.restoring;
-}
-
-// Whether Redis is known to hold every write that it has acknowledged. Only the process recorded in
-// state.intact_run_id qualifies, because a restart may lose writes.
-bool Consensus::intact() const {
-  return ready_redis() && !redis.run_id.empty() && redis.run_id == state.intact_run_id &&
-         own_position();
-}
-
-// Whether Redis has restarted and not synced since, so that it holds only the data from its disk.
-// Besides a new run id, one of two signs is needed. Either Redis's replication id is missing from
-// the fork table, or Redis is still the replica of the dummy address with which azimuth started it
-// (health/redis/parked.h).
-bool Consensus::restarted() const {
-  return ready_redis() && redis.run_id != state.intact_run_id &&
-         (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
-}
+bool Consensus::intact() const { return is_intact(state, redis); }
 
 void Consensus::watch_intactness() {
   if (!redis.diverged)
@@ -70,13 +48,11 @@ void Consensus::watch_intactness() {
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
+  const LoadedData data = loaded_data(state, redis);
   // Adopt an empty Redis only once it blocks writes. A sync could otherwise erase a new write.
-  if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  // Do not erase data that the cluster lacks, such as writes under a new replid (`wrote_since`).
-  const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
-                           std::cmp_greater_equal(redis.offset, redis.second_offset) &&
-                           !defective(Defect::kFormerIdAdopted);
-  if (!redis.empty && (!own_position() || wrote_since)) {
+  if (redis.empty && !data.position && !redis.fenced && redis.trouble.empty()) return false;
+  // Do not erase data that the cluster lacks, such as writes under a new replid.
+  if (!redis.empty && (!data.position || (data.written && !defective(Defect::kFormerIdAdopted)))) {
     stays_out = true;
     return false;
   }
@@ -151,7 +127,8 @@ ProbeReply Consensus::probe_all(Instant now) {
 }
 
 ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& probe) const {
-  ProbeReply reply;
+  ProbeReply reply = reply_about(state, redis);
+  reply.unplaced = reply.unplaced && settings.has_redis;
   reply.epoch = probe.epoch;
   reply.accepted = state.accepted;
   reply.promised = state.promised;
@@ -161,24 +138,7 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   // election.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
-  reply.founding = state.founding;
   reply.busy_ms = static_cast<std::uint64_t>(std::max<std::int64_t>(wait.ms, 0));
-  if (const std::optional<Position> at = own_position(); at && ready_redis())
-    (redis.empty ? reply.at_least : reply.position) = base_of(history(), *at);
-  if (checkpoint() != Position{}) reply.at_least = checkpoint();
-  // A former leader is `forgetful` if its data_dir was restored from an old copy
-  // (notice_put_back()). Its record of epochs is then outdated, so it reports no position.
-  if (state.forgetful && is_self(state.leader)) reply.position = reply.at_least = {};
-  reply.unplaced = holds_unplaced();
-  // A node that has lost its state knows no cluster, but its checkpoint names one.
-  if (!in_group() && ready_redis() && !redis.checkpoints.empty()) {
-    const Checkpoint last = std::ranges::max(redis.checkpoints, {}, &Checkpoint::position);
-    reply.founding = last.founding;
-    reply.at_least = last.position;
-    reply.unplaced = true;
-  }
-  reply.restarted = settings.has_redis && restarted();
-  reply.holds_nothing = holds_nothing();
   reply.leader_at = leader_at_;
   if (leader_at_ != Position{})
     reply.leader_heard_ms = static_cast<std::uint64_t>((now - leader_heard_).ms);
@@ -304,47 +264,19 @@ void Consensus::answer_pending(Instant now) {
 }
 
 Promise Consensus::stated(bool shown) const {
-  Promise promise;
+  Promise promise = promise_about(state, redis, shown);
   promise.epoch = pending_->prepare.epoch;
   promise.has_redis = settings.has_redis;
-  promise.alive = ready_redis();
-  const bool is_covered = checkpoint() >= state.members.checkpoints_from;
-  // A snapshot's offset stays when somebody deletes the keys after the load. So such a Redis counts
-  // only by its checkpoint, and loses against an equal file that still has keys.
-  const bool is_flushed = redis.empty && is_covered && restarted() && redis.master &&
-                          std::cmp_greater_equal(redis.offset, redis.second_offset);
-  const std::optional<Position> at = is_flushed ? std::nullopt : own_position();
-  promise.known = at.has_value();
-  if (!at) promise.checkpoint = checkpoint();
-  promise.checkpoints_from = state.members.checkpoints_from;
-  // A Redis may have no keys because it has lost its data, or because clients have deleted all keys
-  // (`emptied`). Only a checkpoint, or an AOF that contains commands, proves the second case.
-  const bool emptied =
-      promise.checkpoint != Position{} || (redis.has_appended && state.adopted && restarted());
-  promise.empty = (redis.empty && (!emptied || defective(Defect::kEmptyIsLost))) || holds_untaken();
   promise.hidden_from_older =
-      promise.alive && !at && !promise.empty && in_group() && !pending_->prepare.forced;
-  if (at) promise.position = base_of(history(), *at);
-  if (!at && promise.alive && in_group() && !redis.forgets_offset && redis.second_offset > 0)
-    promise.position.offset = static_cast<std::uint64_t>(redis.second_offset - 1);
-  if (at && *at != promise.position) promise.apart = 1 + at->offset - promise.position.offset;
-  promise.intact = shown && intact();
-  promise.restarted = (shown || !at) && restarted();
+      promise.alive && !promise.known && !promise.empty && in_group() && !pending_->prepare.forced;
   promise.diverged_at = diverged_at_;
   promise.priority_zero = redis.priority_zero;
   promise.counted_to = news.counted_to;
-  promise.behind = state.members.behind;
-  promise.accepted = majority_epoch();
-  if (in_split() ? state.split.led : is_self(state.leader)) promise.led = promise.accepted;
-  const Position stopped_at = state.members.stopped_at;
-  const bool is_old = at && !is_covered && stopped_at != kNoLimit && promise.position < stopped_at;
-  promise.rested = promise.led != 0 && state.rested == promise.led && !is_old &&
-                   (at || is_covered || redis.forgets_offset);
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
   promise.reluctant = is_reluctant() || leaving || impaired;
   promise.restored = holds_backup();
-  if (holds_untaken() && !redis.empty && !pending_->prepare.forced)
+  if (holds_untaken(state, redis) && !redis.empty && !pending_->prepare.forced)
     promise.trouble = "it holds the file of a restore that has not completed";
   if (is_restoring() && !promise.restored) promise.trouble = "it is loading a backup";
   promise.leader_at = leader_at_;
@@ -355,7 +287,6 @@ Promise Consensus::stated(bool shown) const {
   }
   promise.boot = boot_;
   promise.writes = {state.members.quorum_epoch, stale_below_, recent_bytes_};
-  promise.disk = disk_report(promise);
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
   if (!fits(promise)) promise.writes = {}, promise.disk = {};
   if (!fits(promise)) promise.boot = 0;

@@ -7,6 +7,7 @@
 
 #include "conf/limits.h"
 #include "health/leadership/consensus/consensus.h"
+#include "health/leadership/consensus/report.h"
 
 namespace azimuth {
 namespace {
@@ -64,7 +65,7 @@ std::optional<Claim> Consensus::own_claim(Instant now) const {
   // unreplicated writes may already be partly merged into the new primary, so this Redis must not
   // take further writes.
   const std::uint64_t wrote = redis.master ? epoch_of(history(), redis.replid) : 0;
-  if (wrote != 0 && wrote < majority_epoch()) return std::nullopt;
+  if (wrote != 0 && wrote < majority_epoch(state)) return std::nullopt;
   const std::optional<Position> at = own_position();
   if (!at || !with_room_for_split(history(), *at)) return std::nullopt;
   return Claim{state.promised, base_of(history(), *at), at->offset, redis.master, state.founding};
@@ -127,7 +128,7 @@ bool Consensus::may_follow_split() {
 // --- the saved record of epochs ------------------------------------------------------------------
 
 void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
-  state.members.quorum_epoch = std::min(state.members.quorum_epoch, majority_epoch());
+  state.members.quorum_epoch = std::min(state.members.quorum_epoch, majority_epoch(state));
   SplitState& split = state.split;
   if (is_split_epoch(epoch) && !in_split()) {
     split.accepted = state.accepted;

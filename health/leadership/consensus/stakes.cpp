@@ -106,25 +106,4 @@ void Consensus::watch_persistence(Instant now) {
   own.diskless = !any_disk && (all_known || own.diskless);
 }
 
-bool Consensus::holds_nothing() const {
-  if (!ready_redis()) return redis.has_ended && redis.keeps_nothing;
-  return redis.empty && redis.checkpoints.empty() && !redis.has_appended && redis.offset == 0;
-}
-
-DiskReport Consensus::disk_report(const Promise& promise) const {
-  const MembersState& own = state.members;
-  const Holding holding = holding_in(promise);
-  // A file from before the last `quorum` writes may be an old copy.
-  const bool is_synced = redis.forgets_offset && holding.at_least >= own.synced_from &&
-                         holding.at_least.epoch >= own.quorum_epoch;
-  // A leader answers for all writes of its epoch, so its file must be from that epoch.
-  const bool is_measured = holding.at_least.epoch >= promise.led &&
-                           (holding.is_placed() || holding.ends_at_checkpoint());
-  return {.complete = promise.restarted && is_measured && !redis.diverged &&
-                      (is_synced || holding.at_least >= own.stopped_at),
-          .emptied = holding.is_unplaced() && redis.empty,
-          .holds_nothing = holds_nothing(),
-          .diskless = own.diskless};
-}
-
 }  // namespace azimuth
