@@ -5,13 +5,12 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
+#include "health/leadership/loaded_data.h"
 #include "health/merge/command.h"
+#include "health/redis/stream_ping.h"
 
 namespace azimuth::merge {
 namespace {
-
-// The size of a PING in the replication stream. Every write is longer.
-constexpr std::uint64_t kPingBytes = 14;
 
 // Returns the offset at which the data would end without a final checkpoint. `end` is the real end,
 // under the replication id `replid`. If the last command did not store a checkpoint, the result is
@@ -24,7 +23,8 @@ std::uint64_t before_checkpoint(const LocalRedis& redis, const std::string& repl
     const auto fills = [&](const Command& stores, int database) {
       const std::uint64_t rest = end - each.offset - encode(stores).size();
       const std::uint64_t select = encode({"SELECT", std::to_string(database)}).size();
-      return rest == 0 || rest == kPingBytes || rest == select || rest == select + kPingBytes;
+      return rest == 0 || rest == kStreamPingBytes || rest == select ||
+             rest == select + kStreamPingBytes;
     };
     // The length of SELECT depends on whether the key's database has one digit or two.
     const Command key = set_checkpoint_key(text);
@@ -40,7 +40,9 @@ std::uint64_t before_checkpoint(const LocalRedis& redis, const std::string& repl
 // `end` of `replid`. One PING and one checkpoint after `fork` do not count as writes.
 bool writes_beyond(std::uint64_t fork, const LocalRedis& redis, const std::string& replid,
                    std::uint64_t end) {
-  const auto is_at_fork = [&](std::uint64_t at) { return at >= fork && at - fork <= kPingBytes; };
+  const auto is_at_fork = [&](std::uint64_t at) {
+    return at >= fork && at - fork <= kStreamPingBytes;
+  };
   return end > fork && !is_at_fork(end) && !is_at_fork(before_checkpoint(redis, replid, end));
 }
 
@@ -62,15 +64,13 @@ std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis
     return Split{.epoch = epoch, .replid = redis.replid, .end = redis.offset};
   }
   if (led.epoch == 0 || redis.empty) return std::nullopt;
-  // After a restart, Redis has a second replication id only if it loaded an RDB file.
-  if (redis.second_offset > 0) {
-    const auto end = static_cast<std::uint64_t>(redis.second_offset - 1);
-    if (redis.replid2 == led.replid) return ends_at(end, Evidence::kSnapshot);
-    if (reach_of(forks, redis.replid2) >= end) return std::nullopt;
+  const LoadedData data = loaded_data({}, redis, reign.forks);
+  if (data.source == LoadedData::Source::kSnapshot) {
+    if (data.replid == led.replid) return ends_at(data.offset, Evidence::kSnapshot);
+    if (reach_of(forks, data.replid) >= data.offset) return std::nullopt;
     return ends_at(0, Evidence::kNone);
   }
-  const Checkpoint last = checkpoint_in(reign.forks, redis);
-  return ends_at(last.replid == led.replid ? last.offset : 0, Evidence::kLog);
+  return ends_at(data.checkpoint.replid == led.replid ? data.checkpoint.offset : 0, Evidence::kLog);
 }
 
 // Sets `split.fork` to where the loser's history diverges from `forks`, and `split.begin` to the
@@ -104,41 +104,49 @@ bool place_fork(Split& split, const std::vector<Fork>& forks, const Reign& reign
   return is_split_epoch(split.epoch);
 }
 
+// Whether data without a position can still be this group's, because its file gives none: a log, or
+// a snapshot that a restarted Redis has saved under its own id.
+bool is_groups(const LoadedData& data, const LocalRedis& redis, const GroupState& state,
+               const std::vector<Fork>& history) {
+  const bool is_foreign =
+      !redis.checkpoints.empty() &&
+      std::ranges::count(redis.checkpoints, state.founding, &Checkpoint::founding) == 0;
+  if (is_foreign || history.empty()) return false;
+  if (data.source == LoadedData::Source::kSnapshot) return data.fresh && !data.written;
+  return data.source == LoadedData::Source::kLog;
+}
+
 // Describes a member's data in terms of `history`, the fork table that the member knew before the
 // cluster began a new table.
 struct OldData {
   const std::vector<Fork>& history;
   const LocalRedis& redis;
+  const LoadedData& data;
   const Split& held;  // the data ends at the offset `held.begin` of `held.replid`
   bool has_position;  // if false, `held` gives only the data's last checkpoint
   bool led;
 };
 
-// Whether `data` may hold writes that the first primary of the new fork table lacked. `origin` says
+// Whether `old` may hold writes that the first primary of the new fork table lacked. `origin` says
 // how much that primary held.
-bool exceeds(const OldData& data, const Origin& origin, const GroupState& state) {
-  const auto& [history, redis, held, has_position, led] = data;
-  const Checkpoint last = checkpoint_in(history, redis);
-  const Position from = state.members.checkpoints_from;
-  const Position checkpoint = place_in(history, last.replid, last.offset);
-  // A checkpoint is fresh if the cluster has written checkpoints regularly ever since. A fresh
-  // checkpoint also bounds the data from above: the data must end before the next checkpoint was
-  // written.
-  const bool is_fresh = !last.replid.empty() && last.position >= from;
+bool exceeds(const OldData& old, const Origin& origin, const GroupState& state) {
+  const auto& [history, redis, data, held, has_position, led] = old;
+  const Position checkpoint = place_in(history, data.checkpoint.replid, data.checkpoint.offset);
   if (!has_position) {
     if (led)
-      return !is_fresh || origin.replid != history.back().replid || checkpoint >= origin.known;
-    if (is_fresh || !redis.forgets_offset) return checkpoint > origin.known;
-    const Position at_most = std::min(from, {history.back().epoch, UINT64_MAX});
+      return !data.fresh || origin.replid != history.back().replid || checkpoint >= origin.known;
+    if (data.fresh || data.log == LoadedData::Log::kNone) return checkpoint > origin.known;
+    const Position at_most =
+        std::min(state.members.checkpoints_from, {history.back().epoch, UINT64_MAX});
     return checkpoint > origin.known || at_most > origin.at_best();
   }
   if (led && epoch_of(history, origin.replid) == 0) return true;
   if (held.replid != origin.replid)
-    return place_in(history, held.replid, held.begin - std::min(held.begin, kPingBytes)) >
+    return place_in(history, held.replid, held.begin - std::min(held.begin, kStreamPingBytes)) >
            origin.known;
   // Compare a restarted replica by its checkpoint, not by its snapshot's offset. Pings advance that
   // offset too, so the replica could seem to be ahead without holding any further write.
-  if (!led && is_fresh && redis.run_id != state.intact_run_id) return checkpoint > origin.known;
+  if (!led && data.fresh && !data.same_process) return checkpoint > origin.known;
   return writes_beyond(origin.known.offset, redis, held.replid, held.begin);
 }
 
@@ -173,16 +181,6 @@ std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std:
   return reach;
 }
 
-Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis) {
-  const auto place = [&](const Checkpoint& at) {
-    return Position{epoch_of(history, at.replid), at.offset};
-  };
-  Checkpoint latest;
-  for (const Checkpoint& each : redis.checkpoints)
-    if (place(each).epoch != 0 && place(each) > place(latest)) latest = each;
-  return latest;
-}
-
 std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign) {
   std::optional<Split> split = redis.master ? place_data(forks, redis, reign) : std::nullopt;
@@ -215,34 +213,24 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
   std::optional<Split> unplaced;
   if (!redis.empty) unplaced = {.replid = redis.run_id, .evidence = Evidence::kUnplaced};
 
-  Split held{.replid = redis.replid, .begin = redis.offset, .end = redis.offset};
-  const bool has_position = is_known(redis.replid) || is_known(redis.replid2);
-  if (has_position && !is_known(redis.replid)) {
-    held.replid = redis.replid2;
-    held.begin = static_cast<std::uint64_t>(redis.second_offset - 1);
-    if (!redis.master) held.end = held.begin;
-  } else if (!has_position) {
-    // Redis has no known replication id. Its data can still be this group's if it came from a file
-    // that gives no position: an AOF, any file on Redis 6, or a snapshot that a restarted Redis has
-    // saved. Other data must be saved as `unplaced`, unless Redis is a replica, which only holds a
-    // copy of some primary's data.
-    const bool is_foreign =
-        !redis.checkpoints.empty() &&
-        std::ranges::count(redis.checkpoints, state.founding, &Checkpoint::founding) == 0;
-    const Checkpoint last = checkpoint_in(history, redis);
-    const bool is_own =
-        redis.second_offset > 0
-            ? last.position >= state.members.checkpoints_from &&
-                  std::cmp_less(redis.offset, redis.second_offset)
-            : (redis.forgets_offset || redis.release.major == 6) && !history.empty();
-    if (!is_own || is_foreign || redis.empty) return redis.master ? unplaced : std::nullopt;
-    // The checkpoint in the loaded file is stale if it dates from before checkpoints were written
-    // regularly. Any number of writes may follow a stale checkpoint, even beyond the fork. So the
-    // data must be saved.
-    const bool is_stale = redis.forgets_offset && last.position < state.members.checkpoints_from;
+  const LoadedData data =
+      loaded_data(state, redis, epoch_of(forks, redis.replid) != 0 ? forks : history);
+  const bool has_position = is_known(data.replid);
+  Split held{.replid = data.replid, .begin = data.offset, .end = data.offset};
+  if (!has_position) {
+    // Data that is not this group's must be saved as `unplaced`, unless Redis is a replica, which
+    // only holds a copy of some primary's data.
+    if (redis.empty || !is_groups(data, redis, state, history))
+      return redis.master ? unplaced : std::nullopt;
+    // Any number of writes may follow a stale checkpoint, even beyond the fork. So the data must be
+    // saved.
+    const bool is_stale = data.log != LoadedData::Log::kNone && !data.fresh;
     const auto reach = reach_of(forks, history.back().replid);
     if (is_stale && redis.master && reach && *reach != UINT64_MAX) return unplaced;
+    const Checkpoint& last = data.checkpoint;
     held = {.replid = last.replid, .begin = last.offset, .end = last.offset};
+  } else if (redis.master) {
+    held.end = redis.offset;
   }
 
   const bool led = redis.master && !reign.forks.empty();
@@ -253,7 +241,7 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
   } else if (const Origin& origin = past.origin; !origin.follows(history)) {
     if (led) return unplaced;  // A former primary may have writes that it never replicated.
   } else if (origin.known != Origin::kRestored &&
-             exceeds({history, redis, held, has_position, led}, origin, state)) {
+             exceeds({history, redis, data, held, has_position, led}, origin, state)) {
     if (unplaced && has_position && held.replid == origin.replid) {
       unplaced->shared_replid = held.replid;
       unplaced->fork = origin.known.offset;
@@ -270,11 +258,12 @@ Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const Lo
   if (state.restoring) return {epoch, {}, Origin::kRestored};
   // If the cluster writes no checkpoints, it is unknown how far the AOF reaches. The exception is a
   // primary that shut down cleanly (`rested`): its AOF holds all writes of its epoch.
-  const bool has_file = redis.forgets_offset && (!redis.empty || redis.has_appended);
-  const bool rested = has_file && !history.empty() && history.back().epoch == state.rested;
+  const LoadedData data = loaded_data(state, redis, history);
+  const bool rested = data.log == LoadedData::Log::kFilled && !history.empty() &&
+                      history.back().epoch == state.rested;
   if (rested && state.members.checkpoints_from == kNoLimit)
     return {epoch, history.back().replid, {state.rested, UINT64_MAX}, true};
-  const Checkpoint last = checkpoint_in(history, redis);
+  const Checkpoint& last = data.checkpoint;
   return {epoch, last.replid, place_in(history, last.replid, last.offset), rested};
 }
 

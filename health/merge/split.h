@@ -170,10 +170,6 @@ struct Split {
 // for the present lineage, and nothing for an unknown one.
 std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std::string& replid);
 
-// Returns the latest checkpoint in the data of `redis`, or {} if there is none. A checkpoint is
-// ignored if `history` lacks its replication id, since it may have come with a restored backup.
-Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis);
-
 // Returns the tail that `redis` holds as a former primary, if any. `forks` is the history of the
 // primary that `redis` is about to follow. Writes to `redis` must be blocked.
 std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,

@@ -13,6 +13,7 @@
 #include "conf/quoted.h"
 #include "conf/split_epoch.h"
 #include "health/leadership/group_state.h"
+#include "health/leadership/loaded_data.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/tail_file.h"
 #include "proxy/net/socket.h"
@@ -357,7 +358,8 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   if (!split || is_discarded(*split)) return true;
   if (redis.loading || !redis.fenced) return false;
   rejoin_.found = earlier_of(rejoin_.found, sight.now);
-  const bool reads_aof = redis.forgets_offset && split->may_be_in_aof();
+  const bool reads_aof =
+      loaded_data(sight.state, redis).log != LoadedData::Log::kNone && split->may_be_in_aof();
   if (reads_aof && awaits_primary(sight, rejoin_.found) && !opener_of_primary(sight)) return false;
   const bool will_merge =
       !failures_.any() && !quorum_only_ && (reads_aof || split->evidence != merge::Evidence::kNone);
@@ -425,7 +427,7 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       quorum_only_,
       last_epochs(split, custody_.reign()),
       {sight.forks.back().epoch, sight.forks.back().begin},
-      merge::checkpoint_in(custody_.reign().forks, sight.redis.pilot().facts()),
+      loaded_data(sight.state, sight.redis.pilot().facts(), custody_.reign().forks).checkpoint,
       notes_.seen.replid == split.replid ? notes_.seen.offset : 0,
       has_saved(split)};
   if (past_.origin.follows(custody_.reign().forks)) loser.origin = past_.origin;
