@@ -53,6 +53,7 @@ void place(Promise& promise, const LoadedData& data, const GroupState& state,
     return;
   }
   promise.checkpoint = data.checkpoint.position;
+  // A Redis that has loaded a log counts offsets from a start of its own.
   if (promise.alive && state.electorate.version > 0 &&
       data.source == LoadedData::Source::kSnapshot && data.log == LoadedData::Log::kNone)
     promise.position.offset = data.offset;
