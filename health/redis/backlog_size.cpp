@@ -91,8 +91,7 @@ void BacklogSizer::forget() {
 void BacklogSizer::on_size(std::uint64_t bytes, bool resizable) {
   const bool first = wanted_ == 0;
   const std::uint64_t most = rules_.most != 0 ? rules_.most : kUsualBacklogBytesMax;
-  // Builds before the release of 0.6.0 marked their sizes as 2^n - 1.
-  const bool is_round = std::has_single_bit(bytes) || std::has_single_bit(bytes + 1);
+  const bool is_round = std::has_single_bit(bytes);
   const bool may_be_ours = bytes == rules_.least || bytes == most || (is_round && bytes < most);
   const bool ours = first ? inherited_ && may_be_ours : bytes == size_ || bytes == wanted_;
   if (!ours && !has_backlog_mark(bytes)) {

@@ -231,10 +231,9 @@ TEST_CASE("a written size stays, even if it is a power of two or one byte less")
     return story.size;
   };
   CHECK(size_after(2048 * kMiB - 1, kMiB) == 2048 * kMiB - 1);
-  for (const std::uint64_t size : {128 * kMiB, 128 * kMiB - 1}) {
-    CHECK(size_after(size, size) == size);
-    CHECK(size_after(size, kMiB) == 32 * kMiB);  // an earlier azimuth has left this size
-  }
+  CHECK(size_after(128 * kMiB - 1, kMiB) == 128 * kMiB - 1);
+  CHECK(size_after(128 * kMiB, 128 * kMiB) == 128 * kMiB);
+  CHECK(size_after(128 * kMiB, kMiB) == 32 * kMiB);  // an earlier azimuth has left this size
 }
 
 TEST_CASE("a Redis that empties its backlog when it is resized is left alone") {
