@@ -78,7 +78,6 @@ struct Topology {
   // Names the primary's Redis process, the same at every node (session/scan_cursor.h): in a cluster
   // by the epoch's replication id, elsewhere by the run_id that was last seen. Empty: not known.
   std::string process = {};
-  bool marks_cursors = true;  // no living node is of a release without marks
   // While `holding`: requests that were sent are waited for, however long they take.
   bool awaits_work = false;
   // Only completed switchovers lead from this epoch to `epoch`. 0: from none, or that is not known.

@@ -87,6 +87,9 @@ AZIMUTH_REASON(kForceUncontrolled, "force_uncontrolled", "the Redis of {0} canno
 AZIMUTH_REASON(kOtherKey, "other_key",
                "datagrams arrive with another cluster key: give all nodes the same "
                "cluster.key_file")
+AZIMUTH_REASON(kReleaseRefused, "release_refused",
+               "the azimuth of {nodes} is older than 0.5.0, and is refused: upgrade one release at "
+               "a time, or stop all nodes and upgrade them together")
 AZIMUTH_REASON(kDiskHangs, "disk_hangs", "the disk of {nodes} hangs: fix that")
 AZIMUTH_REASON(kAwaitsLoading, "awaits_loading",
                "wait until the Redis of {nodes} has loaded its data")

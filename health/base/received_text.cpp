@@ -42,14 +42,6 @@ Reasons received_reasons(std::string_view codes, const std::string& sentence) {
   return reasons;
 }
 
-std::string without_clauses(std::string sentence, const std::vector<std::string>& clauses) {
-  for (const std::string& clause : clauses) {
-    const std::size_t at = clause.empty() ? std::string::npos : sentence.find(clause);
-    if (at != std::string::npos) sentence.erase(at < 2 ? at : at - 2, clause.size() + 2);
-  }
-  return sentence;
-}
-
 RedisTrouble write_trouble_from_sentence(const std::string& sentence) {
   return cut_at_colon(sentence, sentence.rfind(": "));
 }

@@ -1,12 +1,11 @@
 // Some processes send a reason (for example, why there is no primary) as an English sentence
-// instead of a code (why.h). This file parses such sentences. Releases before 0.5.0 send all
-// reasons that way. Keep all parsing of sentences here, so that other code only reads the fields of
-// a Why. Pure.
+// instead of a code (why.h). That is so for log events, and for codes that are too long for a
+// datagram or are of a newer release. Keep all parsing of sentences here, so that other code only
+// reads the fields of a Why. Pure.
 #pragma once
 
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "health/base/why.h"
 
@@ -19,10 +18,6 @@ Why why_from_sentence(const std::string& sentence);
 // Returns the reasons in a datagram: its `codes` if this release can read them, or else its
 // `sentence`.
 Reasons received_reasons(std::string_view codes, const std::string& sentence);
-
-// A node of an older release joins all its reasons in one `sentence`. Returns that sentence with
-// each of `clauses` removed.
-std::string without_clauses(std::string sentence, const std::vector<std::string>& clauses);
 
 // These two functions split a sentence into what is wrong and the advice. The first takes the
 // reason why a node's Redis refuses writes (live::Vitals). The second takes a difference between

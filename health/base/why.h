@@ -120,7 +120,7 @@ class Reasons {
   std::vector<Why> all_;
 };
 
-// A datagram carries reasons twice: as codes, and as a sentence for older releases.
+// A datagram carries reasons twice: as codes, and as a sentence for a node that lacks a code.
 inline constexpr std::size_t kReasonCodesBytesMax = 600;
 // Encodes `reasons` as codes for a datagram. Returns "" in three cases: the list is empty, one of
 // the reasons is known only as a sentence, or the result would exceed kReasonCodesBytesMax.

@@ -82,10 +82,7 @@ ClusterConfig::ClusterConfig(Settings settings, Store store)
 
 // Whether the present epoch has a leader that replicates the record.
 bool ClusterConfig::shared() const {
-  const GroupView& view = sight_.view;
-  if (view.leader.empty() || is_split_epoch(view.epoch)) return false;
-  const Sight::Peer* const leader = find_peer(view.leader);
-  return leader == nullptr || leader->shares;
+  return !sight_.view.leader.empty() && !is_split_epoch(sight_.view.epoch);
 }
 
 bool ClusterConfig::follows() const {
@@ -105,8 +102,6 @@ void ClusterConfig::on_group(Instant now, Sight sight) {
   const bool ours = view.leader == settings_.node || (sight_.adopted && !view.removed);
   using Allowed = LocalConfig::Allowed;
   local_.allow(!ours ? Allowed::kNothing : view.leader.empty() ? Allowed::kUsers : Allowed::kAll);
-  const Sight::Peer* const leader = find_peer(view.leader);
-  if (leader != nullptr && !leader->shares) rightly_empty_ = true;
   if (same) return;
   // The leader or epoch has changed, so drop all unanswered requests to other nodes.
   asked_.clear();
@@ -388,12 +383,6 @@ std::vector<std::string> ClusterConfig::known_passwords(const Change& change) co
 
 // --- what operators are told: where members differ, and what is not shared
 
-std::string ClusterConfig::why_alone() const {
-  const auto older = std::ranges::find(sight_.peers, false, &Sight::Peer::shares);
-  if (older == sight_.peers.end()) return {};
-  return older->id + " runs an older release, so ACL and CONFIG SET change only the primary";
-}
-
 std::vector<Note> ClusterConfig::own_notes() const {
   std::vector<Note> notes;
   const std::string& node = settings_.node;
@@ -532,13 +521,7 @@ std::vector<Note> ClusterConfig::notes(Instant now) const {
     notes.push_back({Note::Kind::kSettings,
                      "members differ in users or settings: run azimuth doctor at a member"});
   }
-  if (!sight_.older_sidecar.empty()) {
-    notes.push_back({Note::Kind::kLimit, "ACL and CONFIG SET at " + sight_.older_sidecar +
-                                             " change only the primary: it runs an older release"});
-  }
-  if (std::string why = why_alone(); !why.empty()) {
-    notes.push_back({Note::Kind::kLimit, std::move(why)});
-  } else if (settings_.has_redis && !shared() && record().version() != RecordVersion{}) {
+  if (settings_.has_redis && !shared() && record().version() != RecordVersion{}) {
     notes.push_back({Note::Kind::kLimit, settings_.node +
                                              " hears no primary with a majority, and " +
                                              "goes by the last users and settings that it knows"});

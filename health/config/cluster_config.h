@@ -43,7 +43,6 @@ struct Sight {
     std::string id;
     bool member = true;  // false for a witness
     bool alive = true;
-    bool shares = true;  // the peer's release supports this protocol
     bool far = false;    // the peer is in another region
   };
   GroupView view;
@@ -51,7 +50,6 @@ struct Sight {
   bool has_outsiders = false;      // some node has no Redis of its own
   std::string run_id;              // the run id of the local Redis
   bool adopted = true;             // the group has accepted the local Redis as its own (GroupState)
-  std::string older_sidecar = {};  // a sidecar whose release lacks this protocol, if any
   // The leader's gossip says that members differ in users or settings. A sidecar gets no details.
   bool members_differ = false;
   Duration longest_lease = {};  // the longest lease of any other member, even a removed one
@@ -225,7 +223,6 @@ class ClusterConfig {
   void save(Instant now, const Disk& disk);
   void note_applied();
   void renew_login();
-  std::string why_alone() const;
   std::vector<Note> own_notes() const;
   std::vector<Note> group_notes(Instant now) const;
   std::string describe_align(const LocalConfig::Values& values) const;

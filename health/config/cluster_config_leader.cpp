@@ -42,10 +42,9 @@ void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_
   Follower& each = follower(to);
   each.notice_at = now + kNoticeAgainAfter;
   const bool ready = gathered_ && is_record_saved();
-  const bool users_alike = each.compared.first != 0 && each.report &&
-                           each.compared.first == each.report->present &&
-                           std::ranges::none_of(each.differences, is_user) && why_alone().empty() &&
-                           local_.why_no_users().empty() && sight_.older_sidecar.empty();
+  const bool users_alike =
+      each.compared.first != 0 && each.report && each.compared.first == each.report->present &&
+      std::ranges::none_of(each.differences, is_user) && local_.why_no_users().empty();
   out_.datagrams.push_back(
       {to, encode(Datagram(Notice{sight_.view.epoch, asked_ms, ready, record().version(),
                                   record().digest(), may_read, group_notes(now), users_alike}))});
@@ -59,10 +58,8 @@ void ClusterConfig::gather(Instant now) {
   std::vector<std::pair<RecordVersion, std::string>> heard;
   std::size_t silent = 0;
   for (const std::string& voter : electorate.voters) {
-    const Sight::Peer* const peer = find_peer(voter);
-    const bool has_none = peer != nullptr && peer->alive && !peer->shares;
-    if (voter == settings_.node || has_none) {
-      if (has_none || informed()) heard.emplace_back();
+    if (voter == settings_.node) {
+      if (informed()) heard.emplace_back();
     } else if (const std::optional<Report>& report = follower(voter).report) {
       if (report->informed) heard.emplace_back(report->version, voter);
     } else {
@@ -140,7 +137,7 @@ void ClusterConfig::ask_to_forget(Instant now) {
   forget_at_ = now + kForgetRetryAfter;
   for (auto& each : followers_) each.second.rid_of.reset();
   for (const Sight::Peer& peer : sight_.peers) {
-    if (peer.member && peer.shares) ask(peer.id, {Question::Kind::kSurvey});
+    if (peer.member) ask(peer.id, {Question::Kind::kSurvey});
   }
   forget(now);
 }
@@ -179,7 +176,6 @@ void ClusterConfig::lead(Instant now) {
   const bool news = gathered_ && !store_.saving() && announced_ != record().version();
   if (news) announced_ = record().version();
   for (const Sight::Peer& peer : sight_.peers) {
-    if (!peer.shares) continue;
     Follower& each = follower(peer.id);
     const RecordVersion version = record().version();
     const bool current =

@@ -66,9 +66,6 @@ std::optional<Verdict> ClusterConfig::verdict_here(const Request& request) const
     if (view.leader.empty() || view.leader == request.leader) return std::nullopt;
     return Verdict{Verdict::Kind::kUncertain, "the primary has moved"};
   }
-  if (std::string why = why_alone(); !why.empty()) {
-    return Verdict{Verdict::Kind::kAlone, std::move(why)};
-  }
   if (!is_split_epoch(view.epoch) || view.leader.empty()) return std::nullopt;
   return Verdict{Verdict::Kind::kDown, "this side of a split has no majority"};
 }

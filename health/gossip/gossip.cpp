@@ -135,7 +135,10 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
   if (!silent_leader_.empty()) probe_region_of(now, std::exchange(silent_leader_, {}));
   if (now >= next_probe_) probe_next(now);
   if (now >= next_meet_) meet(now);
-  if (now >= next_pull_) pull_some(now);
+  if (now >= next_pull_) {
+    check_refused(now);
+    pull_some(now);
+  }
   if (now >= next_forget_) {
     next_forget_ = now + kForgetEvery;
     nodes_.forget(now - kDeadKept);
@@ -194,6 +197,7 @@ void Gossip::on_packet(Instant now, std::string_view from, std::string_view byte
   if (!packet) return;
   random_.stir(bits);
   if (packet->sender.id == self_.id) return on_namesake(now, from, *packet);
+  if (refuses(now, packet->sender)) return;
   // A sender with the status kLeft is not part of the cluster, so its packet does not count as this
   // node's first contact. That covers both a node that is leaving and a diagnostic probe, which
   // sends the same status.

@@ -5,8 +5,9 @@
 // Invariants: a node's traffic per period does not depend on the number of nodes. A record changes
 // only if its own node raises its incarnation or version, or if that node is suspected or declared
 // dead. kGossipNodesMax bounds the memory. Packets arrive decrypted and authenticated, and a
-// malformed one changes nothing. If two nodes have the same id, one of them stops sending. Pure;
-// owned by the control thread.
+// malformed one changes nothing. If two nodes have the same id, one of them stops sending. A node
+// of a release before 0.5.0 gets no answer, and its records are not stored. Pure; owned by the
+// control thread.
 #pragma once
 
 #include <algorithm>
@@ -51,7 +52,9 @@ struct GossipOutbox {
     kDead,
     kLeft,
     kIdTaken,
-    kClock
+    kClock,
+    kRefused,      // the node has entered Gossip::refused(), or has restarted there
+    kRefusalEnded  // it has been upgraded, or is no longer heard
   };
   struct Event {
     News news;
@@ -103,6 +106,12 @@ struct GossipContest {
   Instant ask_again, deadline;
 };
 
+// A running node whose release is too old (NodeRecord::is_refused).
+struct RefusedNode {
+  NodeRecord record;
+  Instant heard;
+};
+
 class Gossip {
  public:
   Gossip(NodeRecord own, GossipTimes given_times, Instant start);
@@ -142,6 +151,13 @@ class Gossip {
   const NodeRecord& self() const { return self_; }
   const NodeRecord* find(std::string_view id) const;
   std::vector<const NodeRecord*> nodes() const;  // all other nodes, sorted by id
+  // The nodes that are refused for their release, by id. An entry ends when the node is heard with
+  // a newer release, or has been silent for 10 to 15 s. At most kCorrespondentsMax are client
+  // nodes.
+  const std::map<std::string, RefusedNode, std::less<>>& refused() const { return refused_; }
+  // Whether this node may exchange other datagrams than gossip with the node `id`. While any node
+  // is refused, a node without a record is not trusted either, since its release is unknown.
+  bool admits(std::string_view id) const;
   // Lifeguard's local health, from 0 (healthy) to 4. Higher means that this node itself seems slow.
   unsigned local_health() const { return health_; }
   // Whether another node had our id first. This node stays silent until that node is gone.
@@ -198,6 +214,12 @@ class Gossip {
   // returns null.
   const GossipNode* misbelief(const NodeRecord& sender) const;
 
+  // gossip_news.cpp: refused nodes
+  //
+  // Keeps `refused_` up to date. Returns true if the packet of `sender` must be ignored.
+  bool refuses(Instant now, const NodeRecord& sender);
+  void check_refused(Instant now);
+
   // gossip_news.cpp: this node
   void on_own_record(Instant now, const NodeRecord& record);
   void on_namesake(Instant now, std::string_view from, const GossipPacket& packet);
@@ -230,6 +252,7 @@ class Gossip {
   GossipTimes times_;
   GossipRandom random_;
   GossipNodes nodes_;
+  std::map<std::string, RefusedNode, std::less<>> refused_;
   GossipOutbox outbox_;
   std::vector<Seed> seeds_;
   std::size_t seed_turn_ = 0;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
-#include <tuple>
 #include <utility>
 
 #include "conf/limits.h"
@@ -16,10 +15,8 @@ namespace {
 // A suspicion lasts for at least this many round trips. The suspect thus has time to learn of the
 // suspicion and to refute it, even if a few packets are lost.
 constexpr unsigned kSuspicionTrips = 4;
-// The flags that describe a node's release. Older releases drop them when they forward a record.
-constexpr bool NodeRecord::*kReleaseFlags[] = {
-    &NodeRecord::knows_regions, &NodeRecord::marks_cursors, &NodeRecord::answers_probes,
-    &NodeRecord::leases_reads};
+// A refused node that has answered no ping for this long is assumed to have stopped.
+constexpr Duration kRefusedKept = seconds(10);
 
 // If two nodes have the same id, a node that has been in contact with the cluster for this long
 // assumes that it had the id first.
@@ -34,18 +31,6 @@ constexpr unsigned kAskedMax = 5;
 constexpr std::int64_t kSeedPatience = 5;
 constexpr std::size_t kSeedsAtOnce = 3;
 
-// Copies the fields that describe a node's health. They need special care, because an older release
-// (one without `answers_probes`) drops them when it forwards a record. Returns true if `to` has
-// changed.
-bool copy_condition(const NodeRecord& from, NodeRecord& to) {
-  const auto condition = [](auto& of) {
-    return std::tie(of.impairment, of.slow_save_tenths, of.was_busy);
-  };
-  const bool differs = condition(from) != condition(to);
-  condition(to) = condition(from);
-  return differs;
-}
-
 }  // namespace
 
 // --- Other nodes ---------------------------------------------------------------------------------
@@ -59,6 +44,12 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
   const NodeRecord& record = item.record;
   if (record.id == self_.id) return on_own_record(now, record);
   GossipNode* node = nodes_.find(record.id);
+  if (record.is_refused()) {
+    // Only the node's own answer shows whether it is too old, or a node that forwarded the record.
+    if (node == nullptr && record.lives() && !refused_.contains(record.id))
+      send(record.address, {GossipKind::kPing, ++numbers_, record.id, {}});
+    return;
+  }
   if (node == nullptr) return learn_unknown(now, record, tell_on);
   const NodeRecord& known = node->record;
   if (record.incarnation < known.incarnation) return;
@@ -70,30 +61,12 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
   const bool facts = refuted || record.version > known.version;
   if (facts) {
     const NodeRecord before = std::exchange(node->record, record);
-    if (record.boot == before.boot) {
-      for (const auto flag : kReleaseFlags) node->record.*flag |= before.*flag;
-      node->record.lease_ms = std::max(before.lease_ms, record.lease_ms);
-      // Keep the known `listing`, because an older release drops that field from the records that
-      // it forwards.
-      if (record.listing.empty() && record.address == before.address)
-        node->record.listing = before.listing;
-      if (!record.answers_probes) copy_condition(before, node->record);
-    }
+    // Release 0.5.0 drops `leases_reads` from the records that it forwards.
+    if (record.boot == before.boot) node->record.leases_reads |= before.leases_reads;
     node->record.status = before.status;
   } else if (direct) {
     node->record.offset = record.offset;
-    if (record.version == known.version && record.address == known.address) {
-      node->record.listing = record.listing;
-      // Take `diverged` and `needs` from the node's own packet, because an older release drops them
-      // from the records that it forwards.
-      node->record.diverged = record.diverged;
-      node->record.needs = record.needs;
-      if (copy_condition(record, node->record)) emit(News::kUpdated, record.id);
-    }
-    for (const auto flag : kReleaseFlags) {
-      if (record.*flag && !std::exchange(node->record.*flag, true)) emit(News::kUpdated, record.id);
-    }
-    if (std::exchange(node->record.lease_ms, record.lease_ms) != record.lease_ms)
+    if (record.leases_reads && !std::exchange(node->record.leases_reads, true))
       emit(News::kUpdated, record.id);
   }
   if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes_.enqueue(*node);
@@ -216,6 +189,42 @@ const GossipNode* Gossip::misbelief(const NodeRecord& sender) const {
                       node->record.incarnation <= sender.incarnation &&
                       node->record.status == NodeStatus::kAlive;
   return agreed ? nullptr : node;
+}
+
+// --- Refused nodes -------------------------------------------------------------------------------
+// A node of a release before 0.5.0 is treated as if the network to it were cut. README.md says why
+// that is safe.
+
+bool Gossip::refuses(Instant now, const NodeRecord& sender) {
+  const auto known = refused_.find(sender.id);
+  // The probe of `azimuth doctor` has the status kLeft. It names no release, and needs an answer.
+  if (!sender.is_refused() || sender.status == NodeStatus::kLeft) {
+    if (known == refused_.end()) return false;
+    refused_.erase(known);
+    emit(News::kRefusalEnded, sender.id);
+    return false;
+  }
+  const std::size_t most = sender.takes_part() ? kGossipNodesMax : kCorrespondentsMax;
+  if (known == refused_.end() && refused_.size() >= most) return true;
+  if (known == refused_.end() || known->second.record.boot != sender.boot)
+    emit(News::kRefused, sender.id);
+  refused_.insert_or_assign(sender.id, RefusedNode{sender, now});
+  return true;
+}
+
+// Pings the refused nodes, which may have forgotten this one, and forgets those that are silent.
+void Gossip::check_refused(Instant now) {
+  std::erase_if(refused_, [&](const auto& entry) {
+    const bool is_silent = now - entry.second.heard >= kRefusedKept;
+    if (is_silent) emit(News::kRefusalEnded, entry.first);
+    return is_silent;
+  });
+  for (const auto& [id, node] : refused_)
+    send(node.record.address, {GossipKind::kPing, ++numbers_, id, {}});
+}
+
+bool Gossip::admits(std::string_view id) const {
+  return refused_.empty() || (!refused_.contains(id) && nodes_.find(id) != nullptr);
 }
 
 // --- This node -----------------------------------------------------------------------------------

@@ -11,7 +11,8 @@ namespace {
 
 constexpr std::uint8_t kFormatVersion = 1;
 
-// These bits are part of the wire format. Add new flags without changing the existing ones.
+// These bits are part of the wire format. Add new flags without changing the existing ones, and
+// without using a bit of kFeaturesOf050.
 constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {1, &NodeRecord::member},
     {2, &NodeRecord::wants_vote},
@@ -21,24 +22,17 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {32, &NodeRecord::readable},
     {64, &NodeRecord::counts_reads},
     {128, &NodeRecord::hasty},
-    {256, &NodeRecord::shares_config},
     {512, &NodeRecord::outdated},
     {16777216, &NodeRecord::users_alike},
     {1024, &NodeRecord::members_differ},
     {2048, &NodeRecord::direct_clients},
     {4096, &NodeRecord::sentinels},
-    {8192, &NodeRecord::can_leave},
     {16384, &NodeRecord::has_left},
-    {262144, &NodeRecord::tries_tcp},
     {524288, &NodeRecord::redis_loading},
-    {1048576, &NodeRecord::knows_regions},
     {32768, &NodeRecord::forwards},
     {33554432, &NodeRecord::diverged},
-    {67108864, &NodeRecord::marks_cursors},
-    {134217728, &NodeRecord::answers_probes},
     {4194304, &NodeRecord::aof_pending},
     {8388608, &NodeRecord::needs_checkpoints},
-    {65536, &NodeRecord::knows_checkpoints},
     {2097152, &NodeRecord::was_busy},
     {268435456, &NodeRecord::keeps_nothing},
     {131072, &NodeRecord::keeps_history},
@@ -74,11 +68,12 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   printable_text(codec, m.leader, kNameBytesMax);
   printable_text(codec, m.replid, kGossipReplidBytesMax);
   codec(m.boot, m.incarnation, m.version), codec.byte(m.status, NodeStatus::kLeft);
-  std::uint64_t flags = 0;
+  std::uint64_t flags = m.features;
   for (const auto& [bit, field] : kFlags) flags |= m.*field ? bit : 0;
   codec(flags, m.bootstrap_expect, m.epoch, m.offset);
   if constexpr (kDecodes<decltype(codec)>) {
     for (const auto& [bit, field] : kFlags) m.*field = (flags & bit) != 0;
+    m.features = static_cast<std::uint32_t>(flags & kFeaturesOf050);
     codec.check(!m.id.empty() && !m.address.empty());
   }
   if (codec.more()) codec(m.replica_port);

@@ -14,6 +14,13 @@ namespace azimuth {
 
 enum class NodeStatus : std::uint8_t { kAlive, kSuspect, kDead, kLeft };
 
+// The bits of a record's flags by which releases up to 0.5.0 announced their features. Each
+// constant includes those before it. Releases 0.5.0 and 0.6.0 still read these bits, so they must
+// be sent.
+inline constexpr std::uint32_t kFeaturesOf030 = 256U | 8192U | 262144U | 1048576U;
+inline constexpr std::uint32_t kFeaturesOf040 = kFeaturesOf030 | 67108864U;
+inline constexpr std::uint32_t kFeaturesOf050 = kFeaturesOf040 | 65536U | 134217728U;
+
 // A node's description of itself. Other nodes may affect only `status` and `incarnation`. In the
 // comments below, "it" is the described node, and "its release" is its version of azimuth.
 struct NodeRecord {
@@ -31,7 +38,6 @@ struct NodeRecord {
   bool readable = false;      // a replica that is in sync: may serve reads
   bool counts_reads = false;  // its Redis evicts keys by LRU or LFU
   bool hasty = false;         // its clock is ahead of the primary's, so keys expire too early there
-  bool shares_config = false;  // its release syncs ACL users and settings (health/config)
   // Its Redis may lack the cluster's latest ACL users, so no reads are sent there.
   bool outdated = false;
   // The leader has verified that this node's Redis has the same ACL users as the primary.
@@ -39,16 +45,12 @@ struct NodeRecord {
   bool direct_clients = false;  // clients bypass azimuth to use its Redis (direct_clients.h)
   bool sentinels = false;       // Sentinels are connected to its Redis
   bool members_differ = false;  // it leads, and has found members with other users or settings
-  bool can_leave = false;       // its release supports `azimuth leave` (leave.h)
   bool has_left = false;        // `azimuth leave` has dissolved its cluster
   // No cluster exists yet, and the node forwards requests to the external Redis that the cluster is
   // going to take over from (health/operations/takeover.h).
   bool forwards = false;
   std::uint32_t bootstrap_expect = 1;
-  bool tries_tcp = false;      // its release takes part in the TCP reachability checks
   bool redis_loading = false;  // its Redis is reading its data at this moment
-  bool knows_regions = false;  // its release obeys Electorate::region
-  bool marks_cursors = false;  // its release tags SCAN cursors (session/scan_cursor.h)
   std::uint64_t epoch = 0;     // the epoch that the node follows or leads
   std::string leader;          // the leader of `epoch`, as far as the node knows
   std::string replid;          // the replication id of its Redis
@@ -71,11 +73,9 @@ struct NodeRecord {
   // The properties of its Redis that decide whether one Redis can load a full resync from another.
   // They are set only if its Redis is the primary, is `diverged`, or has a low `databases` setting.
   CopyNeeds needs = {};
-  bool answers_probes = false;     // its release has the probes of health/impairment
   bool aof_pending = false;        // no write reaches its append-only file yet (LocalRedis)
   bool needs_checkpoints = false;  // its Redis saves its data (LocalRedis::persists)
   bool keeps_nothing = false;      // its Redis is known to save nothing
-  bool knows_checkpoints = false;  // its release compares checkpoints in elections
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
   std::uint8_t slow_save_tenths = 0;
@@ -84,7 +84,11 @@ struct NodeRecord {
   std::uint64_t lossless_from = 0;
   bool keeps_history = false;  // it saves the cluster's history (health/history)
   bool leases_reads = false;   // its release has read leases (health/replication/read_leases.h)
+  std::uint32_t features = kFeaturesOf050;  // a subset of those bits
 
+  // Whether the node's release is older than 0.5.0, and so cannot be in one cluster with this one.
+  // A record that such a node has forwarded looks the same, because it drops unknown flags.
+  bool is_refused() const { return (features & ~kFeaturesOf040) == 0; }
   unsigned release_major() const { return release >> 8U & 0xFFU; }
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
   bool takes_part() const { return member || wants_vote; }  // false for a client node

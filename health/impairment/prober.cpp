@@ -60,7 +60,7 @@ void Prober::set_nodes(const NodeRecord& self, std::vector<const NodeRecord*> ot
   votes_ = votes(&self);
   std::erase_if(others, [&](const NodeRecord* node) {
     const bool matters = votes(node) || (votes_ && node->member && node->lives());
-    return !matters || !node->answers_probes || node->region != self.region;
+    return !matters || node->region != self.region;
   });
   std::stable_partition(others.begin(), others.end(), votes);
   // Probe nobody if there are fewer than two other nodes, since it takes two observers to find a

@@ -118,6 +118,8 @@ Reasons Advice::explain(Instant now, const GroupView& seen, PodCount pods) const
   } else {
     reasons = coded(WhyCode::kRedisTooOld, why_too_old(too_old, self), too_old);
   }
+  if (seen.leader.empty() && !core_.refused.empty())
+    reasons.add({WhyCode::kReleaseRefused, core_.refused});
   Names strangers;  // nodes on the voter list that belong to another cluster of the same name
   for (const std::string& node : core_.foreign)
     if (core_.state.electorate.has(node)) strangers.push_back(node);
@@ -134,6 +136,7 @@ Reasons Advice::explain(Instant now, const GroupView& seen, PodCount pods) const
 
 Reasons Advice::with_safest_advice(const Why& why) const {
   if (!why.advises_force()) return why;
+  if (!core_.refused.empty()) return why.advising(Remedy::kNone);
   // Do not advise a forced election while a live node is merely waiting for its disk.
   const Names loading = core_.loading_members();
   Names hanging;

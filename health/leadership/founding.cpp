@@ -50,6 +50,7 @@ Why wait_for_founders(std::size_t present, std::size_t expected, const Names& wi
 }  // namespace
 
 Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters) {
+  if (!core.refused.empty()) return {WhyCode::kReleaseRefused, core.refused};
   Names members, witnesses, unready;
   std::size_t count = 0;
   const auto consider = [&](const std::string& node, bool member, bool wants_vote, bool ready) {

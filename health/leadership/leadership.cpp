@@ -180,6 +180,11 @@ void Leadership::on_other_key(Instant now, bool heard) {
   if (std::exchange(advice_.hears_other_key, heard) != heard) settle(now);
 }
 
+void Leadership::on_refused(Instant now, std::vector<std::string> nodes) {
+  set_refused(std::move(nodes));
+  settle(now);
+}
+
 void Leadership::set_preference(Instant now, Preference preference) {
   if (preference.names != core_.settings.prefer.names) mover_.placement.release();
   set_prefer(std::move(preference));
@@ -525,7 +530,7 @@ void Leadership::on_loss_wish(Instant now, const Wish& wish) {
   Electorate next;
   std::string outlook;
   flaw = survey_.objection_to_loss(now, lost);
-  if (flaw.why.empty()) flaw = survey_.choose_survivors(now, lost, next, outlook);
+  if (flaw.why.empty()) flaw = survey_.choose_survivors(now, next, outlook);
   if (!flaw.why.empty()) return answer(flaw);
   if (wish.kind != Wish::Kind::kLoseConfirmed)
     return answer(refusal(std::string(kNotConfirmed) + outlook));

@@ -44,6 +44,9 @@ class Leadership final : public Consensus {
   }
   // Reports whether this node is receiving datagrams that were encrypted with another cluster key.
   void on_other_key(Instant now, bool heard);
+  // Reports the running members and witnesses that gossip refuses for their release. While there is
+  // one, this node founds no cluster, leads no split, and gives up no voter.
+  void on_refused(Instant now, std::vector<std::string> nodes);
 
   // Sets cluster.prefer. An operator's switchover suspends that setting, but changing the list of
   // names puts it back into effect.

@@ -70,13 +70,10 @@ struct PeerFacts {
   std::uint64_t epoch = 0;  // the epoch of the last leader that the node has heard of
   std::uint32_t bootstrap_expect = 1;
   std::string zone, region;
-  bool tries_tcp = true;       // as in NodeRecord
   bool redis_loading = false;  // as in NodeRecord
   bool keeps_nothing = false;  // as in NodeRecord
-  bool knows_regions = true;   // as in NodeRecord
   bool impaired = false;  // the node is impaired and should be avoided (health/base/impairment.h)
   Duration slow_save{};   // how long a save takes, if its disk is slow; otherwise 0
-  bool knows_checkpoints = true;  // as in NodeRecord
   ServerRelease release;          // the product and version of the node's Redis
 
   bool takes_part() const { return member || wants_vote; }  // false for a client node

@@ -55,6 +55,7 @@ Objection find_lost(const Core& core, PodCount pods, std::string_view names, Nod
   if (!core.in_group())
     return refusal(core.settings.node + " is in no cluster yet: ask another member");
   if (core.removed()) return refusal(taken_out(core, pods).text());
+  if (!core.refused.empty()) return refusal(Why{WhyCode::kReleaseRefused, core.refused}.text());
   const Names& voters = core.state.electorate.voters;
   const std::string the_voters = "the voters are " + listed(voters);
   while (!names.empty()) {
@@ -126,8 +127,7 @@ Objection Survey::objection_to_loss(Instant now, const NodeSet& lost) const {
 // The new voters come from the region of the survivor with the most data. An ordinary election
 // among them then picks that survivor. Members without a region are treated as one region. In that
 // case no primary region is set, so only members with cluster.voter can vote.
-Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate& next,
-                                   std::string& outlook) const {
+Objection Survey::choose_survivors(Instant now, Electorate& next, std::string& outlook) const {
   const auto held = [&](const std::string& node) { return holding_in(answers_.at(node).reply); };
   Names members, unseen;
   ProbeReply last;
@@ -173,8 +173,6 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   // Members of the region that are left out here become voters later, once they are in sync.
   next.voters.clear();
   for (const std::string& node : members) {
-    if (!core_.is_self(node) && !core_.peers.at(node).facts.knows_regions)
-      return refusal(node + " runs an older azimuth: upgrade it first");
     const bool fit = core_.region_of(node) == next.region && held(node).kind == held(best).kind;
     if (fit && can_vote(node) && next.voters.size() < kVotersMax) next.voters.push_back(node);
   }
@@ -192,13 +190,6 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   outlook += next.region.empty() ? " The new voters: "
                                  : " The region " + next.region + " gets the votes: ";
   outlook += listed(next.voters) + ".";
-  // Warn about lost nodes whose release is too old (`knows_regions` is false). If they returned,
-  // they would not understand that the voters have been replaced, and could elect a second primary.
-  Names older;
-  for (const std::string& node : lost)
-    if (!core_.known_of(node).facts.knows_regions) older.push_back(node);
-  if (!older.empty())
-    outlook += " An older azimuth cannot give way: keep " + listed(older) + " away until upgraded.";
   return {};
 }
 

@@ -96,20 +96,6 @@ bool needs_votes_outside(const Core& core) {
   return core.state.electorate.voters.size() < kVotersMax;
 }
 
-// Returns an error if a member's azimuth is too old to know about primary regions; empty otherwise.
-// Such a member would undo a region move if it became the primary.
-std::string older_members(const Core& core) {
-  Names older;
-  for (const auto& [node, known] : core.peers) {
-    const bool counts = core.state.electorate.has(node) ||
-                        (known.facts.alive && !core.state.electorate.removes(node));
-    if (counts && known.facts.member && !known.facts.knows_regions) older.push_back(node);
-  }
-  if (older.empty()) return {};
-  return listed(older) + (older.size() == 1 ? " runs" : " run") +
-         " an older azimuth: upgrade and start all members first, or remove those that are gone";
-}
-
 Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
                             const Wish& wish) {
   const Electorate& present = core.state.electorate;
@@ -127,7 +113,6 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
                         ? "none has a node.region"
                         : "there are members in " + listed({regions.begin(), regions.end()})));
   }
-  if (std::string older = older_members(core); !older.empty()) return refusal(std::move(older));
   if (!present.has_room_for_region(region)) {
     return refusal(
         "there is no room to record it: it takes a name of at most 63 bytes, or `azimuth member "

@@ -264,8 +264,7 @@ class Survey {
   void on_reply(Instant now, std::string_view from, const ProbeReply& reply);
   Objection objection_to_loss(Instant now, const NodeSet& lost) const;
   // Fills `next` with the new voters. `outlook` tells the operator which writes may be lost.
-  Objection choose_survivors(Instant now, const NodeSet& lost, Electorate& next,
-                             std::string& outlook) const;
+  Objection choose_survivors(Instant now, Electorate& next, std::string& outlook) const;
 
  private:
   struct Surveyed {

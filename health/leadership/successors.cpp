@@ -68,8 +68,7 @@ Sends Successors::on_reach(Names unreached) {
     // Send the list of unreachable nodes to the voters. Also send it to each node on the new or the
     // previous list. A listed node has no other way to learn whether it is reachable from here.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
-    const bool listens = known.facts.alive && known.facts.tries_tcp;
-    if (listens && (known.facts.wants_vote || named))
+    if (known.facts.alive && (known.facts.wants_vote || named))
       sends.push_back({node, Unreached{unreached_}});
   }
   return sends;

@@ -179,6 +179,8 @@ Finding node_finding(const NodeAnswer& node, std::string_view cluster) {
   const auto found = [&](const char* name, const std::string& text, const std::string& advice) {
     return problem_of(name, node.address, title + text, advice);
   };
+  if (!node.records.empty() && node.records.front().is_refused())
+    return release_refused(node.records.front());
   switch (node.tcp) {
     case Tcp::kOtherKey:
       return found("wrong_key", " has another cluster key",

@@ -65,6 +65,9 @@ struct NodeAnswer {
 // Whether the host in `address` ("host:port") is a loopback address.
 bool is_loopback_address(const std::string& address);
 
+// Reports that the node of `record` is refused, and names its release. Requires
+// record.is_refused().
+Finding release_refused(const NodeRecord& record);
 // Reports whether `node` is reachable and in our cluster. `cluster` is this node's cluster.name.
 Finding node_finding(const NodeAnswer& node, std::string_view cluster);
 

@@ -238,9 +238,6 @@ std::string Machine::obstacle(const Plan& plan, const Sight& sight) const {
       return node.id + " is away, and would come back as a node of the cluster. Start it, or " +
              "remove it with `azimuth member remove " + node.id + "`";
     }
-    if (node.alive && !node.able && !node.removed) {
-      return node.id + " runs an older azimuth, which cannot leave. Upgrade it first";
-    }
   }
   return replicas_in(sight) == plan.replicas ? "" : "the members have changed meanwhile";
 }
@@ -314,7 +311,7 @@ void Machine::finish(const Sight& sight, Outbox& out) {
   }
   for (const Sight::Node& node : sight.others) {
     const bool owes_report = open && takes_part(node) && !has_reported(node.id);
-    if (node.asked && node.alive && node.able && (owes_report || !node.has_left)) {
+    if (node.asked && node.alive && (owes_report || !node.has_left)) {
       ask(node.id, {Question::Kind::kLeave, state_.plan}, out);
     }
   }

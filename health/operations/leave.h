@@ -107,7 +107,6 @@ struct Sight {
   struct Node {
     std::string id;
     bool alive = true;
-    bool able = true;  // the node's release supports `azimuth leave`
     bool has_redis = true;
     bool asked = true;     // true for a member or a witness; client nodes are not asked
     bool removed = false;  // an operator has removed the node

@@ -46,6 +46,16 @@ void add_record_findings(const NodeRecord& record, Findings& all) {
   if (record.was_busy) all.push_back(primary_was_busy(record.id));
 }
 
+Finding release_refused(const NodeRecord& record) {
+  const char* const release = record.features == kFeaturesOf040   ? "0.4.0"
+                              : record.features == kFeaturesOf030 ? "0.3.0"
+                                                                  : "0.2.0 or older";
+  return problem_of("release_refused", record.address,
+                    record.id + " at " + record.address + " runs azimuth " + release +
+                        ", and is refused: this release works only beside 0.5.0 and later",
+                    "upgrade one release at a time, or stop all nodes and upgrade them together");
+}
+
 void advise_by_records(const NetworkSight& sight, const NodeAnswer& node, Finding& finding) {
   using Tcp = NodeAnswer::Tcp;
   const bool is_silent = node.tcp == Tcp::kSilent || finding.name == "udp_blocked";

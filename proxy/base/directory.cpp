@@ -107,8 +107,7 @@ DirectoryEntry decode_listing(std::string_view bytes) {
     address.service = static_cast<Service>(block.u8());
     address.ip = block.text(sizeof(in6_addr));
     address.port = static_cast<std::uint16_t>(block.number(UINT16_MAX));
-    entry.older = block.at_end();
-    if (!entry.older) address.name = block.text(bytes.size());
+    address.name = block.text(bytes.size());
     const bool is_ip =
         address.ip.size() == sizeof(in_addr) || address.ip.size() == sizeof(in6_addr);
     if (block.ok() && is_ip) entry.addresses.push_back(std::move(address));

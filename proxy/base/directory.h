@@ -47,9 +47,6 @@ struct DirectoryEntry {
   // stays true during an ordinary failover.
   bool serving = false;
   std::vector<ServiceAddress> addresses;
-  // True if the node runs an older release. In SENTINEL replies, that release always names itself
-  // as the master. It also lists no host names with its addresses.
-  bool older = false;
   std::string region = {};
   bool has_redis = true;
   // True if clients should be sent to another node where possible. The flag is set if this node is

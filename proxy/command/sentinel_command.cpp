@@ -63,9 +63,7 @@ const ServiceAddress* listed_as(const Directory& directory, const Endpoint& own)
 // and other libraries ask all Sentinels at once.
 void name_agreed_master(SentinelView& view, const Directory& directory, const Client& client) {
   const ServiceAddress* const listed = listed_as(directory, view.self.address);
-  const bool mixed = std::any_of(directory.others.begin(), directory.others.end(),
-                                 [](const DirectoryEntry& node) { return node.older; });
-  if (listed == nullptr || directory.others.empty() || (mixed && view.serving)) return;
+  if (listed == nullptr || directory.others.empty()) return;
   const Endpoint peer =
       parse_endpoint(client.wire.peer_text()).value_or(tcp_endpoint("127.0.0.1", 0));
   // For a client on this machine, use the machine's listed IP address instead of loopback. That is

@@ -100,6 +100,9 @@ Group::Hooks GroupWiring::group_hooks() {
   };
   hooks.on_elsewhere = [this](const auto& nodes) { syncs_.on_elsewhere(clock_now(), nodes); };
   hooks.on_too_old = [this](const auto& nodes) { syncs_.on_too_old(clock_now(), nodes); };
+  hooks.on_refused = [this](const auto& boots) {
+    process_.post_to_workers([boots](Worker& each) { each.peers().set_refused(boots); });
+  };
   hooks.on_pinged = [this](const std::string& node, const PingRecord& record) {
     process_.pings.set(node, record);
   };

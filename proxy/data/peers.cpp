@@ -88,6 +88,10 @@ void Peers::set_keys(const KeysInForce& keys) {
   if (links_) links_->set_keys(keys);
 }
 
+void Peers::set_refused(const std::set<std::uint64_t>& boots) {
+  if (links_) links_->set_refused(boots);
+}
+
 void Peers::set_topology(const Topology& topology, const Target& before, const Target& now) {
   if (!relays_) return;
   if (topology.holding) prepare_for_successor();

@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "proxy/data/replicas/token.h"
@@ -40,6 +41,8 @@ class Peers {
   void apply_settings();
   // Sets the cluster's secret keys for tokens and links. Call only if this node is in a cluster.
   void set_keys(const KeysInForce& keys);
+  // See Links::set_refused().
+  void set_refused(const std::set<std::uint64_t>& boots);
   // Tells the relays what they may let through. `before` and `now` say where the primary was and
   // is.
   void set_topology(const Topology& topology, const Target& before, const Target& now);

@@ -21,8 +21,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
   if (self.member) self.lease_ms = settings.cluster->lease_ms;
-  self.shares_config = self.answers_probes = self.knows_checkpoints = self.leases_reads = true;
-  self.can_leave = self.tries_tcp = self.knows_regions = self.marks_cursors = true;
+  self.leases_reads = true;
   self.keeps_history = self.takes_part();
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
@@ -380,6 +379,8 @@ void Group::publish(Instant now) {
   if (is_sidecar()) {
     const NodeRecord* voter = sidecar_.explain_vacancy(now, fresh, has_say(), random_);
     if (voter != nullptr) messenger_.send(voter->id, Probe{fresh.epoch, 0});
+    if (fresh.leader.empty() && !nodes_.refused.empty())
+      fresh.why.add({WhyCode::kReleaseRefused, nodes_.refused});
   }
   if (!has_say() && !has_left() && fresh.leader == gossip_.self().id) {
     fresh.leading = fresh.leader_ready = false;

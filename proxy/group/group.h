@@ -98,6 +98,8 @@ class Group {
     std::function<void()> on_read_lease = [] {};
     // A node has answered a ping, or has died.
     std::function<void(const std::string& node, const PingRecord&)> on_pinged = {};
+    // The boot ids of all processes that gossip refuses for their release. They must get no link.
+    std::function<void(const std::set<std::uint64_t>& boots)> on_refused = [](const auto&) {};
   };
 
   Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
@@ -288,6 +290,7 @@ class Group {
   void on_gossip_event(Instant now, const GossipOutbox::Event& event);
   void watch_ports(Instant now);
   void pass_seeds();
+  void pass_refused(Instant now);
 
   std::uint64_t random() { return random_(); }
 
@@ -343,6 +346,7 @@ class Group {
   std::uint32_t write_delay_us_ = 0;
   struct {
     std::set<std::string> elsewhere, too_old;
+    std::vector<std::string> refused;  // the members and witnesses among Gossip::refused()
   } nodes_;
 
   struct {

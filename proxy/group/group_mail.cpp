@@ -299,6 +299,8 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
 
 void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   gossip_log_.on_event(now, event);
+  if (event.news == GossipOutbox::News::kRefused || event.news == GossipOutbox::News::kRefusalEnded)
+    return pass_refused(now);
   if (event.news == GossipOutbox::News::kIdTaken) {
     participation_.set_id_taken_by(event.text);
     reach_.on_namesake(event.address);
@@ -320,6 +322,19 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
     if (founding == 0 || record->founding == founding) leadership_.on_followed(now, record->epoch);
   }
   topology_stale_ = peers_changed_ = true;
+  turns_.request_round();
+}
+
+void Group::pass_refused(Instant now) {
+  std::set<std::uint64_t> boots;
+  nodes_.refused.clear();
+  for (const auto& [id, node] : gossip_.refused()) {
+    boots.insert(node.record.boot);
+    if (node.record.takes_part() && nodes_.refused.size() < kVotersMax)
+      nodes_.refused.push_back(id);
+  }
+  hooks_.on_refused(boots);
+  if (!has_left()) leadership_.on_refused(now, nodes_.refused);
   turns_.request_round();
 }
 

@@ -215,7 +215,6 @@ Topology topology_of(const GroupSight& sight) {
   const std::vector<std::string> avoided = avoided_members(sight);
   for (const NodeRecord* record : nodes) {
     const bool own = record == &sight.self;
-    if (record->lives() && !record->marks_cursors) topology.marks_cursors = false;
     if (!record->member || (!own && sight.view.electorate.removes(record->id))) continue;
     const auto index = static_cast<int>(topology.members.size());
     if (is_primary(sight.view, record->id)) topology.primary = index;
@@ -363,11 +362,8 @@ config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeR
     sight.has_outsiders = sight.has_outsiders || ((!each->member || out) && each->lives());
     sight.longest_lease = std::max(sight.longest_lease, milliseconds(each->lease_ms));
     if (each->id == view.leader) sight.members_differ = each->members_differ;
-    const bool sidecar = !each->takes_part();
-    if (sidecar && each->lives() && !each->shares_config) sight.older_sidecar = each->id;
-    if (out || sidecar) continue;
-    sight.peers.push_back(
-        {each->id, each->member, each->lives(), each->shares_config, each->region != self.region});
+    if (out || !each->takes_part()) continue;
+    sight.peers.push_back({each->id, each->member, each->lives(), each->region != self.region});
   }
   return sight;
 }
@@ -385,9 +381,6 @@ PeerFacts peer_facts(const NodeRecord& record) {
   facts.bootstrap_expect = record.bootstrap_expect;
   facts.zone = record.zone;
   facts.region = record.region;
-  facts.tries_tcp = record.tries_tcp;
-  facts.knows_regions = record.knows_regions;
-  facts.knows_checkpoints = record.knows_checkpoints;
   facts.release = release_of(record.release);
   facts.redis_loading = record.redis_loading;
   facts.keeps_nothing = record.keeps_nothing;

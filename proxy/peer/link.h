@@ -239,6 +239,10 @@ class Link {
   void prove_keys();
   void check_keys();
 
+  // --- a peer of a release before 0.5.0
+  // Ends the link if Links::set_refused() has named the peer.
+  void check_release();
+
   // --- between zones
   bool offers_packing();
   void meet_peer();

@@ -315,6 +315,8 @@ void Link::on_hello(std::string_view payload) {
   if (peer_.version_least > kLinkVersionMost || peer_.version_most < kLinkVersionLeast) {
     return die(LinkFault::kForeign, "no version of the protocol in common");
   }
+  check_release();
+  if (dead()) return;
   state_ = State::kUp;
   meet_peer();
   links_.on_link_up(*this);
@@ -323,6 +325,11 @@ void Link::on_hello(std::string_view payload) {
   if (links_.settings().psks.size() > 1) prove_keys();
   if (!plain_.empty()) mark_dirty();
   update_poll();
+}
+
+void Link::check_release() {
+  if (links_.refused_.contains(peer_.boot))
+    die(LinkFault::kForeign, "the peer runs a release before 0.5.0, and is refused");
 }
 
 void Link::on_open(std::uint32_t id, std::string_view payload) {

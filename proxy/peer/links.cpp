@@ -225,6 +225,13 @@ void Links::set_keys(const KeysInForce& keys) {
   }
 }
 
+void Links::set_refused(std::set<std::uint64_t> boots) {
+  refused_ = std::move(boots);
+  for (Link* link : all_links()) {
+    if (link->up()) link->check_release();
+  }
+}
+
 void Links::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
   settings_.certificates = std::move(certificates);
   make_channels();

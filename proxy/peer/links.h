@@ -18,6 +18,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -121,6 +122,9 @@ class Links {
   void set_certificates(std::shared_ptr<const LinkCertificates> certificates);
   // Links that stand go on, unless their peer has none of these keys.
   void set_keys(const KeysInForce& keys);
+  // Ends and refuses the links of the processes with these boot ids, whose release is too old. Only
+  // gossip can tell, because the HELLO of such a release is the same as ours.
+  void set_refused(std::set<std::uint64_t> boots);
   // A connection that was accepted elsewhere.
   void accept(int fd);
 
@@ -204,6 +208,7 @@ class Links {
   std::vector<char> wire_;  // what a recv brings, before it is deciphered
   std::function<std::optional<PeerPlace>(std::string_view)> places_;
   AskGossip gossip_;
+  std::set<std::uint64_t> refused_;  // see set_refused()
   std::vector<Link*> waiting_;  // that hold replication back
   ReceiveBuffer receive_buffer_;
 };

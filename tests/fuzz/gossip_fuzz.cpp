@@ -51,6 +51,19 @@ void decodes_to_itself(std::string_view bytes) {
   HOLDS(!all || twice->items.size() == packet->items.size());
 }
 
+// Returns a valid packet as release 0.5.0 would send it. Gossip would refuse most random records.
+std::string with_features(const std::string& bytes) {
+  std::optional<GossipPacket> packet = decode_gossip_packet(bytes);
+  if (!packet) return bytes;
+  packet->sender.features = kFeaturesOf050;
+  GossipPacketWriter writer(packet->head, packet->sender);
+  for (GossipItem& item : packet->items) {
+    item.record.features = kFeaturesOf050;
+    writer.add(item.record, item.accusers);
+  }
+  return writer.take();
+}
+
 void carry_out(Gossip& gossip) {
   for (const auto& packet : gossip.take_outbox().packets) {
     HOLDS(!packet.to.empty());
@@ -92,7 +105,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       const std::string bytes(rest.substr(0, length));
       rest.remove_prefix(bytes.size());
       decodes_to_itself(bytes);
-      gossip.on_packet(now, step % 2 == 0 ? "x:1" : "seed:1", bytes, random);
+      gossip.on_packet(now, step % 2 == 0 ? "x:1" : "seed:1",
+                       step % 16 >= 14 ? bytes : with_features(bytes), random);
       gossip.on_heard(now, "x");
     }
     carry_out(gossip);

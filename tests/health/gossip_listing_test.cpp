@@ -1,5 +1,4 @@
-// Tests that gossip keeps a node's listing (the addresses at which it serves clients). Nodes of an
-// older release do not know that field, and drop it from the records that they pass on.
+// Tests which facts gossip takes from the records that other nodes pass on.
 #include <string>
 
 #include "health/gossip/gossip.h"
@@ -9,7 +8,7 @@
 namespace azimuth::gossip_listing_test {
 namespace {
 
-TEST_CASE("a listing survives records that an older release has passed on") {
+TEST_CASE("read leases survive records that release 0.5.0 has passed on") {
   const auto named = [](const std::string& id) {
     NodeRecord record;
     record.id = id;
@@ -18,36 +17,25 @@ TEST_CASE("a listing survives records that an older release has passed on") {
   };
   Gossip gossip(named("self"), {}, Instant{});
   NodeRecord node = named("new");
-  const auto hear_directly = [&](const std::string& listing) {
+  const auto hear_directly = [&] {
     NodeRecord whole = node;
-    whole.listing = listing;
-    whole.lease_ms = 4000;
-    whole.answers_probes = true;
-    whole.impairment.percent = 30;
-    whole.needs = {32, 10, UINT64_MAX};
+    whole.leases_reads = true;
     gossip.on_packet(Instant{}, node.address, GossipPacketWriter({}, whole).take(), 1);
-    return gossip.find("new")->listing;
+    return gossip.find("new")->leases_reads;
   };
   const auto hear_from_older = [&] {
     GossipPacketWriter packet({}, named("old"));
     REQUIRE(packet.add(node, {}));
     gossip.on_packet(Instant{}, "old:1", packet.take(), 1);
-    return gossip.find("new")->listing;
+    return gossip.find("new")->leases_reads;
   };
-  CHECK(hear_from_older().empty());
-  CHECK(hear_directly("first") == "first");
-  CHECK(gossip.find("new")->needs == CopyNeeds{32, 10, UINT64_MAX});
+  CHECK_FALSE(hear_from_older());
+  CHECK(hear_directly());
   ++node.version;
-  CHECK(hear_from_older() == "first");
-  CHECK(gossip.find("new")->lease_ms == 4000);
-  CHECK(gossip.find("new")->answers_probes);
-  CHECK(gossip.find("new")->impairment.percent == 30);
-  CHECK(hear_directly("second") == "second");
-  --node.version;
-  CHECK(hear_directly("late") == "second");
+  CHECK(hear_from_older());
   ++node.boot;
   ++node.incarnation;
-  CHECK(hear_from_older().empty());
+  CHECK_FALSE(hear_from_older());
 }
 
 }  // namespace

@@ -148,17 +148,6 @@ TEST_CASE("I2: a leave is decided only while all are pledged, and ends when the 
   }
 }
 
-TEST_CASE("a leave is refused while a node runs an older release, even a sidecar") {
-  leave::Machine machine("a", {}, [](const State&) { return Outcome(Done{}); });
-  const leave::Sight sight{1, "a", {}, {{.id = "s", .able = false, .asked = false}}};
-  const Question wish{Question::Kind::kWish, {7}};
-  CHECK(machine.answer({}, wish, sight, 1).kind == Answer::Kind::kWait);
-  CHECK(machine.turn({}, sight).questions.empty());
-  const Answer answer = machine.answer({}, wish, sight, 1);
-  CHECK(answer.kind == Answer::Kind::kNo);
-  CHECK(answer.text.starts_with("s runs an older azimuth"));
-}
-
 TEST_CASE("a leave.state that is cut short is not read") {
   const std::string bytes = encode(State{Stage::kDone, {1, 2, "a", {"b"}}, "report"});
   for (std::size_t size = 0; size < bytes.size(); ++size) {

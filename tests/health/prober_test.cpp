@@ -32,7 +32,6 @@ class Zones {
       record.id = record.address = id;
       record.zone = id.substr(0, 1);
       record.member = id != "w";
-      record.answers_probes = true;
     }
     spread_records();
   }
@@ -287,9 +286,8 @@ TEST_CASE("I17: a process that was stopped once is not impaired, but a starved o
   CHECK(zones.run(100) == Ids{"a"});
 }
 
-TEST_CASE("I17: one complaint is not enough, and older releases and other regions make none") {
+TEST_CASE("I17: one complaint is not enough, and other regions make none") {
   Zones zones({"a", "b", "c"});
-  SECTION("an older release") { zones.records["c"].answers_probes = false; }
   SECTION("another region") { zones.records["c"].region = "far"; }
   SECTION("a dead voter") {
     zones.records["c"].status = NodeStatus::kDead;

@@ -14,7 +14,7 @@ TEST_CASE("each reason has a sentence, and reaches another node with its code") 
   }
 }
 
-TEST_CASE("the sentence of an older node gives the same fact and advice as the codes") {
+TEST_CASE("a reason's sentence gives the same fact and advice as the codes") {
   const auto remedy =
       static_cast<Remedy>(GENERATE(range(0, static_cast<int>(Remedy::kReplaceVoters) + 1)));
   const Why sent{WhyCode::kAwaitsData, {"a1"}, {"; b2 has restarted"}, remedy, {"b2", "c3"}};

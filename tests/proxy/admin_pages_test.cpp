@@ -617,19 +617,6 @@ TEST_CASE("a slow log entry is clipped as Redis clips its own") {
   CHECK(entries[3].client_name == "me");
 }
 
-TEST_CASE("status diagnoses an older node, which sends no codes, as it does a new one") {
-  NodeReport node;
-  node.id = "a1";
-  node.why = node.not_ready_reason =
-      Why{WhyCode::kAwaitsData, {"b1"}, {}, Remedy::kForceWithoutAbsent, {"a1"}};
-  node.why.add(coded(WhyCode::kClusterKey, "key_file holds two keys"));
-  Json status = Json::parse(status_json(node, {}));
-  const std::string table = *status_table(status.dump());
-  CHECK_THAT(table, Catch::Contains("to do: `azimuth elect --force a1` goes on"));
-  for (const char* key : {"reasons", "not_ready_reasons", "starting"}) status.erase(key);
-  CHECK(*status_table(status.dump()) == table);
-}
-
 TEST_CASE("the slow log keeps the newest, over all workers and through a change of its size") {
   std::atomic<uint64_t> ids{0};
   Slowlog first(ids, 0, 4), second(ids, 0, 4);

@@ -113,15 +113,11 @@ TEST_CASE("a node lists only addresses that other machines can reach") {
   CHECK(decode_listing(encode_listing(entry, 18)).addresses.size() == 1);
 }
 
-TEST_CASE("a listing carries host names while they fit, and shows a node of an older release") {
+TEST_CASE("a listing carries host names while they fit") {
   const DirectoryEntry entry{"n", "z", true, {{Service::kRedis, door_ip(1, 5), 3, "a.test"}}};
   CHECK(decode_listing(encode_listing(entry, 16)).addresses == entry.addresses);
   const DirectoryEntry cramped = decode_listing(encode_listing(entry, 15));
   CHECK(cramped.addresses.at(0).named() == tcp_endpoint("10.0.1.5", 3));
-  CHECK_FALSE(cramped.older);
-  const DirectoryEntry older = decode_listing(std::string("\1\7\0\4", 4) + door_ip(1, 5) + "\3");
-  CHECK(older.addresses == cramped.addresses);
-  CHECK(older.older);
 }
 
 TEST_CASE("a client's node is near it, is the same whoever is asked, and stays while it serves") {

@@ -50,6 +50,25 @@ TEST_CASE("a peer of another cluster with the same key is refused") {
   CHECK(pair.host.users.empty());
 }
 
+TEST_CASE("a process that is refused for its release loses its link, and gets no other") {
+  Pair pair([](LinkSettings& settings) { settings.boot = 40; });
+  User first, second;
+  pair.open(first);
+  REQUIRE(pair.loop.until([&] { return pair.host.users.size() == 1; }));
+  pair.far.links.set_refused({41});
+  CHECK(pair.far.metrics.links_foreign.get() == 0);
+  pair.far.links.set_refused({40, 41});
+  REQUIRE(pair.loop.until([&] { return first.ends == 1; }));
+
+  LinkSettings same_process = settings_of("near");
+  same_process.boot = 40;
+  Node again(pair.loop, same_process);
+  again.open(second, pair.far.address);
+  REQUIRE(pair.loop.until([&] { return second.ends == 1; }));
+  CHECK(second.opens == 0);
+  CHECK(pair.far.metrics.links_foreign.get() == 2);
+}
+
 TEST_CASE("I9: plain text and TLS do not mix") {
   const bool near_plain = GENERATE(false, true);
   Loop loop;

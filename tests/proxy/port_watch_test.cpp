@@ -24,7 +24,7 @@ struct Stage {
     NodeRecord record;
     record.id = "a1";
     record.address = local_text(port.fd);
-    record.member = record.tries_tcp = true;
+    record.member = true;
     record.wants_vote = votes;
     watch.on_node(record);
   }

@@ -173,13 +173,22 @@ std::vector<GroupMessage> group_messages(Values v) {
 }
 
 NodeRecord node_record(Values& v) {
-  return {v.text(), v.text(), v.text(), v.text(), v.n(), v.n(), v.n(), NodeStatus::kSuspect,
-          v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(),
-          v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.n(),
-          v.flag(), v.flag(), v.flag(), v.flag(), v.n(), v.text(), v.text(), v.n(), v.n(), v.n(),
-          v.n(), v.n(), v.n(), v.text(), v.n(), v.flag(), v.flag(), {v.n(), v.n(), v.n()}, v.flag(),
-          v.flag(), v.flag(), false, v.flag(), {35, Impairment::Cause::kLargeLost, v.flag()}, 200,
-          v.n(), v.flag()};
+  // Each bit of NodeRecord::features is drawn where it was a field of its own in release 0.6.0.
+  std::uint32_t features = 0;
+  const auto after = [&](std::initializer_list<unsigned> bits) -> Values& {
+    for (const unsigned bit : bits) features |= v.flag() ? 1U << bit : 0;
+    return v;
+  };
+  NodeRecord record{
+      v.text(), v.text(), v.text(), v.text(), v.n(), v.n(), v.n(), NodeStatus::kSuspect, v.flag(),
+      v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), after({8}).flag(),
+      v.flag(), v.flag(), v.flag(), v.flag(), after({13}).flag(), v.flag(), v.n(),
+      after({18}).flag(), after({20, 26}).n(), v.text(), v.text(), v.n(), v.n(), v.n(), v.n(),
+      v.n(), v.n(), v.text(), v.n(), v.flag(), v.flag(), {v.n(), v.n(), v.n()}, after({27}).flag(),
+      v.flag(), false, {35, Impairment::Cause::kLargeLost, after({16}).flag()}, 200, v.n(),
+      v.flag()};
+  record.features = features;
+  return record;
 }
 // clang-format on
 
@@ -339,7 +348,6 @@ TEST_CASE("a gossip record arrives with its impairment and its slow disk") {
     record.release = 0x0FFFFF;
     record.lossless_from = GENERATE(as<std::uint64_t>{}, 0, UINT64_MAX);
     if (record.lossless_from != 0) record.zone.resize(kNameBytesMax - 10);
-    record.answers_probes = true;
   }
   const std::string bytes = bytes_of(
       GossipPacket{{GossipKind::kPing, UINT32_MAX, record.id, "", 1}, record, {{record, {}}}});

@@ -86,6 +86,7 @@ class Consensus : private ConsensusState {
   bool receive(Instant now, std::string_view from, const GroupMessage& message,
                std::uint64_t random);
   void set_ports_tried(bool all) { all_ports_tried_ = all; }
+  void set_refused(std::vector<std::string> nodes) { refused = std::move(nodes); }
   void set_prefer(Preference prefer) { settings.prefer = std::move(prefer); }
 
   // --- commands ---

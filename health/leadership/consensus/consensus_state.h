@@ -208,6 +208,9 @@ struct ConsensusState {
   std::map<std::string, Peer, std::less<>> peers;
   // Nodes known to be in another cluster of the same name.
   std::set<std::string, std::less<>> foreign;
+  // The running members and witnesses that gossip refuses for their release. They look silent, but
+  // may have a primary of their own, so nothing may go on as if they were gone.
+  std::vector<std::string> refused;
   PutBack put_back;
   LocalRedis redis;
   std::optional<Lead> lead;

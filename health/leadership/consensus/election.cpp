@@ -241,16 +241,12 @@ void Consensus::ballot_progress(Instant now) {
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(now, unheard);
   // A non-voter that holds the most data is asked for a promise, so that it can win. That member
-  // may be far away, so restart the ballot's timeout with a new round. No new round is started if
-  // any node runs an older release, since that node's promise counts only in the first round.
+  // may be far away, so restart the ballot's timeout with a new round.
   if (!choice.invited.empty() && choice.invited != ballot_->named) {
     ballot_->promises.erase(std::exchange(ballot_->named, choice.invited));
     if (is_self(choice.invited) && pending_ && pending_->answer)
       on_promise(now, settings.node, *pending_->answer);
-    const bool all_new = std::ranges::all_of(others_asked(), [&](const std::string& node) {
-      return known_of(node).facts.knows_checkpoints;
-    });
-    if (all_new) return next_round(now);
+    return next_round(now);
   }
   // Wait for the non-voters' reports if the winner may lack a `quorum` write (is not `whole`).
   const bool waits = !choice.whole && any_unheard;
@@ -286,6 +282,11 @@ void Consensus::end_without_winner(Instant now, Choice choice) {
   // the previous advice (in `why`), or give none.
   if (!lowest_rival().empty())
     return fail_ballot(now, why.advises_force() ? why : choice.why.advising(Remedy::kNone));
+  // A refused node still runs, and may hold the most data. So no timer gives it up as absent.
+  if (!refused.empty()) {
+    absence_.reset();
+    return fail_ballot(now, choice.why);
+  }
   absence_.on_failed_ballot(now, choice.stake, !choice.without_absent.empty());
   if (absence_.forces(now) && all_heard()) {
     why = choice.why;
@@ -304,7 +305,8 @@ void Consensus::end_without_winner(Instant now, Choice choice) {
 // disk may be broken for good.
 Stake Consensus::accepted_stake(Instant now) const {
   const bool has_asked = all_heard() || now >= ballot_->since + times.hearing;
-  const bool are_absent = has_asked && lowest_rival().empty() && loading_members().empty();
+  const bool are_absent =
+      has_asked && lowest_rival().empty() && loading_members().empty() && refused.empty();
   return are_absent ? absence_.accepted(now) : Stake::kNothing;
 }
 
@@ -518,10 +520,6 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   // The sender's ballot failed. Let this node start its own ballot sooner, but leave the sender
   // time to retry first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
-  // If this node's data has no known offset (`hidden`), a coordinator of an older release cannot
-  // rank that data, and all of its ballots would fail. So this node starts the next ballot itself.
-  const bool hidden = pending_ && pending_->answer && pending_->answer->hidden_from_older;
-  if (hidden && !known_of(from).facts.knows_checkpoints) quiet_until_ = search_.ballot_at = now;
 }
 
 bool Consensus::adopt(const Electorate& electorate) {

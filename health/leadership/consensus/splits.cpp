@@ -28,7 +28,7 @@ std::uint64_t side_number(const Electorate& electorate, std::string_view node) {
 
 bool Consensus::is_cut_off(Instant now) const {
   if (!settings.splits || !in_group() || removed() || hears_majority()) return false;
-  return !ballot_ && busy(now, {}, 0).ms == 0;
+  return refused.empty() && !ballot_ && busy(now, {}, 0).ms == 0;
 }
 
 void Consensus::split_progress(Instant now) {

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "health/base/received_text.h"
-
 namespace azimuth {
 namespace {
 
@@ -20,21 +18,6 @@ Reasons reasons_in(const Json& list) {
                  .written = Why::Written{text_of(each, "text"), advice, advice}});
   }
   return reasons;
-}
-
-// Fills `node.not_ready_reason` and `node.why` from /status. A current node reports both as lists,
-// while an older release reports one sentence for each. If the older "why" sentence repeats a
-// problem listed in `node.findings`, that part is dropped. `node.ready` and `node.findings` must
-// already be filled in.
-void read_reasons(const Json& status, NodeReport& node) {
-  node.not_ready_reason = reasons_in(member(status, "not_ready_reasons"));
-  node.why = reasons_in(member(status, "reasons"));
-  if (node.not_ready_reason.empty() && !node.ready)
-    node.not_ready_reason = why_from_sentence(text_of(status, "not_ready_reason"));
-  if (!node.why.empty() || !status.contains("why")) return;
-  std::vector<std::string> shown_elsewhere = {node.not_ready_reason.text()};
-  for (const Finding& each : node.findings) shown_elsewhere.push_back(each.text);
-  node.why = why_from_sentence(without_clauses(text_of(status, "why"), shown_elsewhere));
 }
 
 }  // namespace
@@ -70,7 +53,8 @@ NodeReport report_in(const Json& status) {
                              text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
                              text_of(each, "advice")});
   }
-  read_reasons(status, node);
+  node.not_ready_reason = reasons_in(member(status, "not_ready_reasons"));
+  node.why = reasons_in(member(status, "reasons"));
   for (const Json& each : member(status, "members")) {
     node.members.push_back(
         {text_of(each, "id"), "", "", {}, is_true(each, "alive"), is_true(each, "ready"), {}});

@@ -523,7 +523,7 @@ std::string Upstream::mark_cursor(const ScanHead& head) {
   if (server == 0 && !leads_past(backend_.redis_address()))
     server = mark_of_server(topology.process);
   if (defective(Defect::kCursorBelieved) && state != 0) server = 0;
-  return head.marked(state, state != 0 || topology.marks_cursors ? server : 0);
+  return head.marked(state, server);
 }
 
 }  // namespace azimuth

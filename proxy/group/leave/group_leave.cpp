@@ -93,7 +93,7 @@ leave::Sight Group::leave_sight() const {
     // Skip nodes that have never joined this cluster, since the leave must not change their Redis.
     if (asked && each->founding != gossip_.self().founding) continue;
     std::erase(unseen, each->id);
-    seen.others.push_back({each->id, each->lives(), each->can_leave, each->member, asked,
+    seen.others.push_back({each->id, each->lives(), each->member, asked,
                            electorate.removes(each->id), each->has_left});
   }
   for (std::string& id : unseen) seen.others.push_back({.id = std::move(id), .alive = false});

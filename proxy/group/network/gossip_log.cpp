@@ -54,6 +54,15 @@ void GossipLog::on_event(Instant now, const GossipOutbox::Event& event) {
     case News::kIdTaken:
       log_error("node_id_taken", {{"node", event.id}, {"reason", event.text}});
       break;
+    case News::kRefused:
+      if (const RefusedNode* const node = find_in(gossip_.refused(), event.id)) {
+        const Finding why = release_refused(node->record);
+        log_error("node_refused",
+                  {{"node", event.id}, {"reason", why.text}, {"advice", why.advice}});
+      }
+      break;
+    case News::kRefusalEnded:
+      break;
     case News::kClock:
       if (!gossip_.self().hasty) {
         log_info("clock_agrees", {{"primary", event.id}});

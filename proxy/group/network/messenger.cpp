@@ -90,6 +90,10 @@ void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
     return;
   }
   ring_.on_heard(now, from, opened.key);
+  if (envelope->kind != DatagramKind::kGossip && !gossip_.admits(envelope->sender)) {
+    ++messages_refused_;
+    return;
+  }
   // Behind NAT a node sends from another address than it advertises. So record the sender's cluster
   // key under the advertised address too, since this node sends there.
   const NodeRecord* const sender = gossip_.find(envelope->sender);
@@ -118,6 +122,7 @@ std::optional<GroupMessage> Messenger::accept(std::string_view from, const Envel
 }
 
 std::string Messenger::address_of(const std::string& node) const {
+  if (!gossip_.admits(node)) return {};
   const NodeRecord* record = gossip_.find(node);
   if (record == nullptr) return sender_address(node).value_or("");
   return record->lives() ? record->address : sender_address(node).value_or(record->address);

@@ -1,8 +1,9 @@
 // This node's UDP endpoint for messages to and from other nodes. Messenger encrypts ("seals") and
 // decrypts datagrams, finds the address of a node, and counts dropped datagrams.
 //
-// Invariants: only datagrams sealed with an accepted key reach the receiver. At most
-// kCorrespondentsMax sender addresses are remembered. Owned by the control thread.
+// Invariants: only datagrams sealed with an accepted key reach the receiver. Except for gossip,
+// their sender must also be admitted (Gossip::admits). At most kCorrespondentsMax sender addresses
+// are remembered. Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -66,7 +67,7 @@ class Messenger {
   bool hears_other_key() const;
 
   // Returns the address that `node` advertises. If gossip does not know the node, or takes it for
-  // dead, sender_address() is preferred. Empty if neither is known.
+  // dead, sender_address() is preferred. Empty if neither is known, or if `node` is not admitted.
   std::string address_of(const std::string& node) const;
   // Returns the source address of the last leadership message that came from `node` while gossip
   // did not list `node` as alive. Returns nullopt if there was no such message.

@@ -27,7 +27,7 @@ bool blames_other_node(int error) {
 }  // namespace
 
 void PortWatch::on_node(const NodeRecord& record) {
-  const bool wanted = record.lives() && (record.member || record.wants_vote) && record.tries_tcp;
+  const bool wanted = record.lives() && (record.member || record.wants_vote);
   const bool may_lead = record.member && record.wants_vote;
   if (const auto known = targets_.find(record.id); known != targets_.end()) {
     Target& target = known->second;

@@ -143,8 +143,14 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
   sight.unreached_by = std::move(unreached_by);
   sight.records = {self};
   bool heard = false;
+  for (const auto& [id, node] : gossip_.refused()) {
+    if (sight.others.size() == kTargetsMax) break;
+    sight.others.push_back({.address = node.record.address, .id = id, .records = {node.record}});
+    heard = true;
+  }
   for (const auto& [address, target] : targets_) {
     NodeAnswer answer = target.answer;
+    if (gossip_.refused().contains(answer.id)) continue;
     const bool udp = living(answer.id) != nullptr;
     heard = heard || udp;
     // If TCP and UDP both work or both fail, one probe is enough to report the result. If only one

@@ -93,10 +93,7 @@ std::string Group::why_not_pursued(const Wish& wish) const {
   if (wish.gives_up_voters() && is_sidecar()) {
     return "this is a client node (sidecar): ask a member that has survived";
   }
-  // A primary that runs an older release would ignore a request about regions, so refuse it here.
-  const NodeRecord* const primary = gossip_.find(published_.leader);
-  if (!wish.is_about_region() || primary == nullptr || primary->knows_regions) return {};
-  return "the primary " + primary->id + " runs an older azimuth: upgrade all members first";
+  return {};
 }
 
 void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration> retry_for) {

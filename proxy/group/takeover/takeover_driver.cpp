@@ -526,7 +526,7 @@ void TakeoverDriver::route(Topology& topology) {
   if (way == nullptr && !abstains()) return;
   // Clear the topology, so that no read goes to the local Redis. That Redis may hold unrelated or
   // partial data.
-  const bool marks_cursors = std::exchange(topology, {}).marks_cursors;
+  topology = {};
   topology.why = way == nullptr ? report_.text : "";
   if (way == nullptr) return;
   Member member{way->id, way->zone, way->region, {}, way->address};
@@ -542,7 +542,6 @@ void TakeoverDriver::route(Topology& topology) {
   // "source" stands in for the source's run_id, which only the nodes that connect to the source
   // know.
   topology.process = "source";
-  topology.marks_cursors = marks_cursors;
   topology.quorum_replicas = way->bootstrap_expect / 2;
 }
 
