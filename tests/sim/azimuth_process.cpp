@@ -88,7 +88,8 @@ void AzimuthProcess::start() {
   start_workers();
 }
 
-Outcome AzimuthProcess::start_node(const KeyList& keys, std::function<void()> on_turn) {
+Outcome AzimuthProcess::start_node(const KeyList& keys, bool expects_aof,
+                                   std::function<void()> on_turn) {
   const Program::Running running(program_);
   Result<Membership> membership = prepare_membership(*settings_, keys);
   if (!membership.ok()) return membership.error();
@@ -101,6 +102,7 @@ Outcome AzimuthProcess::start_node(const KeyList& keys, std::function<void()> on
       GroupWiring::Hooks{[this](const auto&) { wiring_->mail_topology(redis_); }, [] {},
                          [](const std::string&) {}});
   if (Outcome opened = group()->open(); !opened.ok()) return opened;
+  if (expects_aof) group()->expect_aof();
   topology_ = group()->topology();
   start_workers();
   share_clients_with_cluster(shared_);

@@ -35,8 +35,8 @@ class AzimuthProcess {
   void start();
   // Starts as a node of azimuth's own cluster, with program().disk as its data_dir. `on_turn` is
   // called after each iteration of the control thread's loop. Returns an error if the node cannot
-  // start.
-  Outcome start_node(const KeyList& keys, std::function<void()> on_turn);
+  // start. `expects_aof`: see Group::expect_aof().
+  Outcome start_node(const KeyList& keys, bool expects_aof, std::function<void()> on_turn);
 
   Program& program() { return program_; }
   // The state that the process's threads share.

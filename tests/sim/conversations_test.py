@@ -19,6 +19,9 @@ import resp  # noqa: E402
 
 KEYS = "{b}0 {c}1 {d}2 {a}3 {b}4 {c}5 {d}6 {a}7".split()
 INFO_FIELDS = (b"role", b"master_link_status", b"loading", b"connected_slaves")
+# INFO all also compares which of these are zero. The simulated Redis may leave such a field out.
+ZERO_OR_NOT = (b"master_port", b"master_replid2", b"slave_repl_offset", b"repl_backlog_active",
+               b"repl_backlog_first_byte_offset", b"aof_enabled", b"aof_rewrite_in_progress", b"aof_base_size")
 
 FOLLOWING = """
 2 PING; 2 ECHO x; 2 HELLO 2; 3 HELLO 2; 2 GET {b}0; 2 SET {b}0 #8; 2 MSET {c}1 #9 {d}2 #10; 2 MGET {b}0 {a}3 {d}2
@@ -27,6 +30,13 @@ FOLLOWING = """
 3 MULTI; 3 SET {b}0 #40; 3 GET {b}0; 3 EXEC; 3 GET {b}0; 3 WAIT 1 1
 2 MULTI; 2 SET {b}0 #48; promote 3; 2 EXEC; 2 SET {b}0 #56; 3 SET {b}0 #64; 2 GET {b}0; 2 ROLE; 3 ROLE
 4 HELLO 3; 4 GET {a}3; 4 MGET {a}3 {b}0; 4 INFO replication; 4 HELLO
+"""
+
+# A parked replica has no backlog until it resumes. If it is promoted instead, it drops its ids for its first replica.
+PARKED = """
+2 SET {b}0 #8; park 3; 3 INFO all; 3 ROLE; 3 GET {b}0; 3 SET {b}0 #16; 2 SET {b}0 #24; promote 2; 3 INFO all; 3 GET {b}0
+park 3; park 4; promote 3; 3 INFO all; 4 INFO all; 4 GET {b}0
+park 4; aof 4; 4 INFO all
 """
 
 # Each obstacle (a reason for Redis to refuse commands) is tried on a writing transaction, on a read-only transaction,
@@ -106,6 +116,10 @@ def gist(words: list[str], reply: Any, addresses: list[str]) -> Any:
         return found[0]  # The rest of the error text differs between Redis releases.
     if isinstance(reply, str):
         return type(reply), re.sub(r"\d[\d.]+:\d+", lambda found: str(addresses.index(found[0])), reply)
+    if words == ["INFO", "all"]:
+        values = dict(line.split(b":", 1) for line in reply.splitlines() if b":" in line)
+        zero = [name for name in ZERO_OR_NOT if not values.get(name, b"").strip(b"0")]
+        return zero, [values.get(name) for name in INFO_FIELDS]
     if words[0] == "INFO":
         return [line for line in reply.split() if line.split(b":")[0] in INFO_FIELDS]
     if words[0] == "ROLE":
@@ -164,6 +178,16 @@ class RealServers:
         for replica in self.shards[0].replicas:
             replica.do("REPLICAOF", heir.host, heir.port)
 
+    def park(self, name: str) -> None:
+        node = self.nodes[int(name) - 2]
+        self.clients.pop(name, None)
+        with node.connect(timeout=60) as client:
+            client.send("SHUTDOWN", "SAVE")
+            node.process.wait(60)
+        node.options += ["--replicaof", "127.0.0.1", "0"]
+        node.start()
+        self.replicates = False
+
     def set_obstacles(self, names: tuple[str, ...]) -> None:
         primary = self.shards[0].primary
         if self.looping:
@@ -188,6 +212,11 @@ class RealServers:
             harness.wait_until(lambda: b"handshake" not in self.nodes[int(verb) - 2].do(*words), 60, "the handshakes")
         if verb == "promote":
             self.promote(self.nodes[int(words[0]) - 2])
+            self.replicates = True
+        elif verb == "park":
+            self.park(words[0])
+        elif verb == "aof":
+            self.nodes[int(words[0]) - 2].do("CONFIG", "SET", "rdb-key-save-delay", 600_000_000, "appendonly", "yes")
         elif verb == "obstacles":
             self.set_obstacles(words)
         elif verb == "begin_move":
@@ -219,6 +248,8 @@ def differences(sim: str, mode: str, conversation: str) -> int:
     lines = [line.split() for line in re.split(r"[;\n]", conversation) if line.strip()]
     servers = RealServers(mode, ["obstacles"] in lines)
     real = [reply for line in lines for reply in servers.play(*line)]
+    for node in servers.nodes if conversation is PARKED else ():
+        node.do("CONFIG", "SET", "appendonly", "no")  # This ends the child that rewrites.
     fake = simulated(sim, mode, lines)
     commands = [line for line in lines if line[0][0].isdigit() and "&" not in line]
     assert len(real) == len(fake) == len(commands)
@@ -242,7 +273,7 @@ def main() -> int:
         print("skipped: the simulated Redis is compared with Redis 7.0 or later")
         return harness.SKIP
     conversations = (("following", FOLLOWING), ("following", STATEFUL), ("following", OBSTACLES),
-                     ("shards", SHARDS + STATEFUL_SHARDS))
+                     ("following", PARKED), ("shards", SHARDS + STATEFUL_SHARDS))
     return 1 if sum(differences(sim, *each) for each in conversations) else 0
 
 

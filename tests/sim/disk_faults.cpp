@@ -23,8 +23,11 @@ void Faults::stop_in_order(const std::vector<std::size_t>& machines, Time down, 
   wait_for_all(kDepartWithin, &Node::has_departed);
   for (const std::size_t machine : machines) {
     world_.node(machine).exit();
-    if (end == RedisEnd::kSaves) world_.server(machine).shut_down();
-    if (end == RedisEnd::kKilled) world_.server(machine).kill();
+    if (end == RedisEnd::kKilled) {
+      world_.server(machine).kill();
+    } else if (end == RedisEnd::kSaves || world_.server(machine).run_by() == RunBy::kAzimuth) {
+      world_.starter(machine).stop_redis();
+    }
     restart_after(world_.random.between(down / 2, down), machine);
   }
 }

@@ -27,19 +27,26 @@ void DataSet::add(WriteId id, bool deletes, std::uint64_t size) {
 }
 
 FakeRedis::FakeRedis(RedisHost& host, Scheduler& scheduler, Random& random,
-                     std::map<std::string, std::string> config, const Snapshot* disk)
+                     std::map<std::string, std::string> config, const Snapshot* disk, bool parked)
     : host_(host), scheduler_(scheduler), random_(random), config_(std::move(config)) {
   run_id_ = fresh_id();
   replid_ = fresh_id();
   if (disk != nullptr) {
     data_ = disk->data;
-    if (!disk->replid.empty()) {
+    if (parked && !disk->replid.empty()) {
+      replid_ = cached_replid_ = disk->replid;
+      offset_ = backlog_begin_ = disk->offset;
+    } else if (!disk->replid.empty()) {
       replid2_ = disk->replid;
       offset_ = disk->offset;
       second_offset_ = static_cast<std::int64_t>(offset_) + 1;
       make_backlog();
     }
     loaded_at_ = scheduler_.now() + random_.between(ms(5), ms(200));
+  }
+  if (parked) {
+    primary_host_ = "127.0.0.1";
+    link_ = Link::kConnect;
   }
   next_second_ = scheduler_.now() + random_.between(0, seconds_of(1));
   next_ping_ = scheduler_.now() + random_.between(0, seconds_of(10));
@@ -66,7 +73,7 @@ bool FakeRedis::config_is(const std::string& key, std::string_view value) const 
 }
 
 Snapshot FakeRedis::snapshot() const {
-  return {data_, has_backlog_ ? replid_ : std::string(), offset_};
+  return {data_, has_backlog_ || can_resume() ? replid_ : std::string(), offset_};
 }
 
 void FakeRedis::make_backlog() {

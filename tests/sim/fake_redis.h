@@ -112,8 +112,9 @@ enum class WriteResult : std::uint8_t { kDone, kLoading, kReadOnly, kFenced };
 
 class FakeRedis {
  public:
+  // `disk`: the file that it loads, or null. `parked`: see health/redis/parked.h.
   FakeRedis(RedisHost& host, Scheduler& scheduler, Random& random,
-            std::map<std::string, std::string> config, const Snapshot* disk);
+            std::map<std::string, std::string> config, const Snapshot* disk, bool parked);
 
   // A command about the server itself. Null: no reply (GETACK).
   std::optional<RedisReply> execute(const std::vector<std::string>& command);
@@ -148,7 +149,10 @@ class FakeRedis {
   void close_all();  // the process dies
   Snapshot snapshot() const;
 
-  bool master() const { return !port_; }
+  bool master() const { return link_ == Link::kNone; }
+  bool parked() const { return !master() && port_ == 0; }
+  // Whether it is a replica that would ask to continue its stream, and is not taking a full copy.
+  bool can_resume() const { return !master() && !loading() && !cached_replid_.empty(); }
   bool loading() const { return scheduler_.now() < loaded_at_; }
   bool fenced() const;  // by min-replicas-to-write
   bool restoring() const { return port_ == kRestorePort; }
@@ -222,7 +226,7 @@ class FakeRedis {
   std::size_t good_replicas_ = 0;
 
   std::string primary_host_;
-  std::uint16_t port_ = 0;  // of its primary; 0: it is a master
+  std::uint16_t port_ = 0;  // of its primary; 0: it is a master, or parked
   Link link_ = Link::kNone;
   std::shared_ptr<Wire> primary_;
   std::string cached_replid_;        // what it asks to continue; empty: nothing

@@ -163,6 +163,7 @@ std::string FakeRedis::info_replication() const {
   }
   if (number("min-replicas-to-write") > 0)
     text += "\r\nmin_slaves_good_slaves:" + std::to_string(good_replicas_);
+  const std::uint64_t first_byte = has_backlog_ || master() ? backlog_begin_ + 1 : 0;
   text += "\r\nmaster_failover_state:no-failover\r\nmaster_replid:" + replid_ +
           "\r\nmaster_replid2:" +
           (replid2_.empty() ? "0000000000000000000000000000000000000000" : replid2_) +
@@ -170,7 +171,7 @@ std::string FakeRedis::info_replication() const {
           "\r\nsecond_repl_offset:" + std::to_string(second_offset_) +
           "\r\nrepl_backlog_active:" + (has_backlog_ ? "1" : "0") +
           "\r\nrepl_backlog_size:" + std::to_string(number("repl-backlog-size")) +
-          "\r\nrepl_backlog_first_byte_offset:" + std::to_string(backlog_begin_ + 1) +
+          "\r\nrepl_backlog_first_byte_offset:" + std::to_string(first_byte) +
           "\r\nrepl_backlog_histlen:" + std::to_string(offset_ - backlog_begin_) + "\r\n";
   return text;
 }

@@ -82,6 +82,7 @@ void FakeRedis::read_psync_reply(const std::string& text) {
       replid_ = id;
       drop_replicas();
     }
+    if (!has_backlog_) make_backlog();
     cached_replid_ = replid_;
     link_ = Link::kConnected;
     incoming_.clear();

@@ -28,7 +28,7 @@ void Faults::kill_redis(std::size_t machine, Time down) {
   const Time late = world_.random.between(0, world_.random.chance(0.2) ? ms(60) : ms(3));
   world_.node(machine).keep_control_busy(world_.scheduler.now() + late);
   world_.server(machine).kill();
-  mend_after(down, [this, machine] { world_.server(machine).start(); });
+  mend_after(down, [this, machine] { world_.starter(machine).restart_redis(); });
 }
 
 void Faults::crash_node(std::size_t machine, Time down) {

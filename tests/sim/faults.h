@@ -38,7 +38,7 @@ class Faults {
   // One voter no longer hears the leader, and another one restarts, at once.
   void undermine();
 
-  // Time passes in here, until all of `machines` have ended.
+  // Time passes in here, until all of `machines` have ended. A Redis that azimuth runs never stays.
   enum class RedisEnd : std::uint8_t { kStays, kSaves, kKilled };
   void stop_in_order(const std::vector<std::size_t>& machines, Time down, RedisEnd end);
   // Every node and every Redis, at once. Each is down for at most `down`.

@@ -42,6 +42,7 @@ struct Totals {
                 full_syncs = 0, reads = 0, replica_reads = 0, told = 0, told_in_vain = 0,
                 lost_reads = 0, lost_region = 0, cuts = 0, fresh_reads = 0, ordered = 0;
   OutcomeJudge::Claims claims;
+  StartCounts starts;
   Ceilings ceilings;
 };
 
@@ -96,6 +97,9 @@ std::uint64_t run_one(const RunOptions& options, Totals& totals) {
   totals.lost_region += result.lost_region ? 1 : 0;
   totals.claims.all += result.claims.all;
   totals.claims.failovers += result.claims.failovers;
+  totals.starts.parked += result.starts.parked;
+  totals.starts.before_aof += result.starts.before_aof;
+  totals.starts.snapshot_as_aof += result.starts.snapshot_as_aof;
   totals.ceilings.count(options, result);
   if (options.verbose) {
     std::printf("seed %llu: %s; %llu events, fingerprint %016llx\n",
@@ -134,13 +138,15 @@ int run_all(const std::vector<RunOptions>& runs) {
       "(%llu by quorum), %llu reads of sessions, %llu reads at replicas, %llu told of a loss (%llu "
       "where nothing of theirs was lost), %llu not told that what they had read was, %llu full "
       "syncs over data, %llu runs gave up a region, %llu changes with \"nothing lost\" in the "
-      "history (%llu failovers), %llu reads judged by I19, %llu runs judged by I20\n",
+      "history (%llu failovers), %llu reads judged by I19, %llu runs judged by I20, %llu parked "
+      "starts, %llu starts before the AOF, %llu snapshots made the AOF\n",
       count(totals.runs), count(totals.failures), count(totals.events), count(totals.cuts),
       count(totals.elections), count(totals.acked), count(totals.quorum), count(totals.reads),
       count(totals.replica_reads), count(totals.told), count(totals.told_in_vain),
       count(totals.lost_reads), count(totals.full_syncs), count(totals.lost_region),
       count(totals.claims.all), count(totals.claims.failovers), count(totals.fresh_reads),
-      count(totals.ordered));
+      count(totals.ordered), count(totals.starts.parked), count(totals.starts.before_aof),
+      count(totals.starts.snapshot_as_aof));
   const bool ceilings_hold = totals.ceilings.report();
   if (totals.failures > 0) return 1;
   return ceilings_hold ? 0 : 3;

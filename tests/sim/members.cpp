@@ -135,7 +135,7 @@ void Members::empty(std::size_t machine) {
   world_.trace(machine, "its redis is started anew and empty, by an operator");
   world_.server(machine).kill();
   world_.server(machine).lose_disk();
-  world_.server(machine).start();
+  world_.starter(machine).restart_redis();
 }
 
 }  // namespace azimuth::sim

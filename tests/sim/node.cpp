@@ -105,7 +105,8 @@ void Node::start() {
   process_->program().on_datagram = [this](Address to, std::string_view sealed) {
     on_datagram(to.machine, sealed);
   };
-  const Outcome started = process_->start_node({key_}, [this] {
+  const bool expects_aof = world_.starter(index_).awaits_aof();
+  const Outcome started = process_->start_node({key_}, expects_aof, [this] {
     if (!running()) return;
     if (view().leading) led_epoch_ = view().epoch;
     world_.on_turn(index_);
@@ -125,6 +126,7 @@ void Node::crash(Crash how) {
   process_->program().disk = nullptr;
   process_->program().kill(how == Crash::kMachine);
   end_process();
+  if (how == Crash::kProcess) world_.starter(index_).on_azimuth_killed();
 }
 
 // The process is in the middle of a call, so it is only cut off from the world here.

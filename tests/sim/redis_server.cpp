@@ -15,8 +15,9 @@ RedisServer::RedisServer(Simulation& world, std::size_t machine, RedisSetup setu
 
 RedisServer::~RedisServer() = default;
 
-void RedisServer::start() {
+void RedisServer::start(RedisArguments arguments) {
   if (redis_) return;
+  const bool with_aof = has_aof() && !arguments.without_aof;
   std::map<std::string, std::string> config = {
       {"min-replicas-to-write", setup_.boots_fenced ? "999999" : "0"},
       {"min-replicas-max-lag", "10"},
@@ -35,18 +36,18 @@ void RedisServer::start() {
       {"masterauth", std::string(setup_.has_own_login ? kOwnLogin.password : "")},
       {"requirepass", ""},
       {"replica-serve-stale-data", "yes"},
-      {"save", setup_.persistence == Persistence::kRdb ? "3600 1" : ""},
-      {"appendonly", has_aof() ? "yes" : "no"},
+      {"save", has_save_points() ? "3600 1" : ""},
+      {"appendonly", with_aof ? "yes" : "no"},
       {"appendfsync", setup_.fsyncs_always ? "always" : "everysec"},
   };
   ++generation_;
   standstill_.reset();
   thaws_ = 0;
-  std::optional<Snapshot> loaded = has_aof() ? std::nullopt : disk_.snapshot;
-  if (has_aof() && disk_.file()) loaded = {disk_.file()->data, {}, 0};
-  disk_.on_start();
+  std::optional<Snapshot> loaded = with_aof ? std::nullopt : disk_.snapshot;
+  if (with_aof && disk_.file()) loaded = {disk_.file()->data, {}, 0};
+  disk_.on_start(with_aof);
   redis_ = std::make_unique<FakeRedis>(*this, world_.scheduler, world_.random, std::move(config),
-                                       loaded ? &*loaded : nullptr);
+                                       loaded ? &*loaded : nullptr, arguments.parked);
   users.start();
   scripts.clear();
   world_.tcp.listen({machine_, kRedisPort}, [this](const std::shared_ptr<Socket>& socket) {
@@ -55,6 +56,23 @@ void RedisServer::start() {
   });
   world_.trace(machine_, "redis up, " + std::to_string(redis_->data().count) + " writes");
   run_at(world_.scheduler.now() + ms(100), [this] { cron(); });
+}
+
+void RedisServer::switch_aof_on() {
+  world_.trace(machine_, "its AOF is switched on");
+  redis_->execute({"CONFIG", "SET", "appendonly", "yes"});
+  disk_.on_switched_on(redis_->data());
+  rewrite_ends_ = world_.scheduler.now() + rewrite_takes;
+}
+
+void RedisServer::configure_aof() {
+  setup_.saves_beside_aof = has_save_points();
+  setup_.persistence = Persistence::kAof;
+}
+
+void RedisServer::write_snapshot(const Snapshot& snapshot) {
+  disk_.snapshot = snapshot;
+  disk_.snapshot_at = world_.scheduler.now();
 }
 
 void RedisServer::cron() {
@@ -67,11 +85,11 @@ void RedisServer::mind_aof() {
   const Time now = world_.scheduler.now();
   if (disk_.rewrites() && now >= rewrite_ends_) {
     world_.trace(machine_, "its AOF is rewritten");
-    disk_.end_rewrite(redis_->data());
+    disk_.end_rewrite(redis_->data(), now);
   }
   if (now < next_flush_) return;
   next_flush_ = now + seconds_of(1);
-  disk_.flush(redis_->data());
+  disk_.flush(redis_->data(), now);
 }
 
 bool RedisServer::has_held(WriteId id) const {
@@ -102,7 +120,7 @@ void RedisServer::kill(Time linger) {
   if (!redis_) return;
   note_held();
   world_.trace(machine_, "redis killed, " + std::to_string(redis_->data().count) + " writes");
-  if (has_aof()) disk_.write(redis_->data());
+  if (has_aof()) disk_.write(redis_->data(), world_.scheduler.now());
   ++generation_;
   forgot = true;
   world_.tcp.stop_listening({machine_, kRedisPort});
@@ -113,10 +131,16 @@ void RedisServer::kill(Time linger) {
   world_.on_redis_gone(machine_);
 }
 
-// Redis does not end while it writes the first AOF after a full sync, so it is killed then.
-void RedisServer::shut_down() {
-  if (redis_ && has_aof()) disk_.flush(redis_->data());
-  if (!has_aof()) save();
+// Redis does not end while it writes its first AOF. An operator kills it then. Azimuth and the
+// kubelet wait for that rewrite, which takes no time here.
+void RedisServer::shut_down(bool must_save) {
+  if (!redis_) return;
+  const Time now = world_.scheduler.now();
+  const bool is_loaded = !redis_->loading();
+  if (is_aof_on() && !disk_.appends() && is_loaded && run_by() != RunBy::kOperator)
+    disk_.end_rewrite(redis_->data(), now);
+  if (has_aof()) disk_.flush(redis_->data(), now);
+  if (is_loaded && (must_save || has_save_points())) write_snapshot(redis_->snapshot());
   kill();
 }
 
@@ -128,8 +152,8 @@ void RedisServer::lose_power() {
 
 void RedisServer::save() {
   if (!redis_ || redis_->loading()) return;
-  if (setup_.persistence == Persistence::kRdb) disk_.snapshot = redis_->snapshot();
-  if (!has_aof() || disk_.rewrites()) return;
+  if (has_save_points()) write_snapshot(redis_->snapshot());
+  if (!is_aof_on() || disk_.rewrites()) return;
   disk_.begin_rewrite();
   rewrite_ends_ = world_.scheduler.now() + rewrite_takes;
 }
@@ -169,11 +193,10 @@ void RedisServer::on_full_sync(const Snapshot& incoming) {
   note_held();
   // The file of a full sync stays behind as dump.rdb, unless Redis is told to delete it and has no
   // persistence of its own.
-  if (setup_.persistence == Persistence::kRdb || redis_->config_is("rdb-del-sync-files", "no")) {
-    disk_.snapshot = incoming;
-  }
-  if (!has_aof()) return;
-  disk_.on_full_sync(redis_->data());
+  if (has_save_points() || is_aof_on() || redis_->config_is("rdb-del-sync-files", "no"))
+    write_snapshot(incoming);
+  if (!is_aof_on()) return;
+  disk_.on_full_sync(redis_->data(), world_.scheduler.now());
   rewrite_ends_ = world_.scheduler.now() + rewrite_takes;
 }
 

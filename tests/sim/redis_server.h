@@ -29,6 +29,15 @@ enum class Persistence : std::uint8_t { kNone, kRdb, kAof };
 
 constexpr AclUser kOwnLogin = kAclUsers[1];
 
+// Who starts a member's Redis. redis_starter.h says what the last two do.
+enum class RunBy : std::uint8_t { kOperator, kAzimuth, kChart };
+
+// Arguments that override Redis's configuration at one start.
+struct RedisArguments {
+  bool without_aof = false;  // --appendonly no
+  bool parked = false;       // see health/redis/parked.h
+};
+
 struct RedisSetup {
   Persistence persistence = Persistence::kNone;
   bool boots_fenced = true;
@@ -38,6 +47,8 @@ struct RedisSetup {
   Time rewrite_takes = 0;  // of its AOF, at least
   bool fsyncs_always = false;  // otherwise once a second
   bool is_visible = false;     // azimuth finds its process in /proc
+  RunBy run_by = RunBy::kOperator;
+  bool saves_beside_aof = false;  // it has save points even with an AOF
 };
 
 class RedisServer final : public RedisHost {
@@ -45,11 +56,16 @@ class RedisServer final : public RedisHost {
   RedisServer(Simulation& world, std::size_t machine, RedisSetup setup);
   ~RedisServer() override;
 
-  void start();
+  void start(RedisArguments arguments = {});
+  // CONFIG SET appendonly yes. Redis must run, and must not be loading.
+  void switch_aof_on();
+  // Changes its configuration to `appendonly yes`, with its save points. Redis must not run.
+  void configure_aof();
   // `linger`: a forked child keeps azimuth's oldest connections open for that long, so the control
   // thread does not see the end.
   void kill(Time linger = 0);
-  void shut_down();  // saves or flushes, and ends
+  // Saves or flushes, and ends. `must_save`: SHUTDOWN SAVE.
+  void shut_down(bool must_save = false);
   void lose_power();
   void save();  // BGSAVE, or BGREWRITEAOF
   void pause(Time until);
@@ -61,6 +77,13 @@ class RedisServer final : public RedisHost {
   void set_disk(RedisDisk disk);
   // While Redis runs, its AOF here lacks up to a second.
   const RedisDisk& disk() const { return disk_; }
+  RedisDisk& disk() { return disk_; }
+  RunBy run_by() const { return setup_.run_by; }
+  bool has_save_points() const {
+    return setup_.persistence == Persistence::kRdb || (has_aof() && setup_.saves_beside_aof);
+  }
+  // Whether it runs with `appendonly yes`. has_aof() says whether its configuration has that.
+  bool is_aof_on() const { return redis_ && redis_->config_is("appendonly", "yes"); }
   bool has_aof() const { return setup_.persistence == Persistence::kAof; }
   bool fsyncs_always() const { return has_aof() && setup_.fsyncs_always; }
   // When its files were last lost or replaced; 0: never.
@@ -100,6 +123,7 @@ class RedisServer final : public RedisHost {
  private:
   void cron();
   void mind_aof();
+  void write_snapshot(const Snapshot& snapshot);
   void note_held();
   void run(std::uint64_t generation, const std::function<void()>& happen);
 

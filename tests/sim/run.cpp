@@ -39,6 +39,7 @@ class Run {
     result.full_syncs = world_.full_syncs_over_data();
     const std::set<std::uint64_t>& epochs = world_.checker.ready_epochs();
     result.lost_region = !epochs.empty() && era_of(*epochs.rbegin()) > 0;
+    result.starts = world_.starts;
     result.forced = forced_;
     result.lost_all = world_.checker.quorum_forgiven() > 0;
     result.losses = world_.checker.forgiven_losses();
@@ -339,7 +340,8 @@ class Run {
   // With `appendfsync always`, a member is no copy until writes reach its AOF (I18).
   bool awaits_a_rewrite() const {
     for (std::size_t i = 0; i < world_.size(); ++i) {
-      if (world_.server(i).fsyncs_always() && world_.server(i).disk().rewrites()) return true;
+      const RedisDisk& disk = world_.server(i).disk();
+      if (world_.server(i).fsyncs_always() && (disk.rewrites() || !disk.appends())) return true;
     }
     return false;
   }

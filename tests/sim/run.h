@@ -30,6 +30,7 @@ struct RunResult {
   bool lost_region = false;  // the survivors went on in a new era
   bool forced = false;       // an operator was needed, and that was right
   bool lost_all = false;     // quorum writes all of whose holders lost their memory
+  StartCounts starts;
   Checker::ForgivenLosses losses;
   OutcomeJudge::Claims claims;
   bool majority_forgot = false;  // a majority of the voters lost its state

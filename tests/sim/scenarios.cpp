@@ -14,6 +14,7 @@
 #include "tests/sim/procedure_scenarios.h"
 #include "tests/sim/region_scenarios.h"
 #include "tests/sim/split_scenarios.h"
+#include "tests/sim/start_scenarios.h"
 #include "tests/sim/subscriber_scenarios.h"
 #include "tests/sim/tree_scenarios.h"
 #include "tests/sim/user_scenarios.h"
@@ -570,6 +571,7 @@ const std::vector<Scenario>& scenarios() {
     std::ranges::copy(absence_scenarios(), std::back_inserter(joined));
     std::ranges::copy(fresh_scenarios(), std::back_inserter(joined));
     std::ranges::copy(busy_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(start_scenarios(), std::back_inserter(joined));
     return joined;
   }();
   return all;

@@ -16,6 +16,7 @@ World::World(const Plan& of, bool verbose)
     const MachinePlan& machine = of.machines[i];
     network.regions.push_back(machine.node.region);
     servers_.push_back(std::make_unique<RedisServer>(*this, i, machine.redis));
+    starters_.emplace_back(*this, i);
     nodes_.push_back(std::make_unique<Node>(*this, i, machine.node, machine.clock));
   }
   copies_take = of.copies_take;
@@ -38,7 +39,7 @@ void World::refuse_checkpoints(RefusedCheckpoints which) {
 
 void World::start(std::size_t index) {
   if (procedures.is_away(index)) return;
-  if (member(index)) server(index).start();
+  if (member(index)) starter(index).start_machine();
   if (!node(index).running()) checker.on_start(index);
   node(index).start();
 }

@@ -26,6 +26,7 @@
 #include "tests/sim/primary_link.h"
 #include "tests/sim/procedures.h"
 #include "tests/sim/redis_server.h"
+#include "tests/sim/redis_starter.h"
 #include "tests/sim/scheduler.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/traffic/chaser.h"
@@ -51,6 +52,7 @@ class World final : public Simulation {
   Procedures procedures{*this};
   UserChecker user_checker{*this};
   Writers writers{*this};
+  StartCounts starts;
   Traffic traffic;
   std::deque<Session> sessions;
   std::deque<StatefulSession> stateful_sessions;
@@ -62,6 +64,7 @@ class World final : public Simulation {
   std::size_t source() const { return plan.machines.size(); }
   Node& node(std::size_t index) { return *nodes_[index]; }
   const Node& node(std::size_t index) const { return *nodes_[index]; }
+  RedisStarter& starter(std::size_t index) { return starters_[index]; }
   bool member(std::size_t index) const { return nodes_[index]->setup().member; }
 
   // Gives each node a Chaser, which reads after this `share` (0 to 1) of the `quorum` writes.
@@ -127,6 +130,7 @@ class World final : public Simulation {
   std::uint64_t full_syncs_over_data() const { return full_syncs_over_data_; }
 
  private:
+  std::deque<RedisStarter> starters_;
   std::deque<Chaser> chasers_;
   double chased_share_ = 0;
   std::map<std::size_t, std::weak_ptr<PrimaryLink>> streams_;  // by replica

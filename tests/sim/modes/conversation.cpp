@@ -63,6 +63,13 @@ int converse(Mode mode) {
       world.sharding->end_move();
     } else if (first == "obstacles") {
       world.obstacles = obstacles_named(words);
+    } else if (first == "park") {
+      std::erase_if(connections, [&](const auto& each) { return each.first[0] == words[0][0]; });
+      RedisServer& server = world.server(std::stoul(words[0]));
+      server.shut_down(true);
+      server.start({.parked = true});
+    } else if (first == "aof") {
+      world.server(std::stoul(words[0])).switch_aof_on();
     } else if (first == "promote") {
       const std::size_t old = world.shards[0].primary();
       world.fail_over(0, std::stoul(words[0]));

@@ -8,6 +8,8 @@
 //   move_key KEY           migrates one key of that slot
 //   end_move               completes the migration
 //   promote MACHINE        makes the machine the primary of the first shard
+//   park MACHINE           sends SHUTDOWN SAVE to a replica, and starts it parked
+//   aof MACHINE            switches its AOF on; the first rewrite never ends
 //   obstacles NAME...      sets the reasons for which Redis refuses commands (traffic/obstacles.h)
 //
 // CONNECTION is a machine number with an optional letter: 2 and 2b are two connections to machine
