@@ -181,9 +181,6 @@ if(build STREQUAL "release")
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/ceilings_test.py --sim $<TARGET_FILE:sim>)
   azimuth_entry(sim.compare LABELS checks NEEDS sim IDLE
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/compare_test.py --sim $<TARGET_FILE:sim>)
-  # In this seed the source is not lost, and a pod goes back to it after the others have committed.
-  azimuth_entry(sim.scaled_away LABELS checks ${simulate} --scenario pod_leaves_during_takeover 3 1)
-  azimuth_entry(sim.lagging_source LABELS checks ${simulate} --scenario voter_restarts_beside_laggard 2 5)
   azimuth_entry(sim.scenarios LABELS checks ${simulate} --scenario all 1 1)
   azimuth_entry(sim.conversations LABELS checks NEEDS sim
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/conversations_test.py --sim $<TARGET_FILE:sim>)

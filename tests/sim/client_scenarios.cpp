@@ -3,7 +3,6 @@
 #include <deque>
 #include <map>
 #include <memory>
-#include <sstream>
 #include <string>
 
 #include "tests/sim/habit_scenarios.h"
@@ -199,30 +198,6 @@ void download_outlasts_move(Stage& stage) {
 }
 
 // --- transactions on a shared connection ---------------------------------------------------------
-
-// A transaction that consists of MULTI, two writes and EXEC.
-struct ScriptedTransaction {
-  explicit ScriptedTransaction(Simulation& simulation) : first(simulation), second(simulation) {
-    simulation.ledger.on_transaction({{0, first.id}, {0, second.id}});
-  }
-  std::vector<ScriptedClient::Command> commands() const {
-    return {{"MULTI"}, first.set(), second.set(), {"EXEC"}};
-  }
-
-  ScriptedWrite first, second;
-};
-
-constexpr std::string_view kCommitted = "+OK +QUEUED +QUEUED *2 +OK +OK";
-
-// Checks the client's replies against `expected`, which lists the first word of each reply line.
-void expect_replies(Simulation& simulation, ScriptedClient& client, std::string_view expected) {
-  std::istringstream lines(client.receive());
-  std::string got;
-  for (std::string line; std::getline(lines, line);)
-    got.append(got.empty() ? "" : " ").append(line, 0, line.find_first_of(" \r"));
-  if (got != expected)
-    simulation.fail(0, "I7", "a client gets " + got + " instead of " + std::string(expected));
-}
 
 // Returns twelve clients, so that several are served by the same worker thread. Each client has
 // already run one transaction. Having seen EXEC succeed, azimuth may send their next transactions

@@ -4,7 +4,7 @@
 
 namespace azimuth::sim {
 
-// Runs the list; true: each one was caught within a hundred runs. Prints a line a defect.
+// Runs the list; true: each one was caught by its scenario. Prints a line a defect.
 bool catch_all_defects();
 // "promise_not_saved" ...: switches it on. False: there is no such defect.
 bool switch_on_by_name(const char* name);

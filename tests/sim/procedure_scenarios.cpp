@@ -4,6 +4,7 @@
 #include "tests/sim/procedure_scenarios.h"
 
 #include "tests/sim/procedures.h"
+#include "tests/sim/scripted_client.h"
 
 namespace azimuth::sim {
 namespace {
@@ -21,6 +22,12 @@ void with_both(Plan& plan, Random& random) {
 void with_slow_copies(Plan& plan, Random& random) {
   plan_procedures(plan, random, Procedure::kRestore, Procedure::kSwitchover, true);
   plan.copies_take = seconds_of(1);
+}
+
+// Without an AOF no checkpoint is written, so the restored primary's offset stays 0.
+void with_slow_copies_and_no_files(Plan& plan, Random& random) {
+  with_slow_copies(plan, random);
+  for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
 }
 
 std::optional<std::size_t> await_leader_after(Stage& stage, std::uint64_t epoch) {
@@ -69,15 +76,20 @@ void users_change_at_takeover(Stage& stage) {
 }
 
 // The last pod misses the message that commits the takeover, so it resumes replicating from the
-// source Redis. A scale-down then removes that pod.
+// source Redis. A scale-down then removes that pod. Unless `kKeepsSource` is set, the source is
+// lost in half of the seeds, and the pod cannot go back to it.
+template <bool kKeepsSource>
 void pod_leaves_during_takeover(Stage& stage) {
   World& world = stage.world;
+  if (kKeepsSource) world.procedures.keep_source();
   world.procedures.play(stage, [&] {
     const auto has_caught_up = [&] { return world.procedures.caught_up().has_value(); };
     stage.wait_for(seconds_of(5), has_caught_up, us(20));
     const std::size_t last = world.procedures.replicas() - 1;
     for (std::size_t i = 0; i < last; ++i) stage.faults.cut_one_way(i, last, ms(2200));
     stage.pass(world.random.between(ms(2200), seconds_of(4)));
+    const bool is_back = world.server(last).redis()->linked() && world.checker.elections() == 0;
+    expect_staged(world, is_back || !kKeepsSource, "the pod follows the source, and nobody leads");
     world.procedures.begin(Procedure::kScaling, stage);
   });
 }
@@ -105,6 +117,22 @@ void primary_moves_during_restore(Stage& stage) {
 // clients send no writes, so that the reads alone are tested.
 void backup_is_read_at_once(Stage& stage) {
   stage.world.procedures.play(stage, [&] { stage.set_writing(false); });
+}
+
+// The same with a client at the restored member, whose `strong` read waits for the promotion.
+void backup_is_awaited(Stage& stage) {
+  World& world = stage.world;
+  world.procedures.play(stage, [&] {
+    stage.set_writing(false);
+    world.traffic.hushed = true;
+    if (const auto restored = await_leader_after(stage, 100)) {
+      ScriptedClient client(world, *restored, ScriptedClient::Greeting::kNone);
+      client.send({{"AZIMUTH", "CONSISTENCY", "strong"}, ScriptedWrite::get()});
+      if (client.receive(ms(500)).find('$') != std::string::npos)
+        world.fail(*restored, "I3", "a strong read shows restored data that has no copy");
+    }
+    world.traffic.hushed = false;
+  });
 }
 
 void leave_follows_key_change(Stage& stage) {
@@ -144,9 +172,13 @@ std::vector<Scenario> procedure_scenarios() {
       {"leave_and_another", 6, with_any_other<kLeave>, run_procedures},
       {"first_primary_dies", 6, with_both<kTakeover, kSwitchover>, first_primary_dies},
       {"users_change_at_takeover", 6, with_both<kTakeover, kUsers>, users_change_at_takeover},
-      {"pod_leaves_during_takeover", 6, with_both<kTakeover, kScaling>, pod_leaves_during_takeover},
+      {"pod_leaves_during_takeover", 6, with_both<kTakeover, kScaling>,
+       pod_leaves_during_takeover<false>},
+      {"pod_returns_to_source", 6, with_both<kTakeover, kScaling>,
+       pod_leaves_during_takeover<true>},
       {"primary_moves_during_restore", 6, with_slow_copies, primary_moves_during_restore},
       {"backup_is_read_at_once", 6, with_slow_copies, backup_is_read_at_once},
+      {"backup_is_awaited", 6, with_slow_copies_and_no_files, backup_is_awaited},
       {"leave_follows_key_change", 6, with_both<kKeyChange, kLeave>, leave_follows_key_change},
       {"primary_leaves_alone", 6, with_both<kLeave, kSwitchover>, primary_leaves_alone},
   };

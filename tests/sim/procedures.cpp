@@ -135,7 +135,7 @@ void Procedures::begin(Procedure procedure, Stage& stage) {
     case Procedure::kLeave:
       return leaver_.begin(asked);
     case Procedure::kTakeover:
-      without_source_ = random.chance(0.5);
+      without_source_ = !keeps_source_ && random.chance(0.5);
       if (without_source_) {
         world_.server(world_.source()).pause(stage.now() + seconds_of(3600));
         // Stop checking the consistency of reads, because with --without-source the operator

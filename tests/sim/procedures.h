@@ -38,6 +38,8 @@ class Procedures {
   // second procedure start at random moments.
   void play(Stage& stage, const std::function<void()>& course = {});
   void begin(Procedure procedure, Stage& stage);
+  // The takeover will not be one with --without-source. Call before play().
+  void keep_source() { keeps_source_ = true; }
   // Checks the outcome. Call once the cluster has recovered.
   void judge(Stage& stage);
 
@@ -75,7 +77,7 @@ class Procedures {
   std::uint64_t steps_ = 0;
   std::size_t stepped_ = 0;  // the machine of the last step
   std::optional<std::size_t> away_, preferred_, caught_up_;
-  bool without_source_ = false, keys_changed_ = false;
+  bool keeps_source_ = false, without_source_ = false, keys_changed_ = false;
 };
 
 }  // namespace azimuth::sim

@@ -5,6 +5,7 @@
 #include "tests/sim/absence_scenarios.h"
 #include "tests/sim/busy_scenarios.h"
 #include "tests/sim/client_scenarios.h"
+#include "tests/sim/defect_scenarios.h"
 #include "tests/sim/disk_scenarios.h"
 #include "tests/sim/fresh_scenarios.h"
 #include "tests/sim/gray_scenarios.h"
@@ -572,6 +573,7 @@ const std::vector<Scenario>& scenarios() {
     std::ranges::copy(fresh_scenarios(), std::back_inserter(joined));
     std::ranges::copy(busy_scenarios(), std::back_inserter(joined));
     std::ranges::copy(start_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(defect_scenarios(), std::back_inserter(joined));
     return joined;
   }();
   return all;
