@@ -61,17 +61,17 @@ function(azimuth_program path)
     list(APPEND scheduling LOCK lab SHARE 75)
   endif()
 
-  file(STRINGS ${path} marks REGEX "^# (run|checks|full):")
+  file(STRINGS ${path} marks REGEX "^# (run|suite|checks|full):")
   if(NOT marks AND program MATCHES "^lab")
     set(marks "# full: release")
   endif()
   set(usual_options "")
   foreach(mark ${marks})
-    # A `# run:` line gives the options for the default suite. --only is refused there, because that suite must run
-    # every test of the program.
+    # A `# run:` line gives the options for the default suite. --only is refused there, because that entry must run
+    # every test of the program. A `# suite:` line adds some tests of a program that is left to the checks.
     if(NOT mark MATCHES "--only" AND mark MATCHES "^# run: (-.*)$")
       separate_arguments(usual_options UNIX_COMMAND "${CMAKE_MATCH_1}")
-    elseif(NOT mark MATCHES "^# (checks|full): (release|dev|tsan)( .*)?$")
+    elseif(NOT mark MATCHES "^# (suite|checks|full): (release|dev|tsan)( .*)?$")
       message(FATAL_ERROR "${path}: not a mark: ${mark}")
     elseif(CMAKE_MATCH_2 STREQUAL build)
       set(tier ${CMAKE_MATCH_1})

@@ -4,6 +4,7 @@ At each level the judges of consistency.py find nothing; where nothing is promis
 """
 # load: 100 s, 50 % of a core
 # checks: release
+# suite: release --only linearizable_across_failovers
 import itertools
 import signal
 import os

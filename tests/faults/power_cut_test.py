@@ -5,6 +5,7 @@ sidecar that kept running. It must have every write that was on the last primary
 """
 # load: 105 s, 25 % of a core
 # checks: release
+# suite: release --rounds 1 --only every_quorum_write
 # full: release --rounds 20 --only all_come_back
 import os
 import shutil

@@ -5,6 +5,7 @@ The former primary is called the loser, and its successor the winner.
 """
 # load: 50 s, 20 % of a core
 # checks: release
+# suite: release --only i20_after_a_cut
 import contextlib
 import json
 import re

@@ -411,6 +411,33 @@ def check_guarantees_agree():
         find("session/invariants.md", f"differs from the manual in this guarantee: {guarantee}")
 
 
+def runs_in_the_suite(program, test):
+    """Whether the program has this test, and its marks let the suite run it (tests/cmake/programs.cmake)."""
+    text = text_of(program) if program.is_file() and program.parent.name in ("e2e", "faults") else ""
+    if not re.search(rf"^@(?:test|both|only_azimuth)\n(?:@.*\n)*def {test}\(", text, re.M):
+        return False
+    if not re.search(r"^# checks: release(?!.*--(?:only|server|tls|previous))", text, re.M):
+        return True
+    return any(word in test for words in re.findall(r"^# suite: release .*--only ([\w ]+)", text, re.M)
+               for word in words.split())
+
+
+def check_guarantees_are_tested():
+    """tests/README.md names a test for each guarantee of the README, and the suite runs each test that it names."""
+    page = REPOSITORY / "tests/README.md"
+    rows = dict(table_rows(page, "What a green suite shows")[2:])
+    for guarantee, _ in table_rows(REPOSITORY / "README.md", "Guarantees and limits")[2:]:
+        if guarantee not in rows:
+            find(relative(page), f"names no test for this guarantee: {guarantee}")
+    for promise, cell in rows.items():
+        tests = re.findall(r"\[`(\w+)`\]\(([^)]+)\)", cell)
+        if not tests:
+            find(relative(page), f"names no test in this row: {promise}")
+        for test, program in tests:
+            if not runs_in_the_suite(page.parent / program, test):
+                find(relative(page), f"names a test that the suite does not run: {test} of {program}")
+
+
 def check_nothing_of_this_machine():
     hosts = re.compile(r"(?<![\w.-])(?:[\w-]+\.)*(?:" + "|".join(map(re.escape, REGISTRY_HOSTS)) + r")(?![\w-])")
     for path in project_files():
