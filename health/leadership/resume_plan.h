@@ -3,25 +3,15 @@
 // health/redis/README.md has the three cases. Pure.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <span>
-#include <string>
 
 #include "health/leadership/group_state.h"
 #include "health/redis/local_redis.h"
+#include "health/redis/stand_in_handshake.h"
 #include "health/redis/stream_ping.h"
 
 namespace azimuth {
-
-struct ResumePlan {
-  std::string replid;  // Redis must ask for this id, and be at `offset`
-  std::uint64_t offset = 0;
-  std::string new_replid;
-  bool pings = false;  // kStreamPing follows the handshake
-
-  friend bool operator==(const ResumePlan&, const ResumePlan&) = default;
-};
 
 class ResumePlanner {
  public:

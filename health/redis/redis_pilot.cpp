@@ -551,7 +551,8 @@ void RedisPilot::on_applied(Instant /*now*/, std::uint64_t offset) {
 
 PilotOutbox RedisPilot::take_outbox() {
   out_.want_tap = wants_tap();
-  out_.want_tunnel_epoch = effective() == OrderKind::kFollow ? order_.epoch : 0;
+  if (stand_in_) tunnel_ = {};  // the owner now closes that port
+  out_.want_tunnel_epoch = effective() == OrderKind::kFollow && !stand_in_ ? order_.epoch : 0;
   return std::exchange(out_, {});
 }
 

@@ -1,14 +1,15 @@
 // The pilot brings the local redis-server into the state that a RedisOrder asks for, and reports
 // the measured state (the facts). It does no I/O. Its owner sends the outbox's commands in order
 // over one connection, and passes each reply back. The owner also opens and closes the *tap*
-// (azimuth's own connection as a replica) and the *tunnel* (a local port that leads to the
-// primary).
+// (azimuth's own connection as a replica), the *tunnel* (a local port that leads to the primary)
+// and the *stand-in* (a local port that plays the primary for one handshake).
 //
 // Invariants: the *fence*, a setting that blocks writes, is set before any step that could make
 // Redis a writable primary by accident, and is lifted last (I2). The exception is RedisOrder::spare
-// (I13). REPLICAOF only ever names this node's own tunnel (I5). Uncertain state is read again. The
-// former value of every changed setting is remembered. Pure; owned by the control thread. README.md
-// lists the behaviour of Redis 7.0's replication.c that the pilot relies on.
+// (I13). REPLICAOF only ever names this node's own tunnel or its stand-in, which sends no write
+// (I5). Uncertain state is read again. The former value of every changed setting is remembered.
+// Pure; owned by the control thread. README.md lists the behaviour of Redis 7.0's replication.c
+// that the pilot relies on.
 #pragma once
 
 #include <cstdint>
@@ -30,6 +31,7 @@
 #include "health/redis/redis_pilot_settings.h"
 #include "health/redis/redis_state.h"
 #include "health/redis/replica_buffer.h"
+#include "health/redis/stand_in_handshake.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
@@ -52,6 +54,9 @@ struct PilotOutbox {
   bool close_tap = false;  // Redis has dropped the tap, although its socket is still open
   // The epoch of the tunnel that Redis should replicate through. 0 means to close any tunnel.
   std::uint64_t want_tunnel_epoch = 0;
+  bool close_stand_in = false;  // comes before `open_stand_in`
+  // Open the stand-in for this handshake, and call on_stand_in_port().
+  std::optional<ResumePlan> open_stand_in;
   std::vector<Event> events;
   bool facts_changed = false;
   // The result of rewrite_config(): Redis's error, or an empty text on success.
@@ -122,7 +127,13 @@ class RedisPilot {
   // from found(). Call before the first connection.
   void set_found(std::map<std::string, std::string> saved) { first_values_ = std::move(saved); }
 
-  void set_order(Instant now, const RedisOrder& order);
+  // With `resume`, Redis first replicates from the stand-in, until that handshake has ended. Only
+  // kFollow and kLead may have one. A repeated order is ignored.
+  void set_order(Instant now, const RedisOrder& order,
+                 const std::optional<ResumePlan>& resume = std::nullopt);
+  // Call with the stand-in's port on 127.0.0.1 once it is open. Call with 0 if it cannot be opened,
+  // and when its handshake has ended in whatever way. The owner limits that time.
+  void on_stand_in_port(Instant now, std::uint16_t port);
   void on_connected(Instant now);  // call after the login has succeeded
   void on_disconnected(Instant now, std::string_view reason, std::uint64_t random);
   // Call while Redis is disconnected, if its process is known to be gone.
@@ -219,6 +230,11 @@ class RedisPilot {
     Instant since;
     std::string replid;
     std::uint64_t offset;
+  };
+  // The first stage of an order that needs a handshake with the stand-in. Redis is fenced and
+  // follows the stand-in, no tunnel is open, and the order does not count as carried out.
+  struct StandIn {
+    std::uint16_t port = 0;  // 0 until it is open
   };
   // Redis's replication id and offset when it began to load a full copy.
   struct BeforeCopy {
@@ -329,8 +345,10 @@ class RedisPilot {
   // the tunnel has changed.
   void on_news(Instant now);
   // Returns the order's kind, or kFence if the order must not be carried out. For example, a Redis
-  // that has restarted since its election must not lead.
+  // that has restarted since its election must not lead. During `stand_in_`, kLead becomes kFollow.
   OrderKind effective() const;
+  // Returns the port on 127.0.0.1 that Redis should replicate from, or 0 if it is not open yet.
+  std::uint16_t source_port() const;
   void decide(Instant now);
   bool hold_fence(Instant now);
   bool hold_settings(Instant now);
@@ -345,7 +363,7 @@ class RedisPilot {
   bool counts_tap() const;
   bool may_attach_tap() const;
   bool fenced() const;
-  bool dials_tunnel() const;
+  bool dials_source() const;
   bool leads() const;
   void judge_done(LocalRedis& now_known) const;
   bool wants_tap() const;
@@ -418,6 +436,7 @@ class RedisPilot {
   std::string lead_run_id_;
   Instant eager_until_{};
   TunnelPort tunnel_;
+  std::optional<StandIn> stand_in_;
 
   bool leaving_ = false, left_ = false, released_ = false;
   Instant leave_until_ = kNever;

@@ -314,7 +314,7 @@ void RedisPilot::notice_foreign_replicaof() {
   const bool replica = known_.role == RedisRole::kReplica;
   const bool undone = facts_.done == OrderKind::kLead
                           ? replica
-                          : facts_.done == OrderKind::kFollow && !dials_tunnel();
+                          : facts_.done == OrderKind::kFollow && !dials_source();
   if (!undone) return;
   const std::string words =
       replica ? known_.master_host + " " + std::to_string(known_.master_port) : "NO ONE";

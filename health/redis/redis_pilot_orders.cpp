@@ -24,10 +24,17 @@ OrderKind RedisPilot::effective() const {
   if (order_.kind == OrderKind::kFollow && order_.leader.empty() && order_.replid.empty())
     return OrderKind::kFence;
   if (order_.kind == OrderKind::kLead && known_.run_id != lead_run_id_) return OrderKind::kFence;
-  return order_.kind;
+  return stand_in_ ? OrderKind::kFollow : order_.kind;
 }
 
-bool RedisPilot::spares() const { return order_.spare && found_fence_.value_or(0) < kFencedCount; }
+std::uint16_t RedisPilot::source_port() const {
+  if (stand_in_) return stand_in_->port;
+  return tunnel_.epoch == order_.epoch ? tunnel_.port : std::uint16_t{0};
+}
+
+bool RedisPilot::spares() const {
+  return order_.spare && !stand_in_ && found_fence_.value_or(0) < kFencedCount;
+}
 
 std::int64_t RedisPilot::wanted_fence() const {
   const bool leading = effective() == OrderKind::kLead;
@@ -86,9 +93,9 @@ bool RedisPilot::counts_tap() const {
   return process_.tap && known_.backlog_active && (online || !spares());
 }
 
-bool RedisPilot::dials_tunnel() const {
-  return tunnel_.epoch == order_.epoch && tunnel_.port != 0 && known_.role == RedisRole::kReplica &&
-         known_.master_host == kLoopback && known_.master_port == tunnel_.port;
+bool RedisPilot::dials_source() const {
+  return source_port() != 0 && known_.role == RedisRole::kReplica &&
+         known_.master_host == kLoopback && known_.master_port == source_port();
 }
 
 // Whether Redis has carried out the order kLead, and so is a writable primary. Losing the tap later
@@ -104,7 +111,7 @@ void RedisPilot::judge_done(LocalRedis& now_known) const {
   now_known.done = OrderKind::kFence;
   now_known.done_epoch = 0;
   now_known.spared = spares();
-  bool done = now_known.alive && answered_ == orders_;
+  bool done = now_known.alive && answered_ == orders_ && !stand_in_;
   switch (order_.kind) {
     case OrderKind::kFence:
       // A replica's offset is final only once its link is down.
@@ -115,7 +122,7 @@ void RedisPilot::judge_done(LocalRedis& now_known) const {
       break;
     case OrderKind::kFollow:
       done = done && now_known.fenced && now_known.link_up && !now_known.loading &&
-             dials_tunnel() && !order_.replid.empty() && now_known.replid == order_.replid;
+             dials_source() && !order_.replid.empty() && now_known.replid == order_.replid;
       break;
     case OrderKind::kLead:
       done = done && !now_known.loading && leads();
@@ -128,8 +135,10 @@ void RedisPilot::judge_done(LocalRedis& now_known) const {
 
 // --- commands that change Redis ----------------------------------------------------------------
 
-void RedisPilot::set_order(Instant now, const RedisOrder& order) {
+void RedisPilot::set_order(Instant now, const RedisOrder& order,
+                           const std::optional<ResumePlan>& resume) {
   if (order == order_) return;
+  on_stand_in_port(now, 0);
   if (order.kind != order_.kind || order.epoch != order_.epoch) connection_.lead_done = false;
   if (order.kind == OrderKind::kLead && order.epoch != lead_epoch_) {
     lead_epoch_ = order.epoch;
@@ -143,6 +152,19 @@ void RedisPilot::set_order(Instant now, const RedisOrder& order) {
   fenced_as_empty_ &= order.kind == OrderKind::kFence;
   order_ = order;
   if (!leads_on) ++orders_;
+  if (resume) stand_in_ = StandIn{};
+  out_.open_stand_in = resume;
+  on_news(now);
+}
+
+void RedisPilot::on_stand_in_port(Instant now, std::uint16_t port) {
+  if (!stand_in_) return;
+  stand_in_->port = port;
+  on_news(now);
+  ++orders_;  // Redis connects and disconnects in its own time, so the next poll may be too early
+  if (port != 0) return;
+  stand_in_.reset();
+  out_.close_stand_in = true;
   on_news(now);
 }
 
@@ -217,18 +239,18 @@ bool RedisPilot::hold_settings(Instant now) {
   return true;
 }
 
-// Points Redis at the replication tunnel, and returns true if it has sent REPLICAOF. decide() sends
+// Points Redis at source_port(), and returns true if it has sent REPLICAOF. decide() sends
 // changed settings first, so replica-announce-ip and -port are right when the replica connects.
 bool RedisPilot::follow(Instant now) {
   if (effective() != OrderKind::kFollow || !fenced()) return false;
-  if (tunnel_.epoch != order_.epoch || tunnel_.port == 0 || dials_tunnel()) return false;
+  if (source_port() == 0 || dials_source()) return false;
   if (known_.loading || awaits_aof() || pending_refusal(now, "REPLICAOF")) return false;
   // A Redis that has failed to apply a write (`diverged`) may have restarted as a primary. It then
   // has a new replication id, so REPLICAOF would cause a full copy. Do not send REPLICAOF if Redis
   // may be unable to load that copy, as Redis would lose its data.
   const bool would_copy = facts_.diverged && facts_.master && !facts_.empty;
   if (would_copy && !why_no_copy(primary_needs_, facts_.needs).empty()) return false;
-  const std::string port = std::to_string(tunnel_.port);
+  const std::string port = std::to_string(source_port());
   const std::string whose =
       order_.epoch == kSourceEpoch ? "the source" : "epoch " + std::to_string(order_.epoch);
   send(now, {"REPLICAOF", std::string(kLoopback), port},

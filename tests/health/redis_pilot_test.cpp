@@ -27,6 +27,7 @@ struct Story {
   bool silent = false;  // Redis does not answer
   std::deque<Words> unanswered;
   int taps_closed = 0;
+  std::optional<ResumePlan> stand_in;  // while it is open
 
   // Carries out what the pilot wants until it wants nothing more.
   void settle() {
@@ -38,6 +39,8 @@ struct Story {
         unanswered.clear();
       }
       taps_closed += out.close_tap ? 1 : 0;
+      if (out.close_stand_in) stand_in.reset();
+      if (out.open_stand_in) stand_in = out.open_stand_in;
       if (out.connect) {
         connected = true;
         first.clear();
@@ -1003,6 +1006,62 @@ TEST_CASE("a rewrite before the pilot has connected fails only for the moment") 
   Story s;
   s.pilot.rewrite_config(s.now);
   CHECK(s.pilot.take_outbox().rewritten.value_or("").starts_with("LOADING"));
+}
+
+TEST_CASE("the stand-in comes before a promotion") {
+  Story s;
+  s.redis.master = false;
+  s.redis.keys = 1;
+  const bool spare = GENERATE(false, true);
+  s.pilot.set_order(s.now, {OrderKind::kFence, 2, {}, {}, spare});
+  s.pass(0);
+  const ResumePlan plan{"A", 0, "A"};
+  s.pilot.set_order(s.now, {OrderKind::kLead, 3, {}, {}, spare}, plan);
+  s.settle();
+  REQUIRE(s.stand_in == plan);
+  CHECK_FALSE(s.sent("REPLICAOF"));
+
+  SECTION("it cannot be opened") { s.pilot.on_stand_in_port(s.now, 0); }
+  SECTION("it is open") {
+    s.pilot.on_stand_in_port(s.now, 777);
+    s.settle();
+    s.pass(1000);
+    CHECK(s.commands.back() == "REPLICAOF 127.0.0.1 777");
+    CHECK(s.pilot.facts().fenced);
+    CHECK(s.out.want_tunnel_epoch == 0);
+    s.pilot.on_stand_in_port(s.now, 0);
+  }
+  s.settle();
+  CHECK_FALSE(s.stand_in);
+  CHECK(s.sent("REPLICAOF NO ONE"));
+  CHECK(s.out.want_tap);
+}
+
+TEST_CASE("I5: a link to the stand-in does not count as following the primary") {
+  Story s;
+  s.pass(0);
+  s.pilot.on_tunnel_port(s.now, {5, 999});
+  s.pilot.set_order(s.now, {OrderKind::kFollow, 5, "a1", "A"}, ResumePlan{"A", 0, "A"});
+  s.settle();
+  CHECK(s.out.want_tunnel_epoch == 0);
+  s.pilot.on_stand_in_port(s.now, 777);
+  s.settle();
+  s.redis.link = "connected";
+  s.pass(100);
+  CHECK_FALSE(s.done(OrderKind::kFollow, 5));
+
+  SECTION("the tunnel comes next, on a new port") {
+    s.pilot.on_stand_in_port(s.now, 0);
+    s.settle();
+    CHECK(s.out.want_tunnel_epoch == 5);
+    CHECK_FALSE(s.done(OrderKind::kFollow, 5));
+    s.pilot.on_tunnel_port(s.now, {5, 1234});
+    s.settle();
+    CHECK(s.sent("REPLICAOF 127.0.0.1 1234"));
+  }
+  SECTION("another order ends the handshake") { s.order(OrderKind::kFence, 6); }
+  CHECK_FALSE(s.stand_in);
+  CHECK_FALSE(s.sent("REPLICAOF 127.0.0.1 999"));
 }
 
 TEST_CASE("a parked Redis is loading until it has an AOF or follows") {

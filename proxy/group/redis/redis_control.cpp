@@ -38,7 +38,7 @@ RedisControl::RedisControl(uv_loop_t* loop, const RedisSettings& settings,
       random_(std::random_device{}()),
       client_(loop, client_hooks(), kControlReplyBytesMax, kElementsMax),
       tap_(loop, tap_hooks()),
-      stand_in_(loop, [this] { after_stand_in(); }) {
+      stand_in_(loop, [this] { on_stand_in_port(0); }) {
   pilot_.set_login(settings.username, settings.password);
   client_.set_login(settings.username, settings.password);
 }
@@ -109,31 +109,18 @@ void RedisControl::start(const TlsContexts& tls) {
 }
 
 void RedisControl::set_order(const RedisOrder& order) {
-  const Instant now = clock_now();
-  order_ = order;
-  if (stand_in_.active()) pilot_.on_tunnel_port(now, {});
-  stand_in_.cancel();
-  // The pilot hears the real order in any case, because it notes which process was elected.
-  pilot_.set_order(now, order);
   const bool has_backlog = pilot_.numbers().backlog_first != 0;
-  const auto plan = resume_.plan(order, pilot_.facts(), has_backlog, hooks_.forks());
-  const std::uint16_t port = running_ && plan ? stand_in_.open(*plan) : std::uint16_t{0};
-  if (port != 0) {
-    // An order without a replication id is never reported as carried out.
-    pilot_.set_order(now, {OrderKind::kFollow, order.epoch, "the stand-in", {}});
-    pilot_.on_tunnel_port(now, {order.epoch, port});
-  }
+  pilot_.set_order(clock_now(), order,
+                   resume_.plan(order, pilot_.facts(), has_backlog, hooks_.forks()));
   carry_out();
 }
 
-void RedisControl::after_stand_in() {
-  pilot_.on_tunnel_port(clock_now(), {});
-  pilot_.set_order(clock_now(), order_);
+void RedisControl::on_stand_in_port(std::uint16_t port) {
+  pilot_.on_stand_in_port(clock_now(), port);
   carry_out();
 }
 
 void RedisControl::on_tunnel_port(const TunnelPort& port) {
-  if (stand_in_.active()) return;
   pilot_.on_tunnel_port(clock_now(), port);
   carry_out();
 }
@@ -233,6 +220,8 @@ void RedisControl::carry_out(bool only_offset) {
     again_ = outbox.close || outbox.connect || !outbox.commands.empty() || !outbox.events.empty() ||
              outbox.facts_changed;
     if (outbox.close) drop_connection();
+    if (outbox.close_stand_in) stand_in_.cancel();
+    if (outbox.open_stand_in) on_stand_in_port(stand_in_.open(*outbox.open_stand_in));
     if (outbox.connect) client_.connect(settings_.address, tls_);
     if (!outbox.commands.empty() && hooks_.before_commands) hooks_.before_commands();
     client_.send(outbox.commands);
@@ -244,7 +233,7 @@ void RedisControl::carry_out(bool only_offset) {
     // for a full resync.
     if (!tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
     tap_.set_wanted(outbox.want_tap);
-    const std::uint64_t tunnel = stand_in_.active() ? 0 : outbox.want_tunnel_epoch;
+    const std::uint64_t tunnel = outbox.want_tunnel_epoch;
     if (tunnel != wanted_tunnel_) hooks_.on_want_tunnel(wanted_tunnel_ = tunnel);
     if (outbox.repointed && hooks_.on_repointed) hooks_.on_repointed(*outbox.repointed);
     for (const Event& event : outbox.events) hooks_.on_event(event);

@@ -19,6 +19,7 @@
 #include <string_view>
 
 #include "conf/settings.h"
+#include "health/leadership/resume_plan.h"
 #include "health/redis/process_pulse.h"
 #include "health/redis/redis_pilot.h"
 #include "proxy/group/redis/redis_client.h"
@@ -123,7 +124,7 @@ class RedisControl {
   RedisClient::Hooks client_hooks();
   Tap::Hooks tap_hooks();
   void on_timer();
-  void after_stand_in();
+  void on_stand_in_port(std::uint16_t port);
   // Processes the pilot's outbox until it stays empty.
   void carry_out(bool only_offset = false);
   void look_at_process();
@@ -146,7 +147,6 @@ class RedisControl {
   Tap tap_;
   ResumePlanner resume_;
   StandInPrimary stand_in_;
-  RedisOrder order_;  // the pilot has another while the stand-in is active
   std::string tap_replid_;
   bool tap_lost_ = false;  // the tap has disconnected, and on_facts has not reported that yet
   std::uint64_t wanted_tunnel_ = 0;

@@ -4,6 +4,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
+#include "health/redis/stream_ping.h"
 #include "proxy/net/socket.h"
 #include "session/request_framer.h"
 

@@ -14,7 +14,7 @@
 #include <memory>
 #include <string>
 
-#include "health/leadership/resume_plan.h"
+#include "health/redis/stand_in_handshake.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/net/acceptor.h"
 
@@ -28,7 +28,6 @@ class StandInPrimary {
 
   // Returns the port that Redis should replicate from, or 0 if none can be opened.
   std::uint16_t open(const ResumePlan& plan);
-  bool active() const { return deadline_.is_open(); }
   void cancel();
 
  private:
