@@ -21,6 +21,7 @@ LoadedData describe_data(const GroupState& state, const LocalRedis& redis,
   LoadedData data;
   if (redis.forgets_offset) data.log = redis.empty ? Log::kBlank : Log::kFilled;
   if (redis.has_appended) data.log = Log::kFilled;
+  data.parked = redis.primary == kParkedPrimary;
   data.same_process = redis.run_id == state.intact_run_id;
   data.position = position_of(table, redis);
   data.fresh = checkpoint.position >= state.members.checkpoints_from;
@@ -33,11 +34,10 @@ LoadedData describe_data(const GroupState& state, const LocalRedis& redis,
     data.replid = redis.replid2;
     data.offset = static_cast<std::uint64_t>(redis.second_offset - 1);
     data.written = redis.offset != data.offset;
-  } else if (const bool is_parked = redis.primary == kParkedPrimary; is_listed || is_parked) {
-    // A parked Redis has been a replica since its start, and so has kept its snapshot's id.
-    data.source = !is_listed  ? source_without_id(redis)
-                  : is_parked ? Source::kSnapshot
-                              : Source::kProcess;
+  } else if (is_listed || data.parked) {
+    // A parked Redis has kept the id of its file, if that has one.
+    data.source = data.parked ? Source::kSnapshot : Source::kProcess;
+    if (!is_listed) data.source = source_without_id(redis);
     data.replid = redis.replid;
     data.offset = redis.offset;
   } else {
