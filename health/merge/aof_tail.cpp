@@ -90,7 +90,7 @@ PlacedCheckpoints place_checkpoints(std::string_view bytes) {
       found.push_back({*stored, from + walk.begin(), from + walk.end(), db});
     }
     if (!found.empty() && !walk.malformed()) return found;
-    from = bytes.find('*', from + walk.end() + 1);
+    from = next_command_start(bytes, from + walk.end(), walk.words());
   }
   return {};
 }

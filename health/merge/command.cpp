@@ -50,6 +50,11 @@ std::size_t parse_command(std::string_view bytes, Words& words) {
   return at;
 }
 
+std::size_t next_command_start(std::string_view bytes, std::size_t at, const Words& words) {
+  if (words.empty()) return bytes.find('*', at + 1);
+  return bytes.find('*', static_cast<std::size_t>(words.back().data() - bytes.data()));
+}
+
 Command decode(std::string_view bytes) {
   Words words;
   if (parse_command(bytes, words) != bytes.size()) return {};
@@ -66,7 +71,7 @@ std::optional<int> last_selected(std::string_view stream) {
     const std::size_t size = parse_command(stream.substr(at), words);
     if (size == 0 || size == kMalformed) {
       db = -1;
-      at = stream.find('*', at + 1);
+      at = next_command_start(stream, at, words);
       continue;
     }
     if (words.size() == 2 && equal_ignoring_case(words[0], "select")) read_number(words[1], db);

@@ -34,6 +34,10 @@ inline constexpr std::size_t kMalformed = SIZE_MAX;
 // Reads the first command of `bytes` into `words` and returns its size: 0 if it is incomplete, or
 // kMalformed if it is not an array of at least one bulk string.
 std::size_t parse_command(std::string_view bytes, Words& words);
+// Returns the next offset at which a command may begin, or npos, after parse_command() has failed
+// at the offset `at` of `bytes` and left `words`. Those words are skipped up to the last: if each
+// looked like the head of a long command, a search through them would take quadratic time.
+std::size_t next_command_start(std::string_view bytes, std::size_t at, const Words& words);
 
 // The inverse of encode(). Empty unless `bytes` is exactly one command.
 Command decode(std::string_view bytes);

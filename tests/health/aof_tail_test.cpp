@@ -215,6 +215,14 @@ TEST_CASE("aof tail: a repeated checkpoint repeats no write") {
   CHECK(writes_of(tail_of({}, {n, again, n})).size() == 2);
 }
 
+// A search that tried each of these values as a command would run for hours.
+TEST_CASE("aof tail: values that look like the heads of long commands are read once") {
+  const std::string push = encode(Command(500'000, "*9999999")).substr(1);
+  const std::string rest = encode({"SELECT", "4"}) + encode(library_naming(0));
+  CHECK(shared_end_of(push + rest, 0).has_value());
+  CHECK(last_selected(push + rest) == 4);
+}
+
 TEST_CASE("aof tail: its estimated end does not prove that a later primary has it") {
   const Split split{1, "a", 100, 200, "a", 100, Evidence::kLog};
   CHECK_FALSE(is_included(split, {{1, "a", 0}, {3, "c", 200}}));
