@@ -16,6 +16,9 @@ namespace azimuth::merge {
 namespace {
 
 using Json = nlohmann::ordered_json;
+// An ordered object copies its values recursively as it grows, so a deeply nested line would
+// overflow the stack.
+using ParsedJson = nlohmann::json;
 
 std::string decoded(const std::string& text) {
   std::optional<std::string> bytes = from_base64(text);
@@ -30,9 +33,20 @@ void put_name(Json& object, const std::string& field, const std::string& name) {
   if (!ascii) object[field + "_base64"] = to_base64(name);
 }
 
-std::string get_name(const Json& object, const std::string& field) {
+std::string get_name(const ParsedJson& object, const std::string& field) {
   const auto exact = object.find(field + "_base64");
   return exact != object.end() ? decoded(*exact) : object.at(field).get<std::string>();
+}
+
+// Throws unless `value` is an integer that fits. The library would convert any number.
+template <class Integer>
+Integer get_integer(const ParsedJson& value) {
+  const bool fits =
+      value.is_number_unsigned()
+          ? std::in_range<Integer>(value.get<std::uint64_t>())
+          : value.is_number_integer() && std::in_range<Integer>(value.get<std::int64_t>());
+  if (!fits) throw std::invalid_argument("not an integer in range");
+  return value.get<Integer>();
 }
 
 // Hashes a line of the conflict log, to detect duplicates. The first field (the time) and those
@@ -87,22 +101,23 @@ void drop_torn_line(const std::filesystem::path& path) {
 
 std::optional<Loser> loser_from(std::string_view line) {
   try {
-    const Json object = Json::parse(line);
+    const ParsedJson object = ParsedJson::parse(line);
     Loser loser;
     Write& write = loser.loss.write;
     object.at("time").get_to(loser.time);
     object.at("merge").get_to(loser.merge);
-    loser.unit = object.value("unit", std::uint32_t{0});
+    if (object.contains("unit")) loser.unit = get_integer<UnitId>(object.at("unit"));
     loser.loss.of_winner = object.at("side") == "winner";
-    const Json& db = object.at("database");
-    loser.db = db.is_null() ? kUnknownDb : db.get<int>();
+    const ParsedJson& db = object.at("database");
+    loser.db = db.is_null() ? kUnknownDb : get_integer<int>(db);
     loser.key = get_name(object, "key");
     write.kind = kind_named(object.at("type").get<std::string>());
     write.field = get_name(object, "field");
     if (!object.at("value").is_null()) write.value = decoded(object.at("value"));
     write.increment = object.value("increment", "");
-    write.field_expires_ms = object.value("field_expires_ms", std::int64_t{0});
-    object.at("offset").get_to(loser.offset);
+    if (object.contains("field_expires_ms"))
+      write.field_expires_ms = get_integer<std::int64_t>(object.at("field_expires_ms"));
+    loser.offset = get_integer<std::uint64_t>(object.at("offset"));
     object.at("reason").get_to(loser.loss.reason);
     loser.loss.unreplaced = !object.value("replaced", true);
     loser.of_cache = object.value("cache", false);

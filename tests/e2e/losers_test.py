@@ -117,6 +117,15 @@ def a_damaged_line_is_reported_once(stage):
 
 
 @only_azimuth
+def a_line_with_a_wrong_number_or_deep_nesting_is_damaged(stage):
+    nested = '{"time":' + "[" * 200_000 + "]" * 200_000 + ',"key":"nested"}'
+    wrong = [line("a", database=2**32 + 3), line("b", database=3e71), line("c", unit=-1), line("d", offset=0.5), nested]
+    done = losers(stage, folder_with([*wrong, line("whole")]), "--restore", code=1)
+    assert done.stdout == commands("SELECT 0", "SET whole v")
+    assert done.stderr.count(b"the line is damaged") == len(wrong), done
+
+
+@only_azimuth
 def inherited_lines_are_restored_only_on_demand(stage):
     folder = folder_with([line("a", reason="inherited", database=None), line("b"),
                           line("c", reason="inherited", unit=1)])
