@@ -3,6 +3,7 @@
 checked-in manifests match the chart. Runs the chart's init container on the files of real servers."""
 # load: 55 s, 70 % of a core
 # checks: release
+import itertools
 import json
 import os
 import re
@@ -13,7 +14,7 @@ import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
+from typing import Any, Callable
 
 import yaml  # type: ignore[import]
 
@@ -119,16 +120,23 @@ def keeps_aof(objects: dict[str, Any]) -> bool:
     return keeps
 
 
+# These shell commands run before the real azimuth, and so make the image of a Pod.
+NEW_IMAGE = '[ "$1" != trim-aof ] || kill $PPID'  # only the script's own code would call that
+OLD_IMAGE = 'case $1 in --help) "$real" --help | grep -v prepare-aof; exit;; prepare-aof) exit 2;; esac'
+
+
 class Pod:
     """Runs the init container and the Redis of rendered manifests on one pair of volumes, which outlast each start."""
 
-    def __init__(self, stage: Any, server: str = "", busybox: bool = True) -> None:
+    def __init__(self, stage: Any, server: str = "", busybox: bool = True, image: str = "") -> None:
         self.redis = harness.RedisServer(start=False)
         if server:
             self.redis.program = harness.server_folder(server) + "/redis-server"
         self.data, self.state = Path(self.redis.dir), Path(tempfile.mkdtemp(dir=harness.directory()))
         self.path = tempfile.mkdtemp(dir=harness.directory())
-        os.symlink(os.path.abspath(stage.binary), f"{self.path}/azimuth")
+        azimuth = Path(self.path, "azimuth")
+        azimuth.write_text(f'#!/bin/sh\nreal="{os.path.abspath(stage.binary)}"\n{image}\nexec "$real" "$@"\n')
+        azimuth.chmod(0o755)
         if not busybox:
             self.path += ":" + os.environ["PATH"]
         elif program := shutil.which("busybox"):
@@ -142,16 +150,22 @@ class Pod:
     def __exit__(self, *_: object) -> None:
         self.redis.kill()
 
+    def local(self, words: list[str]) -> list[str]:
+        volumes = {"/data": str(self.data), "/var/lib/azimuth": str(self.state)}
+        return [volumes.get(word, word.replace("$$", "$")) for word in words]
+
+    def init(self, objects: dict[str, Any]) -> subprocess.CompletedProcess[str]:
+        first = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]["initContainers"][0]
+        return subprocess.run(self.local(first["command"] + first["args"]), cwd=self.data, env={"PATH": self.path},
+                              capture_output=True, text=True, timeout=60)
+
     def start(self, objects: dict[str, Any], init: bool = True) -> None:
         """Without `init`, the pod stands for one of an earlier chart."""
-        def local(words: list[str]) -> list[str]:
-            volumes = {"/data": str(self.data), "/var/lib/azimuth": str(self.state)}
-            return [volumes.get(word, word.replace("$$", "$")) for word in words]
-
-        first, redis = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]["initContainers"]
         if init:
-            run(*local(first["command"] + first["args"]), cwd=self.data, env={"PATH": self.path})
-        self.redis.options = local(redis["args"][redis["args"].index("--save"):])
+            done = self.init(objects)
+            assert done.returncode == 0, f"the init container ended with {done.returncode}: {done.stdout}{done.stderr}"
+        arguments = containers(objects)[0]["args"]
+        self.redis.options = self.local(arguments[arguments.index("--save"):])
         self.redis.start()
 
     def ask(self, *words: object) -> Any:
@@ -165,6 +179,30 @@ class Pod:
         """Moves the modification times of files, in place of waiting."""
         for each in self.data.glob(pattern):
             os.utime(each, (each.stat().st_mtime + seconds,) * 2)
+
+    def files(self) -> dict[str, bytes]:
+        return {str(each.relative_to(volume)): each.read_bytes()
+                for volume in (self.data, self.state) for each in volume.rglob("*") if each.is_file()}
+
+    def save_history(self, *forks: tuple[str, int]) -> None:
+        """Writes azimuth's files. Each fork is an epoch's replication id and first offset."""
+        text = "azimuth group state 1\ncluster jobs\nnode jobs-0\n"
+        text += "".join(f"fork {epoch} {replid} {begin}\n" for epoch, (replid, begin) in enumerate(forks, 1))
+        fnv = 0xcbf29ce484222325
+        for byte in text.encode():
+            fnv = (fnv ^ byte) * 0x100000001b3 % 2**64
+        (self.state / "group.state").write_text(f"{text}checksum {fnv:016x}\n")
+        (self.state / "merge.past").touch()
+
+
+def with_both_images(body: Callable[[Any, str], None]) -> Any:
+    """Makes a test that runs with `azimuth prepare-aof`, and again with the script's own code for older images."""
+    def both(stage: Any) -> None:
+        for image in (NEW_IMAGE, OLD_IMAGE):
+            body(stage, image)
+
+    both.__name__ = body.__name__
+    return test(both)
 
 
 @test
@@ -449,11 +487,11 @@ def a_release_without_a_ready_pod_gets_its_first_aof_only_in_the_next_upgrade(_:
         assert keeps_aof(render_upgrade(before, {}, ready=0)) == wanted, list(before)
 
 
-@test
-def redis_starts_from_its_newer_file_whenever_the_aof_is_turned_on(stage: Any) -> None:
+@with_both_images
+def redis_starts_from_its_newer_file_whenever_the_aof_is_turned_on(stage: Any, image: str) -> None:
     on, off = render({}), render({"redis": {"appendonly": False}})
     for server, busybox in (("", False), ("", True), ("redis-6.0", True), ("redis-8.8", True), ("valkey-9", True)):
-        with Pod(stage, server, busybox) as pod:
+        with Pod(stage, server, busybox, image) as pod:
             pod.start(off, init=False)
             assert pod.ask("INCR", "n") == 1
             pod.stop()
@@ -478,11 +516,11 @@ def redis_starts_from_its_newer_file_whenever_the_aof_is_turned_on(stage: Any) -
                 assert (pod.data / "outdated-aof").exists() == by_value
 
 
-@test
-def a_crashed_redis_does_not_start_from_an_older_or_empty_snapshot(stage: Any) -> None:
+@with_both_images
+def a_crashed_redis_does_not_start_from_an_older_or_empty_snapshot(stage: Any, image: str) -> None:
     on, outgrown = render({}), render({"redis": {"resources": {"limits": {"memory": "3Gi"}}}})
     assert not keeps_aof(outgrown)
-    with Pod(stage) as pod:
+    with Pod(stage, image=image) as pod:
         pod.start(on)
         assert pod.ask("SAVE") == "OK" and pod.ask("INCR", "n") == 1
         pod.redis.kill()
@@ -504,11 +542,11 @@ def a_crashed_redis_does_not_start_from_an_older_or_empty_snapshot(stage: Any) -
         assert pod.ask("INCR", "n") == 3
 
 
-@test
-def transactions_survive_a_restart_although_the_default_user_may_not_write(stage: Any) -> None:
+@with_both_images
+def transactions_survive_a_restart_although_the_default_user_may_not_write(stage: Any, image: str) -> None:
     """Redis 7.0 checks the transactions in an AOF against the default user's rights, and drops those that fail."""
     objects = render({"redis": {"args": "--user default on nopass +@all -@write --user app on >pw ~* +@all".split()}})
-    with Pod(stage) as pod:
+    with Pod(stage, image=image) as pod:
         for count in (1, 2):
             pod.start(objects)
             with pod.redis.connect() as client:
@@ -517,9 +555,9 @@ def transactions_survive_a_restart_although_the_default_user_may_not_write(stage
             pod.stop()
 
 
-@test
-def the_unfinished_snapshot_of_a_crash_takes_no_room_from_the_aof(stage: Any) -> None:
-    with Pod(stage) as pod:
+@with_both_images
+def the_unfinished_snapshot_of_a_crash_takes_no_room_from_the_aof(stage: Any, image: str) -> None:
+    with Pod(stage, image=image) as pod:
         pod.start(render({"redis": {"appendonly": False}}), init=False)
         assert pod.ask("INCR", "n") == 1 and pod.ask("SAVE") == "OK"
         assert pod.ask("CONFIG", "SET", "rdb-key-save-delay", 60_000_000) == "OK"
@@ -531,12 +569,12 @@ def the_unfinished_snapshot_of_a_crash_takes_no_room_from_the_aof(stage: Any) ->
         assert pod.ask("INCR", "n") == 2 and not list(pod.data.glob("temp-*"))
 
 
-@test
-def an_aof_that_config_set_began_is_loaded_under_its_own_name(stage: Any) -> None:
+@with_both_images
+def an_aof_that_config_set_began_is_loaded_under_its_own_name(stage: Any, image: str) -> None:
     names = ["--dbfilename", "my.rdb", "--appendfilename", "my.aof", "--appenddirname", "parts"]
     on, off = (render({"redis": {"args": names, "appendonly": each}}) for each in (True, False))
     for has_aof in (False, True):
-        with Pod(stage) as pod:
+        with Pod(stage, image=image) as pod:
             pod.start(off, init=False)
             assert pod.ask("INCR", "n") == 1 and pod.ask("SAVE") == "OK"
             if has_aof:
@@ -548,20 +586,118 @@ def an_aof_that_config_set_began_is_loaded_under_its_own_name(stage: Any) -> Non
             assert pod.ask("INCR", "n") == 2 + has_aof
 
 
-@test
-def azimuth_forgets_its_former_history_only_if_the_snapshot_has_no_write_beyond_the_fork(stage: Any) -> None:
+@with_both_images
+def azimuth_forgets_its_former_history_only_if_the_snapshot_has_no_write_past_the_fork(stage: Any, image: str) -> None:
     on = render({})
     for end in (99, 9_999, 99_999, 9_999_999_999):
         size = next((size for size in (1, 2, 4) if end < 1 << 8 * size - 1), 0)
         offset = bytes([0xc0 + size // 2]) + end.to_bytes(size, "little") if size else b"\x0a%d" % end
         for fork in (end, end - 1):
-            with Pod(stage) as pod:
+            with Pod(stage, image=image) as pod:
                 (pod.data / "dump.rdb").write_bytes(b"REDIS0009\xfa\x07repl-id\x28" + b"a" * 40 + b"\xfa\x0brepl-offset"
                                                     + offset + b"\xfa\x08aof-base\xc0\x00\xff" + bytes(8))
-                (pod.state / "group.state").write_text(f"fork 1 {'a' * 40} 0\nfork 2 {'b' * 40} {fork}\nadopted\n")
-                (pod.state / "merge.past").touch()
+                pod.save_history(("a" * 40, 0), ("b" * 40, fork))
                 pod.start(on)
                 assert (pod.state / "merge.past").exists() == (fork < end), (end, fork)
+
+
+@test
+def the_command_and_the_script_leave_the_same_files(stage: Any) -> None:
+    on = render({})
+    for server in ("", "redis-6.0"):
+        with Pod(stage, server) as source:
+            source.start(on)
+            with source.redis.connect() as replica:  # A Redis saves its position only once it has had a replica.
+                replica.send("SYNC")
+                harness.wait_until(lambda: b"repl_backlog_active:1" in source.ask("INFO", "replication"))
+            harness.wait_until(lambda: b"rdb_bgsave_in_progress:0" in source.ask("INFO", "persistence"))
+            assert source.ask("INCR", "n") == 1 and source.ask("SAVE") == "OK"
+            [replid] = re.findall(r"master_replid:(\w+)", source.ask("INFO", "replication").decode())
+        for each in source.data.glob("**/*.aof"):
+            if "base" not in each.name:
+                each.write_bytes(each.read_bytes() + b"*2\r\n$4\r\nINCR")
+        (source.data / "temp-7.rdb").touch()
+
+        for snapshot, aof, marked in itertools.product(("none", "empty", "whole"), ("none", "older", "newer"), (0, 1)):
+            missing = {"appendonly*": aof == "none", "aof-in-use": not marked, "dump.rdb": snapshot == "none"}
+            unwanted = shutil.ignore_patterns(*filter(missing.get, missing))
+            left = []
+            for image in (NEW_IMAGE, OLD_IMAGE):
+                pod = Pod(stage, image=image)
+                shutil.copytree(source.data, pod.data, ignore=unwanted, dirs_exist_ok=True)
+                if snapshot == "empty":
+                    (pod.data / "dump.rdb").write_bytes(b"")
+                pod.shift("**/appendonly.aof*", -600 if aof == "older" else 600)
+                pod.save_history((replid, 0))
+                assert pod.init(on).returncode == 0
+                left.append(pod.files())
+            case = server, snapshot, aof, marked
+            assert left[0] == left[1], (case, list(left[0]), list(left[1]))
+            replaced = snapshot == "whole" and aof != "newer"
+            assert left[0].get("appendonly.aof", b"").startswith(b"REDIS") == replaced, case
+            assert ("merge.past" in left[0]) == (marked or not replaced), case
+            set_aside = any(name.startswith("outdated-aof") for name in left[0])
+            assert set_aside == (replaced and aof == "older" and not marked), case
+            assert not any(each.endswith(b"INCR") for name, each in left[0].items() if "outdated" not in name), case
+
+
+def leave_an_outdated_aof(pod: Pod, objects: dict[str, Any]) -> None:
+    """Leaves a stopped Redis whose AOF has n = 1, and whose later snapshot has n = 2."""
+    pod.start(objects)
+    assert pod.ask("INCR", "n") == 1 and pod.ask("CONFIG", "SET", "appendonly", "no") == "OK"
+    assert pod.ask("INCR", "n") == 2
+    pod.stop()
+    pod.shift("**/appendonly.aof*", -600)
+
+
+@test
+def a_failure_of_azimuth_stops_the_pod_and_the_script_does_not_step_in(stage: Any) -> None:
+    on = render({})
+    with Pod(stage) as pod:
+        leave_an_outdated_aof(pod, on)
+        before, azimuth = pod.files(), Path(pod.path, "azimuth")
+        working = azimuth.read_text()
+        for word, end in itertools.product(("--help", "prepare-aof"), ("exit 1", "exit 2", "exit 127", "kill -9 $$")):
+            azimuth.write_text(working.replace("\nexec", f'\n[ "$1" != {word} ] || {end}\nexec'))
+            assert pod.init(on).returncode != 0 and pod.files() == before, (word, end)
+
+
+@with_both_images
+def a_replacement_that_fails_midway_is_completed_by_the_next_start(stage: Any, image: str) -> None:
+    on = render({})
+    with Pod(stage, image=image) as pod:
+        leave_an_outdated_aof(pod, on)
+        (pod.data / "aof-in-use").unlink()
+        (pod.data / "outdated-aof").touch()
+        before, failed = pod.files(), pod.init(on)
+        assert failed.returncode != 0 and "outdated-aof" in failed.stderr and pod.files() == before
+        (pod.data / "outdated-aof").unlink()
+        (pod.data / "temp-copy").write_bytes(b"REDIS")  # as after a crash during the copy
+        pod.start(on)
+        assert pod.ask("INCR", "n") == 3 and list(pod.data.glob("outdated-aof/*"))
+
+
+@test
+def prepare_aof_refuses_bad_input_and_a_running_redis_and_changes_nothing(stage: Any) -> None:
+    def refusal(*words: str | Path) -> str:
+        before = pod.files()
+        done = subprocess.run([stage.binary, "prepare-aof", *words], capture_output=True, text=True, timeout=60)
+        assert done.returncode in (1, 2) and pod.files() == before, words
+        return done.stderr
+
+    on = render({})
+    with Pod(stage) as pod:
+        leave_an_outdated_aof(pod, on)
+        assert "No such file" in refusal(pod.data / "typo")
+        assert "Not a directory" in refusal(pod.data / "dump.rdb")
+        assert "Not a directory" in refusal(pod.data, "--marker", pod.data / "dump.rdb/marker")
+        assert "Is a directory" in refusal(pod.data, "--dbfilename", "appendonlydir", "--appenddirname", "other")
+        assert "must differ" in refusal(pod.data, "--appendfilename", "dump.rdb")
+        assert "yes or no" in refusal(pod.data, "--aof-load-truncated", "maybe")
+        for name in (".", "appendonlydir/."):
+            assert "not a path" in refusal(pod.data, "--appenddirname", name)
+        pod.start(on, init=False)
+        assert pod.ask("PING") == "PONG" and "another process writes" in refusal(pod.data)
 
 
 @test

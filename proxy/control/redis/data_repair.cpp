@@ -1,6 +1,7 @@
 #include "proxy/control/redis/data_repair.h"
 
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <linux/magic.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
@@ -16,8 +17,10 @@
 
 #include "conf/letters.h"
 #include "conf/quoted.h"
+#include "health/operations/snapshot_header.h"
 #include "health/operations/torn_aof.h"
 #include "proxy/base/log.h"
+#include "proxy/group/data_dir/state_file.h"
 #include "proxy/net/files.h"
 
 namespace azimuth {
@@ -159,7 +162,148 @@ Result<std::string> move_aside(const RedisConf& conf, unsigned failed_loads, boo
   return folder.string();
 }
 
+// --- replacing the AOF by the snapshot
+
+constexpr const char* kSnapshotCopyName = "temp-copy";
+constexpr const char* kOutdatedFolderName = "outdated-aof";
+
+// A path that cannot be examined is an error. If it counted as missing, the other file would win.
+Result<bool> is_present(const fs::path& path) {
+  if (::access(path.c_str(), F_OK) == 0) return true;
+  return errno == ENOENT ? Result<bool>(false) : repair_fault("find", path);
+}
+
+Outcome remove_tree(const fs::path& path) {
+  std::error_code error;
+  fs::remove_all(path, error);
+  errno = error.value();
+  return error ? Outcome(repair_fault("delete", path)) : Done{};
+}
+
+// A Redis that is killed while it saves, copies or rewrites leaves its unfinished file behind, and
+// never deletes it. A pod's volume has no room for such files beside an AOF.
+Outcome remove_unfinished(const fs::path& folder) {
+  std::error_code error;
+  for (fs::directory_iterator each(folder, error), end; each != end; each.increment(error)) {
+    for (const char* const pattern :
+         {"temp-[0-9]*.rdb", "temp-rewriteaof-*.aof", kSnapshotCopyName}) {
+      if (::fnmatch(pattern, each->path().filename().c_str(), 0) != 0) continue;
+      if (Outcome unused = check_no_writer(each->path()); !unused.ok()) return unused;
+      if (::unlink(each->path().c_str()) != 0) return repair_fault("delete", each->path());
+    }
+  }
+  errno = error.value();
+  return error ? Outcome(repair_fault("read", folder)) : Done{};
+}
+
+// A missing or damaged group.state gives no history. The node reports the damage when it starts.
+std::vector<Fork> saved_forks(const fs::path& data_dir) {
+  std::string text;
+  if (data_dir.empty() || !read_start(data_dir / saved::kState.name, saved::kState.bytes_max, text))
+    return {};
+  return decode_group_state(text).value_or({}).forks;
+}
+
+Result<StartFacts> pod_facts(const RedisConf& conf, const PodFiles& pod) {
+  constexpr std::uintmax_t kSpareBytes = 64 * kMiB;
+  const DataPaths data = data_paths(conf);
+  for (const fs::path& each : {data.snapshot, data.single_aof, data.manifest}) {
+    if (const Result<bool> found = is_present(each); !found.ok()) return found.error();
+  }
+  const Result<bool> had_aof = is_present(pod.marker);
+  if (!had_aof.ok()) return had_aof.error();
+  StartFacts facts = start_facts(conf);
+  facts.starter = Starter::kPod;
+  facts.wants_aof = true;
+  facts.last_aof = *had_aof ? AofUse::kOn : AofUse::kOff;
+
+  std::string head;
+  if (facts.snapshot_written_ns && !read_start(data.snapshot, kSnapshotHeaderBytes, head))
+    return repair_fault("read", data.snapshot);
+  if (head.empty()) facts.snapshot_written_ns.reset();  // an empty file must not replace an AOF
+  const SnapshotHeader header = read_snapshot_header(head);
+  facts.snapshot_began_s = header.began_s;
+  facts.is_snapshot_in_history = is_in_history(header, saved_forks(pod.data_dir));
+  // The volume must hold the copy, its growth as an AOF, and another snapshot.
+  std::error_code error;
+  const std::uintmax_t bytes = head.empty() ? 0 : fs::file_size(data.snapshot, error);
+  facts.has_room = fs::space(data_directory(conf), error).available >= 3 * bytes + kSpareBytes;
+  return facts;
+}
+
+Outcome copy_snapshot(const fs::path& from, const fs::path& to) {
+  const OwnedFd in(::open(from.c_str(), O_RDONLY | kDataFileFlags));
+  struct stat found {};
+  if (in.fd < 0 || ::fstat(in.fd, &found) != 0) return repair_fault("read", from);
+  const OwnedFd out(
+      ::open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, found.st_mode & 0777U));
+  if (out.fd < 0) return repair_fault("create", to);
+  for (std::string block;; block.clear()) {
+    if (!read_up_to(in.fd, kMiB, block)) return repair_fault("read", from);
+    if (block.empty()) break;
+    if (!write_all(out.fd, block)) return repair_fault("write", to);
+  }
+  return ::fsync(out.fd) == 0 ? Done{} : Outcome(repair_fault("sync", to));
+}
+
+// Deletes `old`, which is a file or a folder, or moves it to the folder outdated-aof.
+Outcome clear_away(const fs::path& old, OldAof fate, std::vector<std::string>& report) {
+  if (::access(old.c_str(), F_OK) != 0) return Done{};
+  if (fate == OldAof::kDeleted) return remove_tree(old);
+  const fs::path folder = old.parent_path() / kOutdatedFolderName, kept = folder / old.filename();
+  if (::mkdir(folder.c_str(), 0777) != 0 && errno != EEXIST) return repair_fault("make", folder);
+  if (Outcome removed = remove_tree(kept); !removed.ok()) return removed;
+  if (::rename(old.c_str(), kept.c_str()) != 0 || !syncs_folder(folder))
+    return repair_fault("move", old);
+  report.push_back("moved " + printable(old.filename().string()) + " to " +
+                   printable(folder.string()) + "; delete that folder if you miss no writes");
+  return Done{};
+}
+
+// The snapshot is never changed, and its copy gets the AOF's name last. So after a crash at any
+// step the snapshot is still the newer file, and the next call completes the work.
+Outcome replace_aof(const RedisConf& conf, const PodFiles& pod, const StartChoice& choice,
+                    std::vector<std::string>& report) {
+  const DataPaths data = data_paths(conf);
+  const fs::path folder = data_directory(conf), copy = folder / kSnapshotCopyName;
+  if (Outcome copied = copy_snapshot(data.snapshot, copy); !copied.ok()) return copied;
+  if (const fs::path past = pod.data_dir / saved::kPast.name; choice.forgets_past) {
+    if ((::unlink(past.c_str()) != 0 && errno != ENOENT) || !syncs_folder(pod.data_dir))
+      return repair_fault("delete", past);
+  }
+  for (const fs::path& old : {data.manifest.parent_path(), data.single_aof}) {
+    if (Outcome cleared = clear_away(old, choice.old_aof, report); !cleared.ok()) return cleared;
+  }
+  if (!syncs_folder(folder) || ::rename(copy.c_str(), data.single_aof.c_str()) != 0 ||
+      !syncs_folder(folder))
+    return repair_fault("move", copy);
+  return Done{};
+}
+
 }  // namespace
+
+Result<StartFile> prepare_aof(const RedisConf& conf, const PodFiles& pod,
+                              std::vector<std::string>& report) {
+  const DataPaths data = data_paths(conf);
+  const fs::path folder = data_directory(conf);
+  for (const fs::path& file : data_files(data)) {
+    if (Outcome unused = check_no_writer(file); !unused.ok()) return unused.error();
+  }
+  if (Outcome removed = remove_unfinished(folder); !removed.ok()) return removed.error();
+  const Result<StartFacts> facts = pod_facts(conf, pod);
+  if (!facts.ok()) return facts.error();
+  const StartChoice choice = choose_start_file(*facts);
+  if (choice.file == StartFile::kSnapshotAsAof) {
+    report.push_back("starting the AOF from " + printable(data.snapshot.filename().string()));
+    const Outcome replaced = replace_aof(conf, pod, choice, report);
+    ::unlink((folder / kSnapshotCopyName).c_str());
+    if (!replaced.ok()) return replaced.error();
+  }
+  if (facts->last_aof != AofUse::kOn &&
+      OwnedFd(::open(pod.marker.c_str(), O_WRONLY | O_CREAT | kDataFileFlags, 0666)).fd < 0)
+    return repair_fault("create", pod.marker);
+  return choice.file;
+}
 
 // A multi-part AOF is trimmed in its last non-empty file. That need not be the last file, because a
 // rewrite opens a new, empty file before the previous one is synced. Earlier files are left alone

@@ -1,6 +1,7 @@
 // Lets a Redis start despite damaged data files. Either truncates an incomplete (torn) write at the
 // end of the AOF, or moves the files to another folder. The decisions are made in
-// health/operations/torn_aof.h and damaged_data.h.
+// health/operations/torn_aof.h and damaged_data.h. Also replaces an outdated AOF by the snapshot,
+// for a Redis that azimuth does not run (health/operations/start_file.h).
 //
 // Invariants: after a crash at any step, the next start repeats the same repair. A crash never
 // leaves an old snapshot in place without the newer AOF. The functions block. Owned by the main
@@ -8,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -28,6 +30,19 @@ struct TrimmedFile {
 // some process has the file open for writing. `drops_writes` corresponds to Redis's
 // aof-load-truncated: if it is false, only trailing zero bytes are cut.
 Outcome trim_aof(const DataPaths& data, bool drops_writes, std::vector<TrimmedFile>& trimmed);
+
+// The files that `azimuth prepare-aof` uses besides Redis's own.
+struct PodFiles {
+  std::filesystem::path marker;    // exists if the last Redis started with an AOF
+  std::filesystem::path data_dir;  // azimuth's; empty if there is none
+};
+
+// Prepares the start of a Redis with `appendonly yes`: makes a copy of the snapshot the AOF if
+// choose_start_file() says so. Also deletes Redis's unfinished files, and creates the marker.
+// Adds a sentence to `report` for each change of the data files. Returns StartFile::kSnapshotAsAof
+// or kAof. After an error Redis must not start, and the call may be repeated.
+Result<StartFile> prepare_aof(const RedisConf& conf, const PodFiles& pod,
+                              std::vector<std::string>& report);
 
 // Returns a warning for each "damaged-N" folder in Redis's data directory. These are the folders to
 // which DataRepair::set_aside() moves damaged files.

@@ -245,6 +245,13 @@ spec:
               marker=$$PWD/aof-in-use    # says that the last pod on this volume started with an AOF
               state=$$1 snapshot=$$3 aof=$$4 parts=$$5 load_truncated=$$6
               cd "$$2"
+              # Only the list of commands shows that an image lacks the command. Any failure ends this script, so Redis does not start.
+              commands=$$(azimuth --help)
+              case $$commands in *"  prepare-aof "*)
+                exec azimuth prepare-aof "$$PWD" --data-dir="$$state" --marker="$$marker" --dbfilename="$$snapshot" \
+                  --appendfilename="$$aof" --appenddirname="$$parts" --aof-load-truncated="$$load_truncated"
+              esac
+              # The rest is for an image of release 0.6.0 or earlier, and copies the rules of health/operations/start_file.cpp.
               written() { stat -c %Y -- "$$@" | sort -n | tail -n 1; }
               hex() { od -An -v -tx1 | tr -d ' \n'; }
               # Prints the number under the key $$1 in the snapshot's header, if any. An RDB file stores it in 1, 2 or 4 bytes, or as text.
