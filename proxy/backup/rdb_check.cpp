@@ -50,8 +50,7 @@ std::string why_no_rdb(std::string_view header) {
   if (header.starts_with("\x1f\x8b") || header.starts_with("\x28\xb5\x2f\xfd")) {
     return "the file is compressed: unpack it into a pipe, and restore from -";
   }
-  // Valkey 9.2 puts this envelope around the whole file (its compression_stream.h).
-  if (header.starts_with("VCS")) {
+  if (header.starts_with(kValkeyEnvelope)) {
     return "the file is compressed by Valkey's `rdbcompression lz4`: start a temporary "
            "valkey-server with `--rdbcompression yes` on a copy, send SAVE, and restore the "
            "dump.rdb that it writes";

@@ -11,6 +11,9 @@ namespace azimuth::backup {
 // An RDB file without keys, which every supported server loads.
 inline constexpr std::string_view kEmptyRdb{"REDIS0009\xff\0\0\0\0\0\0\0\0", 18};
 
+// Valkey 9.2 puts an envelope that begins so around the whole file (its compression_stream.h).
+inline constexpr std::string_view kValkeyEnvelope = "VCS";
+
 inline constexpr const char* kAofAdvice =
     "start a redis-server on a copy of it with --appendonly yes, send SAVE there, and restore the "
     "dump.rdb that it writes";

@@ -701,6 +701,22 @@ def prepare_aof_refuses_bad_input_and_a_running_redis_and_changes_nothing(stage:
 
 
 @test
+def a_damaged_snapshot_does_not_replace_the_aof(stage: Any) -> None:
+    on = render({})
+    with Pod(stage) as pod:
+        leave_an_outdated_aof(pod, on)
+        snapshot = pod.data / "dump.rdb"
+        whole = snapshot.read_bytes()
+        for damaged in (whole[:-3], whole.replace(b"redis-bits", b"redis-bats"), bytes(len(whole))):
+            snapshot.write_bytes(damaged)
+            before, failed = pod.files(), pod.init(on)
+            assert failed.returncode == 1 and "is damaged" in failed.stderr and pod.files() == before
+        snapshot.unlink()
+        pod.start(on)
+        assert pod.ask("GET", "n") == b"1"
+
+
+@test
 def services_keep_a_client_at_one_pod_unless_that_is_turned_off(_: Any) -> None:
     for service, wanted in (({}, ("ClientIP", {"clientIP": {"timeoutSeconds": 86400}})),
                             ({"sessionAffinity": "None"}, ("None", None))):

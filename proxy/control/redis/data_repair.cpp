@@ -19,6 +19,7 @@
 #include "conf/quoted.h"
 #include "health/operations/snapshot_header.h"
 #include "health/operations/torn_aof.h"
+#include "proxy/backup/rdb_check.h"
 #include "proxy/base/log.h"
 #include "proxy/group/data_dir/state_file.h"
 #include "proxy/net/files.h"
@@ -231,6 +232,7 @@ Result<StartFacts> pod_facts(const RedisConf& conf, const PodFiles& pod) {
   return facts;
 }
 
+// Fails for a damaged snapshot, which would replace an AOF that Redis could still load.
 Outcome copy_snapshot(const fs::path& from, const fs::path& to) {
   const OwnedFd in(::open(from.c_str(), O_RDONLY | kDataFileFlags));
   struct stat found {};
@@ -238,10 +240,18 @@ Outcome copy_snapshot(const fs::path& from, const fs::path& to) {
   const OwnedFd out(
       ::open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, found.st_mode & 0777U));
   if (out.fd < 0) return repair_fault("create", to);
+  backup::RdbCheck check;
+  bool is_compressed = false;  // by Valkey, as a whole; only Valkey can check such a file
   for (std::string block;; block.clear()) {
     if (!read_up_to(in.fd, kMiB, block)) return repair_fault("read", from);
     if (block.empty()) break;
+    if (check.size() == 0) is_compressed = block.starts_with(backup::kValkeyEnvelope);
+    check.feed(block);
     if (!write_all(out.fd, block)) return repair_fault("write", to);
+  }
+  if (!is_compressed && !check.finish().empty()) {
+    return system_fault(printable(from.string()) + " is the newest data file, but is damaged. " +
+                        "Replace it by a backup, or move it away to start from the AOF, if any");
   }
   return ::fsync(out.fd) == 0 ? Done{} : Outcome(repair_fault("sync", to));
 }
