@@ -716,6 +716,29 @@ def a_damaged_snapshot_does_not_replace_the_aof(stage: Any) -> None:
         assert pod.ask("GET", "n") == b"1"
 
 
+@with_both_images
+def a_snapshot_is_in_the_history_from_the_last_epoch_of_its_id_to_the_earliest_fork(stage: Any, image: str) -> None:
+    on, a, b, c = render({}), "a" * 40, "b" * 40, "c" * 40
+    for forks, included in (([(a, 0), (a, 10)], True), ([(a, 0), (a, 10), (b, 50)], True),
+                            ([(a, 0), (b, 50), (c, 10)], False), ([(b, 0)], False)):
+        pod = Pod(stage, image=image)
+        (pod.data / "dump.rdb").write_bytes(b"REDIS0009\xfa\x07repl-id\x28" + a.encode()
+                                            + b"\xfa\x0brepl-offset\xc0\x32\xff" + bytes(8))
+        pod.save_history(*forks)
+        assert pod.init(on).returncode == 0 and (pod.state / "merge.past").exists() != included, forks
+
+
+@with_both_images
+def a_snapshot_without_a_date_is_loaded_if_there_is_no_aof(stage: Any, image: str) -> None:
+    with Pod(stage, image=image) as pod:
+        pod.start(render({"redis": {"appendonly": False}}))
+        assert pod.ask("INCR", "n") == 1
+        pod.stop()
+        os.utime(pod.data / "dump.rdb", (0, 0))
+        pod.start(render({}))
+        assert pod.ask("INCR", "n") == 2
+
+
 @test
 def services_keep_a_client_at_one_pod_unless_that_is_turned_off(_: Any) -> None:
     for service, wanted in (({}, ("ClientIP", {"clientIP": {"timeoutSeconds": 86400}})),

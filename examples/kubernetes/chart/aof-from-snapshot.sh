@@ -30,17 +30,17 @@ number() {
 began() { { written "$snapshot"; number ctime; } | xargs printf '%d\n' | sort -n | head -n 1; }
 
 # Prints when the AOF last changed. Until its first rewrite ends, an AOF has no manifest, or is empty on Redis 6.
+# Without an AOF, it prints a time that any snapshot beats.
 appended() {
-  if [ -e "$parts/$aof.manifest" ]; then written "$parts/$aof"*; elif [ -s "$aof" ]; then written "$aof"; else echo 0; fi
+  if [ -e "$parts/$aof.manifest" ]; then written "$parts/$aof"*; elif [ -s "$aof" ]; then written "$aof"; else echo -2; fi
 }
 
 # Succeeds if all writes of the snapshot are part of the history in group.state, whose lines are "fork EPOCH ID OFFSET".
 is_in_history() {
   id=$(head -c 512 "$snapshot" | tr -cd 'a-z0-9(-' | sed -nE 's/.*repl-id\(([0-9a-f]{40}).*/\1/p')
   end=$(number repl-offset)
-  [ "$id" ] && [ "$end" ] && grep -qs "^fork .* $id " "$state/group.state" || return 1
-  fork=$(sed -n "/^fork .* $id /,\$ s/^fork .* //p" "$state/group.state" | sed -n 2p)
-  [ -z "$fork" ] || [ $((end)) -le "$fork" ]
+  [ "$id" ] && [ "$end" ] && [ -e "$state/group.state" ] || return 1
+  awk -v id="$id" -v end=$((end)) '$1 == "fork" { ok = $3 == id || (ok && $4 >= end) } END { exit !ok }' "$state/group.state"
 }
 
 # An AOF that the last pod did not start with may hold writes that Redis never loaded, so it is kept in outdated-aof.
