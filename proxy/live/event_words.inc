@@ -94,6 +94,7 @@
 {"primary_impaired", "{} is slow to reach, and makes way"},
 {"disk_slow", "The disk of {} is slow"},
 {"taken_out", "{} is no longer in the cluster"},
+{"node_refused", "{} refuses a node of a release before 0.5.0"},
 {"node_id_taken", "{} found two nodes with the same name"},
 {"node_silent", "{} cannot vote while another node has its name"},
 {"stays_out", "{} holds foreign data, and does not replicate"},
