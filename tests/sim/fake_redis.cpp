@@ -35,7 +35,7 @@ FakeRedis::FakeRedis(RedisHost& host, Scheduler& scheduler, Random& random,
     data_ = disk->data;
     if (parked && !disk->replid.empty()) {
       replid_ = cached_replid_ = disk->replid;
-      offset_ = backlog_begin_ = disk->offset;
+      offset_ = disk->offset;
     } else if (!disk->replid.empty()) {
       replid2_ = disk->replid;
       offset_ = disk->offset;
@@ -73,7 +73,8 @@ bool FakeRedis::config_is(const std::string& key, std::string_view value) const 
 }
 
 Snapshot FakeRedis::snapshot() const {
-  return {data_, has_backlog_ || can_resume() ? replid_ : std::string(), offset_};
+  const bool has_position = master() ? has_backlog_ : !cached_replid_.empty();
+  return {data_, has_position ? replid_ : std::string(), offset_};
 }
 
 void FakeRedis::make_backlog() {

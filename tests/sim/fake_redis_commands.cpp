@@ -144,7 +144,7 @@ std::string FakeRedis::info_replication() const {
   if (!master()) {
     const bool transfer = link_ == Link::kTransfer;
     // Without a link the cached one's offset; nothing is cached once a full sync has begun.
-    const std::string applied = std::to_string(linked() || !cached_replid_.empty() ? offset_ : 0);
+    const std::string applied = std::to_string(linked() || !cached_replid_.empty() ? offset_ : 1);
     text += "role:slave\r\nmaster_host:" + primary_host_ + "\r\nmaster_port:" + std::to_string(port_) +
             "\r\nmaster_link_status:" + (linked() ? "up" : "down") +
             "\r\nmaster_last_io_seconds_ago:" + (linked() ? "0" : "-1") +
@@ -163,16 +163,17 @@ std::string FakeRedis::info_replication() const {
   }
   if (number("min-replicas-to-write") > 0)
     text += "\r\nmin_slaves_good_slaves:" + std::to_string(good_replicas_);
-  const std::uint64_t first_byte = has_backlog_ || master() ? backlog_begin_ + 1 : 0;
-  text += "\r\nmaster_failover_state:no-failover\r\nmaster_replid:" + replid_ +
-          "\r\nmaster_replid2:" +
-          (replid2_.empty() ? "0000000000000000000000000000000000000000" : replid2_) +
-          "\r\nmaster_repl_offset:" + std::to_string(offset_) +
-          "\r\nsecond_repl_offset:" + std::to_string(second_offset_) +
-          "\r\nrepl_backlog_active:" + (has_backlog_ ? "1" : "0") +
-          "\r\nrepl_backlog_size:" + std::to_string(number("repl-backlog-size")) +
-          "\r\nrepl_backlog_first_byte_offset:" + std::to_string(first_byte) +
-          "\r\nrepl_backlog_histlen:" + std::to_string(offset_ - backlog_begin_) + "\r\n";
+  const std::uint64_t first_byte = has_backlog_ ? backlog_begin_ + 1 : 0;
+  text +=
+      "\r\nmaster_failover_state:no-failover\r\nmaster_replid:" + replid_ + "\r\nmaster_replid2:" +
+      (replid2_.empty() ? "0000000000000000000000000000000000000000" : replid2_) +
+      "\r\nmaster_repl_offset:" + std::to_string(offset_) +
+      "\r\nsecond_repl_offset:" + std::to_string(second_offset_) +
+      "\r\nrepl_backlog_active:" + (has_backlog_ ? "1" : "0") +
+      "\r\nrepl_backlog_size:" + std::to_string(number("repl-backlog-size")) +
+      "\r\nrepl_backlog_first_byte_offset:" + std::to_string(first_byte) +
+      "\r\nrepl_backlog_histlen:" + std::to_string(has_backlog_ ? offset_ - backlog_begin_ : 0) +
+      "\r\n";
   return text;
 }
 

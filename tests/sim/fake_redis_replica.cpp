@@ -24,7 +24,6 @@ RedisReply FakeRedis::replicaof(const std::string& host, const std::string& port
   if (port_ == wanted && primary_host_ == host) return text_reply("OK Already connected to specified master");
   if (master()) {
     // replicationCacheMasterUsingMyself: it offers to continue its own stream.
-    if (!has_backlog_) make_backlog();
     cached_replid_ = replid_;
     host_.on_demoted();
   }

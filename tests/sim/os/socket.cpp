@@ -117,6 +117,11 @@ void Socket::close() {
   other->expect({left_unread ? Segment::Kind::kReset : Segment::Kind::kEnd});
 }
 
+void Socket::hang_up() {
+  const std::shared_ptr<Socket> other = peer_.lock();
+  if (other && connected()) other->expect({Segment::Kind::kEnd});
+}
+
 void Socket::spare() {
   for (const std::shared_ptr<Socket>& end : {shared_from_this(), peer_.lock()}) {
     if (!end) continue;

@@ -47,6 +47,8 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   ssize_t why_no_input() override;
   ssize_t write(std::string_view bytes) override;
   void close() override;
+  // Sends a FIN and goes on reading, like shutdown() with SHUT_WR.
+  void hang_up();
 
   // Whether the peer's program has read all that was written here.
   bool is_read() const {

@@ -105,6 +105,11 @@ int __wrap_accept4(int fd, sockaddr*, socklen_t*, int) {
   return socket ? caller().open(std::move(socket)) : as_libc(-EAGAIN);
 }
 
+int __wrap_shutdown(int fd, int) {
+  caller().file<Socket>(fd)->hang_up();
+  return 0;
+}
+
 int __wrap_close(int fd) {
   if (fd < 0) return as_libc(-EBADF);
   caller().close(fd);
