@@ -48,6 +48,17 @@ void Faults::end_all(End how, Time down) {
   }
 }
 
+void Faults::any_restart() {
+  Random& random = world_.random;
+  const Time down = random.mostly_little(ms(20), seconds_of(3));
+  if (random.chance(0.2)) return end_all(End::kInOrder, down);
+  const std::size_t machine = a_machine();
+  stop_in_order({machine}, down, RedisEnd::kSaves);
+  if (!random.chance(0.3)) return;
+  world_.pass(down + random.mostly_little(0, seconds_of(2)));
+  any_of(machine, down);
+}
+
 Faults::Image Faults::image_of(std::size_t machine) const {
   return {world_.node(machine).disk().files(), world_.server(machine).disk()};
 }

@@ -44,6 +44,9 @@ class Faults {
   // Every node and every Redis, at once. Each is down for at most `down`.
   enum class End : std::uint8_t { kProcesses, kPowerCut, kInOrder };
   void end_all(End how, Time down);
+  // One machine or all stop in order and start again. A machine alone may meet a fault soon
+  // afterwards. Time passes in here.
+  void any_restart();
   // A machine's disk at some moment.
   struct Image {
     Disk::Files node;

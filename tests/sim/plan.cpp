@@ -131,6 +131,24 @@ void vary_disks_and_leases(Plan& plan) {
   for (MachinePlan& machine : plan.machines) machine.redis.is_visible = is_visible;
 }
 
+// These draws have their own generator too. An operator runs each Redis that keeps no files.
+void draw_starters(Plan& plan) {
+  Random random(plan.seed * 7 + 0x57a7);
+  const RunBy run_by =
+      random.pick(std::vector{RunBy::kAzimuth, RunBy::kAzimuth, RunBy::kChart, RunBy::kOperator});
+  const bool saves = run_by == RunBy::kChart || random.chance(0.5);
+  const bool adds_aofs = random.chance(0.4);
+  for (MachinePlan& machine : plan.machines) {
+    RedisSetup& redis = machine.redis;
+    if (run_by == RunBy::kOperator || redis.persistence == Persistence::kNone) continue;
+    plan.restarts_often = true;
+    redis.run_by = run_by;
+    redis.boots_fenced = true;
+    redis.saves_beside_aof = saves;
+    machine.gains_aof = adds_aofs && redis.persistence == Persistence::kRdb;
+  }
+}
+
 }  // namespace
 
 Duration draw_lease(Random& random) {
@@ -182,6 +200,7 @@ Plan draw_plan(std::uint64_t seed, unsigned nodes) {
   Plan plan = draw_one_site(seed, nodes);
   if (nodes == 0 && seed % 10 == 8) add_far_regions(plan);
   vary_disks_and_leases(plan);
+  draw_starters(plan);
   return plan;
 }
 
@@ -227,6 +246,9 @@ std::string describe(const Plan& plan) {
             : persistence == Persistence::kRdb ? " rdb"
             : machine.redis.fsyncs_always      ? " always"
                                                : " aof";
+    if (machine.gains_aof) text += "+aof";
+    if (machine.redis.run_by == RunBy::kAzimuth) text += "(azimuth)";
+    if (machine.redis.run_by == RunBy::kChart) text += "(chart)";
   }
   text += ", delay " + std::to_string(plan.weather.delay) + "+" +
           std::to_string(plan.weather.jitter) + " us, loss " +

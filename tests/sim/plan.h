@@ -39,6 +39,7 @@ struct MachinePlan {
   RedisSetup redis;
   NodeClock clock;
   bool joins_late = false;  // after the group exists
+  bool gains_aof = false;   // at its first restart
 };
 
 struct Plan {
@@ -60,6 +61,7 @@ struct Plan {
   bool loses_region = false;     // an operator gives up voters, which may be alive
   bool has_far_regions = false;  // which are cut off, and to which operators move the primary
   bool tries_disks = false;  // orderly stops, the end of all machines, files that go back in time
+  bool restarts_often = false;  // in order, because azimuth or the chart runs some Redis
   bool empties = false;      // at times all keys are deleted
   bool has_gray_faults = false;  // sick zones and slow disks
   bool audits_merges = false;    // I10 is checked even without `splits`

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "health/merge/split.h"
+#include "health/operations/snapshot_header.h"
 #include "proxy/group/data_dir/state_file.h"
 #include "tests/sim/world.h"
 
@@ -64,9 +64,8 @@ StartChoice RedisStarter::choose(Starter starter) {
   if (disk.snapshot) {
     facts.snapshot_written_ns = file_time_ns(disk.snapshot_at);
     const GroupState* const state = world_.node(machine_).on_disk();
-    facts.is_snapshot_in_history =
-        state != nullptr &&
-        merge::reach_of(state->forks, disk.snapshot->replid) >= disk.snapshot->offset;
+    const SnapshotHeader header{.replid = disk.snapshot->replid, .offset = disk.snapshot->offset};
+    facts.is_snapshot_in_history = state != nullptr && is_in_history(header, state->forks);
   }
   const StartChoice choice = choose_start_file(facts);
   const bool has_later_aof = aof && (!disk.snapshot || aof->changed_at > disk.snapshot_at);

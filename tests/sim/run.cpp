@@ -166,6 +166,9 @@ class Run {
 
   void trouble() {
     const std::uint64_t elections = world_.checker.elections();
+    for (std::size_t i = 0; i < world_.size(); ++i) {
+      if (plan_.machines[i].gains_aof) world_.starter(i).add_aof();
+    }
     switch (plan_.trouble) {
       case Trouble::kCalm:
         world_.calm_since = now();
@@ -229,6 +232,9 @@ class Run {
         world_.checker.expect_no_loss({});
         any_region_trouble(stage_, how_long);
         expect_move_to_end(stage_);
+      } else if (plan_.restarts_often && world_.random.chance(0.3)) {
+        world_.checker.expect_no_loss(machine);
+        faults_.stop_in_order({machine}, how_long, Faults::RedisEnd::kSaves);
       } else if (plan_.tries_disks && world_.random.chance(0.6)) {
         single_of_disks(machine, how_long);
       } else if (world_.random.chance(0.25)) {
@@ -287,6 +293,8 @@ class Run {
         faults_.split(world_.random.between(seconds_of(3), seconds_of(12)));
       else if (plan_.has_far_regions && world_.random.chance(0.3))
         any_region_trouble(stage_, world_.random.between(ms(100), seconds_of(12)));
+      else if (plan_.restarts_often && world_.random.chance(0.25))
+        faults_.any_restart();
       else if (plan_.tries_disks && world_.random.chance(0.35))
         faults_.any_of_disks();
       else

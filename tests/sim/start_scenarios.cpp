@@ -274,7 +274,21 @@ void first_aofs_at_once(Stage& stage) {
   expect_first_aofs(stage);
 }
 
-// --- the chart, with an AOF
+// --- the chart
+
+// A replica's pod starts and stops once more while it is alone. Its snapshot then has an id that
+// the history lacks, and only the checkpoint shows that the data is the cluster's.
+void pod_saves_under_a_new_id(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = appending_cast(stage);
+  if (!cast) return;
+  stop_idle_cluster(stage, *cast);
+  world.start(cast->others[0]);
+  stage.pass(seconds_of(1));
+  stop_each(stage, {cast->others[0]});
+  for (std::size_t machine = 0; machine < world.size(); ++machine) world.start(machine);
+  if (appending_cast(stage)) expect_nothing_set_aside(stage);
+}
 
 // The snapshots of idle pods are later than their AOFs, and replace them.
 void idle_pods_restart(Stage& stage) {
@@ -330,6 +344,7 @@ std::vector<Scenario> start_scenarios() {
       {"first_aofs_at_once", 3, kSupervisedSnapshots, first_aofs_at_once},
       {"pods_get_aofs_one_by_one", 3, kPodsWithSnapshots, first_aofs_one_by_one},
       {"pods_get_aofs_at_once", 3, kPodsWithSnapshots, first_aofs_at_once},
+      {"pod_saves_under_a_new_id", 3, kPodsWithSnapshots, pod_saves_under_a_new_id},
       {"idle_pods_restart", 3, kPodsWithAofs, idle_pods_restart},
       {"copy_outlives_its_pod", 3, kPodsWithAofs, copy_outlives_its_pod},
   };

@@ -211,6 +211,10 @@ void World::trace_state() {
         std::to_string(state->electorate.epoch) + "." + std::to_string(state->electorate.version);
     for (const std::string& voter : state->electorate.voters) text += " " + voter;
     text += state->forgetful ? ", forgetful" : "";
+    const Position from = state->members.checkpoints_from;
+    text += from == kNoLimit ? ", no checkpoints"
+                             : ", checkpoints from " + std::to_string(from.epoch) + "." +
+                                   std::to_string(from.offset);
     text += "; redis";
     text += redis.alive ? " alive" : " dead";
     text += redis.loading ? " loading" : "";
