@@ -112,8 +112,9 @@ bool is_groups(const LoadedData& data, const LocalRedis& redis, const GroupState
       !redis.checkpoints.empty() &&
       std::ranges::count(redis.checkpoints, state.founding, &Checkpoint::founding) == 0;
   if (is_foreign || history.empty()) return false;
-  if (data.source == LoadedData::Source::kSnapshot) return data.fresh && !data.written;
-  return data.source == LoadedData::Source::kLog;
+  // A replica takes no writes, and any earlier ones were saved before it became a replica.
+  return data.source == LoadedData::Source::kLog ||
+         (data.fresh && (!data.written || !redis.master));
 }
 
 // Describes a member's data in terms of `history`, the fork table that the member knew before the
@@ -219,16 +220,17 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
   Split held{.replid = data.replid, .begin = data.offset, .end = data.offset};
   if (!has_position) {
     // Data that is not this group's must be saved as `unplaced`, unless Redis is a replica, which
-    // only holds a copy of some primary's data.
+    // only holds a copy of some primary's data. A parked Redis holds its own file.
     if (redis.empty || !is_groups(data, redis, state, history))
-      return redis.master ? unplaced : std::nullopt;
+      return redis.master || data.parked ? unplaced : std::nullopt;
     // Any number of writes may follow a stale checkpoint, even beyond the fork. So the data must be
-    // saved.
+    // saved if the cluster has left this member's history, in whichever epoch.
     const bool is_stale = data.log != LoadedData::Log::kNone && !data.fresh;
-    const auto reach = reach_of(forks, history.back().replid);
-    if (is_stale && redis.master && reach && *reach != UINT64_MAX) return unplaced;
-    const Checkpoint& last = data.checkpoint;
-    held = {.replid = last.replid, .begin = last.offset, .end = last.offset};
+    Split left{.replid = history.back().replid};
+    if (is_stale && place_fork(left, forks, {history}) && left.fork != UINT64_MAX) return unplaced;
+    // A snapshot keeps counting the stream's offsets under another id.
+    const std::uint64_t end = std::max(data.checkpoint.offset, data.offset);
+    held = {.replid = data.checkpoint.replid, .begin = end, .end = end};
   } else if (redis.master) {
     held.end = redis.offset;
   }
@@ -263,8 +265,9 @@ Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const Lo
                       history.back().epoch == state.rested;
   if (rested && state.members.checkpoints_from == kNoLimit)
     return {epoch, history.back().replid, {state.rested, UINT64_MAX}, true};
+  // Otherwise a stale checkpoint shows that the file is older than the shutdown.
   const Checkpoint& last = data.checkpoint;
-  return {epoch, last.replid, place_in(history, last.replid, last.offset), rested};
+  return {epoch, last.replid, place_in(history, last.replid, last.offset), rested && data.fresh};
 }
 
 std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split& split) {

@@ -12,7 +12,8 @@ import shutil
 import signal
 import subprocess
 
-from disks import boot, copy_of, cut_power, owning_cluster, put_back, shut_down, wait_checkpointed, with_quorum
+from disks import (OLD_RDB, boot, copy_of, cut_power, owning_cluster, put_back, save, shut_down, wait_checkpointed,
+                   with_quorum)
 from splits import (MergingCluster, Split, ask, at_redis, losers_of, merge_of, next_checkpoint, restore, wait_merge,
                     wait_settled)
 
@@ -142,6 +143,31 @@ def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
         assert at_redis(reader, "GET n") == [b"1"] and not snapshots(reader)
         restore(reader, *re.findall(r"azimuth conflicts (.*) --apply", status["reason"])[0].split())
         assert at_redis(behind, "GET n") == [b"11"]
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def a_parked_replica_that_is_ahead_under_an_id_of_its_own_keeps_a_snapshot(stage: Stage) -> None:
+    """The replica has restarted, waited in vain for the primary, and then stopped in order."""
+    parked = ("127.0.0.1", "0")
+    with Cluster(stage, redis=OLD_RDB) as cluster:
+        primary = cluster.wait_whole()
+        behind, ahead = others(cluster, primary)
+        wait_noted(ahead, "merge.past", primary.redis_info("master_replid"))
+        for value, savers in ((1, [primary, behind]), (2, [ahead])):
+            ask(primary, f"SET n {value}")
+            wait_checkpointed(cluster.members(), primary)
+            for node in savers:
+                save(node)
+        cut_power(cluster.nodes)
+        ahead.redis.restart()
+        at_redis(ahead, "REPLICAOF " + " ".join(parked), "SAVE")
+        ahead.redis.kill()
+        ahead.redis.options += ("--replicaof", *parked)
+        boot([primary, behind])
+        elect(primary)
+        boot([ahead])
+        assert in_snapshot(ahead, "GET n") == b"2"
 
 
 @only_azimuth

@@ -13,6 +13,7 @@
 #include "health/merge/news.h"
 #include "health/merge/rules.h"
 #include "health/merge/split.h"
+#include "health/redis/parked.h"
 #include "router/command_table.h"
 #include "tests/catch.h"
 
@@ -140,7 +141,6 @@ TEST_CASE("merge: a member keeps what it is known to hold beyond the fork") {
   CHECK(kept(forks, master("written", 200, "a", 81), past) == "80 80 200");
   CHECK(kept(forks, master("written", 200, "c", 151), {}) == "150 150 200");
   CHECK(kept(forks, from_aof("a", 100), past) == "nothing");
-  CHECK(kept(forks, from_aof("", 0), past) == "nothing");
   CHECK(kept(forks, from_aof("a", 150), past) == "100 150 150");
 
   LocalRedis another_clusters = from_aof("other", 50);
@@ -160,6 +160,32 @@ TEST_CASE("merge: a member keeps what it is known to hold beyond the fork") {
   CHECK(kept(forks, replica("a", 150), past, reign) == "100 150 150");
   reign.saved = 150;
   CHECK(kept(forks, replica("a", 180), past, reign) == "nothing");
+}
+
+TEST_CASE("merge: an AOF without a checkpoint is kept if the cluster has left its history") {
+  const Past past{{{1, "a", 0}, {2, "b", 90}}, {}, {}};
+  LocalRedis redis = from_aof("", 0);
+  redis.master = GENERATE(true, false);
+  CHECK(kept(past.history, redis, past) == "nothing");
+  CHECK(kept({{1, "a", 0}, {2, "b", 90}, {3, "c", 100}}, redis, past) == "all");
+  CHECK(kept({{1, "a", 0}, {3, "c", 100}}, redis, past) == "all");
+}
+
+TEST_CASE("merge: a snapshot that was saved under an id of its own is still judged") {
+  const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 100}};
+  const Past past{{forks[0]}, {}, {}};
+  const auto parked_at = [](std::uint64_t checkpoint, std::uint64_t end) {
+    LocalRedis redis = replica("its own", end);
+    redis.primary = kParkedPrimary;
+    redis.checkpoints = {checkpoint_at("a", checkpoint)};
+    return redis;
+  };
+  CHECK(kept(forks, parked_at(50, 100), past) == "nothing");
+  CHECK(kept(forks, parked_at(150, 200), past) == "100 200 200");
+  CHECK(kept(forks, parked_at(50, 100), past, {}, kNoLimit) == "all");
+  LocalRedis promoted = master("promoted", 150, "its own", 151);
+  promoted.checkpoints = {checkpoint_at("a", 50)};
+  CHECK(kept(forks, promoted, past) == "100 150 150");
 }
 
 TEST_CASE("merge: beside a new table, a member keeps more than the winner is known to have held") {
@@ -205,6 +231,11 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   // The winner's AOF came from an orderly stop, but its checkpoint (200) is older than this
   // member's (300). So this member still saves all its data.
   CHECK(kept(forks, from_aof("b", 300), past) == "all");
+
+  // The winner's checkpoint is stale, so its file is older than its orderly stop.
+  state.members.checkpoints_from = {2, 250};
+  past.origin = origin_of(5, past.history, winner, state);
+  CHECK(kept(forks, from_aof("b", 200), past, {}, {2, 250}) == "all");
 
   state.restoring = true;
   past.origin = origin_of(5, past.history, winner, state);
