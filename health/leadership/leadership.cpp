@@ -149,7 +149,6 @@ void Leadership::membership_progress(Instant now) {
 Leadership::Leadership(LeadershipSettings given, std::optional<GroupState> saved,
                        std::uint64_t boot, Instant now)
     : Consensus(std::move(given), std::move(saved).value_or(GroupState{}), boot, now) {
-  start(now);
   settle(now);
 }
 

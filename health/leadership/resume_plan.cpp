@@ -11,7 +11,7 @@ std::optional<ResumePlan> ResumePlanner::plan(const RedisOrder& order, const Loc
                                               bool has_backlog, std::span<const Fork> forks) {
   if (!redis.alive || redis.diverged) return std::nullopt;
   // Redis may be neither parked nor a primary any more, and still hold just what it has loaded: it
-  // may have been told to follow the last epoch, whose leader has restarted and serves no replica.
+  // may have been told to follow a leader that serves no replica any more.
   const LoadedData data = loaded_data({}, redis, {forks.begin(), forks.end()});
   const bool has_own_id = data.replid != redis.replid;
   const bool never_synced = !redis.master && !has_backlog && !has_own_id && !data.written;

@@ -115,21 +115,38 @@ def separate_servers_resume_from_their_snapshots_though_one_lacks_a_ping(stage: 
 
 
 @only_azimuth
-def separate_servers_resume_after_they_have_followed_a_leader_in_vain(stage: Stage) -> None:
-    """A restarted leader announces its last epoch for a moment, and its members may follow that."""
+def separate_servers_resume_though_the_leader_starts_before_its_redis(stage: Stage) -> None:
+    """A member that followed the leader's last epoch in vain would cost the leader a fork."""
     with Cluster(stage, redis=(*OLD_RDB, *NO_PINGS)) as cluster:
         primary = cluster.wait_whole()
         with_quorum(primary, ["SET", "before", "the stop"])
         replicas = settle(cluster, primary)
         shut_down([*replicas, primary])
-        boot([primary])
-        wait_until(lambda: primary.events("re_election"), what="the leader sees that its Redis has restarted")
+        failed = [len(node.events("ballot_failed")) for node in cluster.nodes]
+        primary.start()
+        boot(replicas)
+        wait_until(lambda: [len(node.events("ballot_failed")) for node in cluster.nodes] != failed,
+                   what="an election waits for the leader's Redis")
+        assert [node.redis_info("role") for node in replicas] == ["master", "master"]
+        primary.redis.restart()
+        check_resumed(cluster, primary)
+
+
+@only_azimuth
+def separate_servers_resume_after_they_have_followed_a_leader_in_vain(stage: Stage) -> None:
+    """A restarted leader of release 0.6.0 announces its last epoch, and its members may follow that."""
+    with Cluster(stage, redis=(*OLD_RDB, *NO_PINGS)) as cluster:
+        primary = cluster.wait_whole()
+        with_quorum(primary, ["SET", "before", "the stop"])
+        replicas = settle(cluster, primary)
+        shut_down([*replicas, primary])
         with socket.socket() as refusing:
             refusing.bind(("127.0.0.1", 0))
             for node in replicas:
                 node.redis.restart()
                 assert ask(node, "REPLICAOF", *refusing.getsockname()) == "OK"
                 node.start()
+            boot([primary])
             check_resumed(cluster, primary)
 
 

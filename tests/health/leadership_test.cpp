@@ -212,6 +212,87 @@ TEST_CASE("the process of a leader restarts, its Redis lives: the same epoch goe
   REQUIRE(world.run_until_settled());
 }
 
+TEST_CASE("a restarted leader announces nothing until it has seen its Redis") {
+  World world;
+  const auto [others, have_redis] =
+      GENERATE(std::pair(Words{"b2", "c3"}, 2U), std::pair(Words{"b2", "c3"}, 1U),
+               std::pair(Words{"b2"}, 1U));  // three members, two and a witness, a sole voter
+  const std::int64_t unseen_ms = GENERATE(0, 300, 3000);
+  const bool is_loading = GENERATE(false, true);
+  CAPTURE(others, have_redis, unseen_ms, is_loading);
+  const std::uint32_t expected = others.size() == 1 ? 1 : 1 + have_redis;
+  world.add("a1", true, expected);
+  world.start_redis("a1", {"old"});
+  world.start("a1");
+  for (std::size_t i = 0; i < others.size(); ++i) {
+    world.add(others[i], i < have_redis, expected == 1 ? 0 : expected).settings.wants_vote =
+        expected != 1;
+    world.start(others[i]);
+  }
+  REQUIRE(world.run_until_settled());
+  world.run(5000);
+  REQUIRE(world.write("x"));
+  world.run(500);
+  REQUIRE(world.machine("a1").state().electorate.voters.size() == (expected == 1 ? 1 : 3));
+
+  const std::uint64_t last_epoch = world.epoch();
+  for (const auto& [id, node] : world.nodes()) world.kill(id);
+  for (const auto& [id, node] : world.nodes()) {
+    if (node.settings.has_redis) world.start_redis_from_snapshot(id, node.redis);
+  }
+  test::FakeRedis& redis = world.node("a1").redis;
+  redis.alive = redis.loading = redis.copying = is_loading;
+  for (const auto& [id, node] : world.nodes()) world.start(id);
+  const auto names_last_epoch = [&] {
+    return std::ranges::any_of(world.nodes(), [&](const auto& entry) {
+      return entry.second.view().epoch == last_epoch && !entry.second.view().leader.empty();
+    });
+  };
+  REQUIRE_FALSE(world.run_until(names_last_epoch, unseen_ms));
+  redis.alive = true;
+  redis.loading = redis.copying = false;
+  REQUIRE_FALSE(world.run_until(names_last_epoch, 3000));
+  CHECK(world.settled());
+  CHECK(world.leader() == "a1");
+}
+
+TEST_CASE("a restarted leader whose Redis is not ready delays no failover") {
+  World world;
+  three(world);
+  REQUIRE(world.write("x"));
+  world.run(20);
+  world.kill("a1");
+  test::FakeRedis& redis = world.node("a1").redis;
+  SECTION("it is dead") { world.kill_redis("a1"); }
+  SECTION("it is busy") { redis.alive = false; }
+  SECTION("it loads") {
+    world.start_redis("a1");
+    redis.loading = redis.copying = true;
+  }
+  world.start("a1");
+  REQUIRE(world.run_until([&] { return !world.leader().empty(); }, 1500));
+  CHECK(world.leader() != "a1");
+}
+
+TEST_CASE("a restarted leader goes on with its epoch if its Redis is only slow to answer") {
+  World world;
+  std::int64_t silent_ms = 500;
+  SECTION("the voters still honour its lease") { three(world); }
+  SECTION("it is the only voter") {
+    world.add("a1", true, 1);
+    world.start("a1");
+    REQUIRE(world.run_until_settled());
+    silent_ms = 1900;
+  }
+  world.kill("a1");
+  world.node("a1").redis.alive = false;
+  world.start("a1");
+  world.run(silent_ms);
+  world.node("a1").redis.alive = true;
+  REQUIRE(world.run_until([&] { return world.leader() == "a1"; }, 20));
+  CHECK(world.epoch() == 1);
+}
+
 TEST_CASE("I3: members that lost their memory do not make a majority") {
   World world;
   three(world);

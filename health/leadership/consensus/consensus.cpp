@@ -21,12 +21,7 @@ Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t t
   // node that was itself the leader has granted no lease, so it need not wait.
   if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
     resting_until = now + LeaseTimes(std::max(times.lease, {state.members.lease_ms})).grant;
-}
-
-void Consensus::start(Instant now) {
-  if (in_group() && state.leader == settings.node && state.accepted == state.promised &&
-      settings.has_redis && !state.forgetful && !removed() && !state.intact_run_id.empty())
-    start_leading(now, state.accepted, state.intact_run_id, false);
+  if (settings.has_redis && !state.intact_run_id.empty()) resume_by_ = now + times.promotion;
 }
 
 // --- what is known -------------------------------------------------------------------------------
@@ -223,6 +218,7 @@ void Consensus::lease_progress(Instant now) {
   tell_sync();
   answer_pending(now);
   era_progress(now);
+  resume_lead(now);
   split_progress(now);
   lead_progress(now);
 }
@@ -362,6 +358,7 @@ Instant Consensus::next_wakeup() const {
     if (change) at(last_now + times.renew);
     if (hand_over) at(last_now + milliseconds(5));
   }
+  at(resume_by_);
   at(news.valid_until);
   at(next_era_news_);
   at(saving_.tell_at);

@@ -78,8 +78,6 @@ class Consensus : private ConsensusState {
 
  protected:
   Consensus(LeadershipSettings given, GroupState saved, std::uint64_t this_boot, Instant now);
-  // Must be the first call. A node that was the leader before its restart resumes leading.
-  void start(Instant now);
   const ConsensusState& read() const { return *this; }
   // Handles `message`, or drops it and returns false. A message is dropped if this node sent it, or
   // if it belongs to another era (era.h).
@@ -173,6 +171,9 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
+  // A restarted leader waits for its Redis until this time, and starts no election meanwhile. The
+  // value is kLongAgo once resume_lead() has decided.
+  Instant resume_by_ = kLongAgo;
   bool has_stopped_ = false;  // on_rest() was called, so Redis acknowledges nothing more
   // While Redis loads a full copy, state.intact_run_id is cleared and its value is kept here.
   // The value is put back afterwards, unless Redis has restarted or copied from a replica.
@@ -304,6 +305,7 @@ class Consensus : private ConsensusState {
 
   void start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand);
   void end_lead(Instant now, std::string_view reason);
+  void resume_lead(Instant now);
   void lead_progress(Instant now);
   void renew_lease(Instant now);
   void hold_or_lose(Instant now);
@@ -388,7 +390,7 @@ class Consensus : private ConsensusState {
   // --- election.cpp ---
 
   Instant may_search_at() const {
-    return std::max({held_until_, quiet_until_, resting_until, aside_until_});
+    return std::max({held_until_, quiet_until_, resting_until, aside_until_, resume_by_});
   }
   bool may_search(Instant now) const;
   void search_progress(Instant now);

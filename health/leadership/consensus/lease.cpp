@@ -54,6 +54,21 @@ void Consensus::end_lead(Instant now, std::string_view reason) {
   search_ = {.next = now};
 }
 
+// Lets a restarted leader go on with its epoch, but only once it has seen that its Redis is the
+// same process. A Renew before that could make members follow an epoch that has ended, and would
+// hold up the election of another member.
+void Consensus::resume_lead(Instant now) {
+  if (resume_by_ == kLongAgo) return;
+  const bool is_last_leader = in_group() && is_self(state.leader) && !state.forgetful &&
+                              state.accepted == state.promised && !removed() && !has_stopped_;
+  if (is_last_leader && !ready_redis() && now < resume_by_) return;
+  resume_by_ = kLongAgo;
+  if (!is_last_leader) return;
+  if (!ready_redis()) return re_elect(now, "its Redis was not ready in time");
+  if (redis.run_id != state.intact_run_id) return re_elect(now, "its Redis has restarted");
+  start_leading(now, state.accepted, redis.run_id, false);
+}
+
 void Consensus::lead_progress(Instant now) {
   if (!lead) return;
   if (removed()) return end_lead(now, "it was removed from the cluster");
