@@ -1,7 +1,9 @@
 """Tests upgrades from an earlier release, and downgrades back to it. The nodes are either replaced one by one under
 load, or all stopped and then restarted from the other release's files.
 
-`--previous` names the earlier release. Without it, only a rolling restart and a change of key are tested.
+`--previous` names the earlier release. Without it, only a rolling restart and a change of key are tested. A release
+before 0.5.0 cannot run beside this one. With such a release, the tests show that its nodes are refused, and that its
+files open after a stop of all nodes.
 
 A checkpoint is a replication position that azimuth writes into the data, so that a restarted Redis shows how recent its
 files are.
@@ -11,7 +13,7 @@ files are.
 # full: release --previous 1b61eae7
 # full: release --previous 691dd83b
 # full: release --previous f9634793
-# full: release --previous 4b829ef8 --only users_are_shared
+# full: release --previous 4b829ef8 --only are_refused
 import argparse
 import contextlib
 import itertools
@@ -28,18 +30,18 @@ from typing import Any
 from disks import (AOF, OLD_RDB, Ledger, OwningNode, advised, boot, copy_of, cut_power, force,
                    members_file, put_back, save, shut_down, wait_appending, wait_behind, wait_checkpointed,
                    wait_written)
-from habits import ALL, SUBSCRIBERS, SWITCHOVER, Crowd
+from habits import ALL, SWITCHOVER, Crowd
 from splits import Split, ask, at_redis, filed, losers_of, merge_of, restore, wait_merge, wait_settled
 from writers import Writers
 
 import harness
 import netns
 from cluster import Cluster, ClusterNode
-from cluster_config import (change, command_line, direct, reads_locally, reported, user_everywhere, users_at,
-                            wait_reported)
+from cluster_config import change, command_line, direct, reads_locally, users_at
 from harness import Late, Skipped, Stage, held, needs, only_azimuth, promptly, wait_until
 from machines import Machines
 from reading import lagging, reads_next_door, replicas_of
+from resp import Closed
 from rotation import Traffic, give_key, why
 
 
@@ -60,6 +62,14 @@ def earlier_release(stage: Stage) -> str:
 
 def version_of(binary: str) -> tuple[int, ...]:
     return tuple(map(int, subprocess.check_output([binary, "--version"], text=True).split()[1].split(".")))
+
+
+def admitted_release(stage: Stage) -> str:
+    """Returns the binary that `--previous` names, if its nodes can be in one cluster with the current release's."""
+    previous = earlier_release(stage)
+    if version_of(previous) < (0, 5):
+        raise Skipped("nodes of a release before 0.5.0 are refused")
+    return previous
 
 
 def start_all(cluster: Cluster, binary: str) -> ClusterNode:
@@ -160,10 +170,8 @@ def no_acknowledged_write_is_lost_in_a_rolling_restart(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
-    """The clients connect to nodes that run the current release. Subscriptions cannot be moved to or from a primary
-    older than 0.4.0, so with such a release subscribers may be disconnected."""
-    previous = earlier_release(stage)
-    excused = SUBSCRIBERS if version_of(previous) < (0, 4) else ()
+    """The clients connect to nodes that run the current release."""
+    previous = admitted_release(stage)
     with cluster_of(stage, sidecars=1) as cluster:
         earlier, *upgraded = cluster.nodes
         earlier.binary = previous
@@ -172,22 +180,22 @@ def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
         for old, new in ((earlier, upgraded[0]), (upgraded[0], earlier)):
             with Crowd(upgraded, cluster.lead_by(old.id).redis, ALL) as crowd:
                 cluster.write(cluster.lead_by(new.id), "takes", "writes")
-                cut = [seat.name for seat in crowd.judge(new.redis, SWITCHOVER) if seat.habit not in excused]
+                cut = [seat.name for seat in crowd.judge(new.redis, SWITCHOVER)]
                 promptly(not cut, f"disconnected on the way to {new.id}: {cut}")
 
 
 @only_azimuth
 def no_acknowledged_write_is_lost_in_a_rolling_upgrade_and_on_the_way_back(stage: Stage) -> None:
-    previous = earlier_release(stage)
+    previous = admitted_release(stage)
     with cluster_of(stage, sidecars=1) as cluster:
         start_all(cluster, previous)
         roll(stage, cluster, stage.binary)
-        prepare_downgrade(cluster, previous)
+        wait_settled(cluster)
         roll(stage, cluster, previous)
 
 
 def kill_primaries_during_the_upgrade(stage: Stage, with_redis: bool) -> None:
-    previous = earlier_release(stage)
+    previous = admitted_release(stage)
     with cluster_of(stage, sidecars=1, redis=AOF if with_redis else ()) as cluster:
         start_all(cluster, previous)
         kills = []
@@ -226,7 +234,7 @@ def no_quorum_write_is_lost_when_its_redis_dies_with_it(stage: Stage) -> None:
 
 @only_azimuth
 def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: Stage) -> None:
-    previous = earlier_release(stage) if stage.options.previous else stage.binary
+    previous = admitted_release(stage) if stage.options.previous else stage.binary
     old, new = secrets.token_hex(32), secrets.token_hex(32)
     with Cluster(stage, start=False) as cluster:
         earlier, *later = cluster.nodes
@@ -250,31 +258,83 @@ def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: S
         cluster.write(earlier, "k", "v")
 
 
-@only_azimuth
-def users_are_shared_once_the_last_node_is_upgraded(stage: Stage) -> None:
+# --- releases before 0.5.0 are refused -----------------------------------------------------------
+
+
+def release_without_checkpoints(stage: Stage) -> str:
     previous = earlier_release(stage)
-    if b"\n  align " in subprocess.run([previous, "--help"], capture_output=True, check=True).stdout:
-        raise Skipped("it needs a release that does not share users, such as --previous 4b829ef8")
-    with Cluster(stage, start=False) as cluster:
-        old, new = cluster.by_id("c1"), cluster.by_id("a1")
-        old.binary = previous
-        for node in cluster.nodes:
-            node.start()
-        for leader in (old, new):
-            cluster.lead_by(leader.id)
-            wait_reported(new, "limits", old.id)
-            assert old.id in command_line(new, "status").stdout.partition("release")[0].splitlines()[-1]
-            for node in cluster.nodes:
-                name = f"at-{node.id}-under-{leader.id}"
-                change(node, f"ACL SETUSER {name} on")
-                assert [each for each in cluster.nodes if name in users_at(each)] == [leader], name
-            for node in replicas_of(cluster, leader):
-                wait_until(lambda: reads_locally(node), what=f"local reads at {node.id}")
-        restart(old, stage.binary)
-        cluster.wait_whole()
-        wait_until(lambda: not any(reported(node, "limits") for node in cluster.nodes), what="no limits")
-        change(old, "ACL SETUSER shared on")
-        assert user_everywhere(cluster.nodes, "shared")
+    if version_of(previous) >= (0, 5):
+        raise Skipped("it needs a release before 0.5.0, such as --previous 691dd83b")
+    return previous
+
+
+def wait_refusing(node: ClusterNode, *old: ClusterNode) -> None:
+    """Waits until the findings of `node` name exactly the nodes `old` as refused."""
+    def refused() -> set[str]:
+        findings = (node.status() or {}).get("findings", [])
+        return {each["text"].split()[0] for each in findings if each["name"] == "release_refused"}
+    wait_until(lambda: refused() == {each.id for each in old}, 60, f"{node.id} refuses {len(old)} nodes")
+
+
+def replace(node: ClusterNode, binary: str) -> None:
+    node.end()
+    node.binary = binary
+    node.start()
+
+
+@only_azimuth
+def older_nodes_are_refused_and_no_quorum_write_is_lost_if_the_members_skip_a_release(stage: Stage) -> None:
+    """The operator replaces one member after the other, although none of them gets in sync again."""
+    previous = release_without_checkpoints(stage)
+    with cluster_of(stage, sidecars=1) as cluster:
+        a, b, c, sidecar = cluster.nodes
+        ledger = Ledger()
+        start_all(cluster, previous)
+        ledger.write(cluster.lead_by(a.id))
+
+        cluster.text = 'partition = "merge"'
+        replace(c, stage.binary)
+        cluster.text = ""
+        wait_refusing(c, a, b, sidecar)
+        ledger.write(a)
+        assert "one release at a time" in why(c) and "member lost" not in command_line(c, "status").stdout
+        assert "older than 0.5.0" in command_line(c, "member", "lost", a.id, b.id).stdout
+        doctor = subprocess.run([stage.binary, "doctor", "--config", c.file], capture_output=True, text=True)
+        for text in (doctor.stdout, command_line(c, "status").stdout, "".join(c.events("node_refused"))):
+            assert re.search(r"a1 at \S+ runs azimuth 0\.[234]\.0", text) and "udp" not in text.lower(), text
+        held(not c.status().get("primary"), "the upgraded member has a primary of its own")
+
+        replace(b, stage.binary)
+        primary = cluster.wait_primary(among=[b, c])
+        wait_refusing(primary, a, sidecar)
+        ledger.check(primary)
+        ledger.write(primary)
+        for old in (a, sidecar):
+            with old.client(timeout=60) as client, contextlib.suppress(Closed):
+                held(client.cmd("SET", "refused", 1) != "OK", f"{old.id} still takes writes")
+
+        for old in (a, sidecar):
+            replace(old, stage.binary)
+        wait_refusing(wait_settled(cluster))
+        cluster.wait_same_data()
+        ledger.check(a, b, c)
+
+
+@only_azimuth
+def older_nodes_are_refused_by_new_members_and_a_new_sidecar(stage: Stage) -> None:
+    previous = release_without_checkpoints(stage)
+    with cluster_of(stage) as cluster:
+        members = list(cluster.nodes)
+        primary = start_all(cluster, previous)
+        # These two members would be enough to found a second cluster.
+        added = [cluster.add("d1", bootstrap=2), cluster.add("e1", bootstrap=2), cluster.add("s1", member=False)]
+        for new in added:
+            new.start()
+        for new in added:
+            wait_until(lambda: "older than 0.5.0" in why(new), 60, f"{new.id} says why it has no primary")
+            wait_refusing(new, *members)
+            held(not new.status().get("primary"), f"{new.id} has a primary")
+        cluster.write(primary, "still", "serves")
 
 
 # --- all at once: only the files remember --------------------------------------------------------
@@ -331,13 +391,6 @@ def wait_marked(nodes: list[ClusterNode], primary: ClusterNode) -> None:
         words = "".join(file.read_text() for file in files_of(node, "aof.mark")).split()
         return replid in words and int(words[0]) >= offset
     wait_until(lambda: all(map(is_marked, nodes)), 60, "the marks of the append-only files")
-
-
-def release_without_checkpoints(stage: Stage) -> str:
-    previous = earlier_release(stage)
-    if version_of(previous) >= (0, 5):
-        raise Skipped("it needs a release that writes no checkpoints, such as --previous 691dd83b")
-    return previous
 
 
 def boot_with(cluster: Cluster, *binaries: str) -> None:
@@ -437,7 +490,7 @@ def crash_with_one_whole_file(cluster: Cluster, leader: ClusterNode, fullest: Cl
 @only_azimuth
 def i5_a_crash_of_all_in_the_middle_of_the_upgrade_picks_no_wrong_winner(stage: Stage) -> None:
     """The only member that has all writes runs a different release from the leader."""
-    previous = earlier_release(stage)
+    previous = admitted_release(stage)
     for leads, follows in ((previous, stage.binary), (stage.binary, previous)):
         with cluster_of(stage, redis=AOF) as cluster:
             for node, binary in zip(cluster.nodes, (leads, leads, follows)):
@@ -459,9 +512,10 @@ def i5_checkpoints_from_before_a_leader_of_the_earlier_release_decide_nothing(st
         leader, other, fullest = cluster.nodes
         start_all(cluster, stage.binary)
         wait_checkpointed(cluster.nodes, cluster.lead_by(other.id))
-        restart(leader, previous)
+        stop_all(cluster)
+        start_all(cluster, previous)
+        wait_marked(cluster.nodes, cluster.lead_by(leader.id))
         ledger = crash_with_one_whole_file(cluster, leader, fullest)
-        assert "checkpoints_from" not in members_file(fullest)
         boot_with(cluster, stage.binary)
         primary = recover(cluster, fullest)
         ledger.check(primary)
@@ -477,11 +531,11 @@ def i5_checkpoints_from_before_a_leader_of_the_earlier_release_decide_nothing(st
 def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_way_back(stage: Stage) -> None:
     old, new = earlier_release(stage), stage.binary
     marks = version_of(old) < (0, 5)
+    mixed = [] if marks else [(leader, old, old, new) for leader in ("a1", "a1", "c1")]
     with cluster_of(stage, redis=AOF) as cluster:
         ledger = Ledger()
         start_all(cluster, old)
-        for leader, *next_binaries in (("a1", new), ("a1", old), ("a1", old, old, new), ("a1", old, old, new),
-                                       ("c1", old, old, new)):
+        for leader, *next_binaries in (("a1", new), ("a1", old), *mixed):
             primary = cluster.lead_by(leader)
             ledger.write(primary)
             wait_appending(cluster.nodes)
@@ -667,7 +721,7 @@ def what_the_earlier_release_set_up_runs_on_and_its_join_token_admits_a_member(s
 
 @only_azimuth
 def a_blocked_client_does_not_hold_up_a_stop_behind_an_earlier_primary(stage: Stage) -> None:
-    previous, user = earlier_release(stage), ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
+    previous, user = admitted_release(stage), ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
     with cluster_of(stage, members=1, sidecars=1, redis=user, text="[limits]\ndrain_timeout_ms = 600000") as cluster:
         primary, sidecar = cluster.nodes
         primary.binary = previous
@@ -688,7 +742,7 @@ def i4_a_read_behind_a_confirmation_is_fresh_behind_an_earlier_primary(stage: St
     """Releases before 0.6.0 give messages a position, but not confirmations."""
     with cluster_of(stage) as cluster:
         primary, upgraded, _ = cluster.nodes
-        primary.binary = earlier_release(stage)
+        primary.binary = admitted_release(stage)
         for node in cluster.nodes:
             node.start()
         cluster.lead_by(primary.id)
