@@ -229,6 +229,16 @@ if(build STREQUAL "release")
   azimuth_entry(transactions LABELS checks NEEDS transactions IDLE SECONDS 40 COMMAND $<TARGET_FILE:transactions>)
 endif()
 
+# --- The enumeration of disks ---
+
+if(build STREQUAL "release")
+  add_executable(disks disks/main.cpp)
+  target_link_libraries(disks PRIVATE azimuth_health test_flags)
+  target_compile_options(disks PRIVATE -O1)
+  azimuth_build_entry(disks 640)
+  azimuth_entry(disks LABELS checks NEEDS disks IDLE SECONDS 20 COMMAND $<TARGET_FILE:disks>)
+endif()
+
 # --- The model of the protocol, which needs no build ---
 
 if(build STREQUAL "release")
