@@ -139,6 +139,8 @@ class Gossip {
   // Sends an extra ping to the live node `id`, outside the regular probes, at most every 50 ms. If
   // this ping goes unanswered, the node is not suspected for that.
   void ping(Instant now, std::string_view id);
+  // Pings the node `id` at `address`, so that its answer brings its record, or gets it refused.
+  void ask_for_record(std::string_view address, const std::string& id);
   // Call when any authenticated packet arrives from the node `id`. While such packets arrive, a few
   // failed probes of that node are ignored. A node that never answers a probe is still suspected.
   void on_heard(Instant now, std::string_view id);

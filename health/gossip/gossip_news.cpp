@@ -47,7 +47,7 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
   if (record.is_refused()) {
     // Only the node's own answer shows whether it is too old, or a node that forwarded the record.
     if (node == nullptr && record.lives() && !refused_.contains(record.id))
-      send(record.address, {GossipKind::kPing, ++numbers_, record.id, {}});
+      ask_for_record(record.address, record.id);
     return;
   }
   if (node == nullptr) return learn_unknown(now, record, tell_on);
@@ -219,8 +219,11 @@ void Gossip::check_refused(Instant now) {
     if (is_silent) emit(News::kRefusalEnded, entry.first);
     return is_silent;
   });
-  for (const auto& [id, node] : refused_)
-    send(node.record.address, {GossipKind::kPing, ++numbers_, id, {}});
+  for (const auto& [id, node] : refused_) ask_for_record(node.record.address, id);
+}
+
+void Gossip::ask_for_record(std::string_view address, const std::string& id) {
+  if (!left_ && !id_taken()) send(address, {GossipKind::kPing, ++numbers_, id, {}});
 }
 
 bool Gossip::admits(std::string_view id) const {

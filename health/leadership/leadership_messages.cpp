@@ -69,41 +69,30 @@ void fields(auto& codec, MaybeConst<Provenance> auto& m) {
 namespace {
 
 void promise_fields(auto& codec, auto& m) {
-  // Release 0.4.0 cannot compare the data of a `hidden_from_older` member, so the encoded Promise
-  // says that the member's Redis does not answer. A made-up `trouble` is sent as well. It keeps a
-  // 0.4.0 coordinator from forcing an election without this member after cluster.force_after_ms. A
-  // newer release undoes both changes when it decodes the message.
-  constexpr const char* kNewer = "a newer release";
-  std::string trouble = m.hidden_from_older && m.trouble.empty() ? kNewer : m.trouble;
-  bool alive = m.alive && !m.hidden_from_older;
-  codec(m.epoch, m.has_redis, alive, m.empty, m.intact);
+  codec(m.epoch, m.has_redis, m.alive, m.empty, m.intact);
   codec(m.known, m.position, m.led, m.leader_at, m.electorate, m.accepted);
-  codec.clipped(trouble, kReasonBytesMax), codec(m.reluctant, m.rested);
+  codec.clipped(m.trouble, kReasonBytesMax), codec(m.reluctant, m.rested);
   removed_fields(codec, m.electorate);
   if (codec.more()) codec(m.copy_format);
   if (codec.more()) codec(m.restarted);
-  if (codec.more()) codec(m.hidden_from_older, m.checkpoint);
-  // Only release 0.4.0 sets both `alive` and `hidden_from_older`, for a Redis that was loaded from
-  // an AOF. It then sends an estimated position in place of `checkpoint`. The estimate cannot be
-  // compared with real checkpoints, so the decoder discards it.
-  [[maybe_unused]] const bool is_older_aof = alive && m.hidden_from_older;
+  // For data without an offset, releases 0.5.0 and 0.6.0 send `hidden` in place of `alive`, and a
+  // made-up `trouble`. Only release 0.4.0 sets both flags, and its `checkpoint` is a guess.
+  bool hidden = false;
+  if (codec.more()) codec(hidden, m.checkpoint);
+  codec.check(!hidden || !m.alive);
   if constexpr (kDecodes<decltype(codec)>) {
-    if (is_older_aof) m.hidden_from_older = false, m.checkpoint = {}, m.restarted = true;
-    m.alive = alive || m.hidden_from_older;
-    m.trouble = trouble == kNewer ? "" : trouble;
+    m.alive = m.alive || hidden;
+    if (hidden && m.trouble == "a newer release") m.trouble.clear();
   }
   if (codec.more()) codec(m.apart);
   if (codec.more()) codec(m.restored);
   if (codec.more()) codec(m.provenance);
   if (!codec.more()) return;
-  // Only release 0.4.0 fills in `estimate` and `keyless`. They remain to keep the wire format.
+  // `estimate` and `keyless` are unused. They remain to keep the wire format.
   Position estimate;
   bool keyless = false;
   codec(estimate, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
   codec.list(m.behind, kVotersMax, codec);
-  // Without an estimate, the sender's AOF may lack the data of its last full resync.
-  if constexpr (kDecodes<decltype(codec)>)
-    if (is_older_aof && estimate == Position{}) m.rested = false;
   const bool records = m.writes != WriteRecord{} || m.disk != DiskReport{};
   const bool checkpoints = records || m.checkpoints_from != kNoLimit;
   const bool round = checkpoints || m.round != 0, boot = round || m.boot != 0;

@@ -199,10 +199,6 @@ struct Promise {
   std::uint32_t copy_format = 0;  // as in Grant
   // The sender's Redis has restarted and not synced since, so it has only the data from its disk.
   bool restarted = false;
-  // True if the sender's data has no known offset, so that a coordinator of release 0.4.0 could not
-  // compare it with other members' data. The message is then encoded so that release 0.4.0 reads it
-  // as "Redis does not answer", while newer releases see the real state.
-  bool hidden_from_older = false;
   // If `known` is false: the latest checkpoint in Redis, which is a lower bound of its position.
   Position checkpoint;
   // Measures the writes that Redis took during a network split, which `position` leaves out. The
@@ -217,8 +213,7 @@ struct Promise {
   // write relies on that Redis (I15).
   Position diverged_at = {};
   bool priority_zero = false;  // as in Grant
-  // The sender's boot id. It is 0 if the datagram had no room for it, or if the sender runs release
-  // 0.4.0.
+  // The sender's boot id. It is 0 if the datagram had no room for it.
   std::uint64_t boot = 0;
   std::uint32_t round = 0;               // repeats Prepare::round
   Position checkpoints_from = kNoLimit;  // as in MembersState
@@ -254,7 +249,7 @@ struct Elected {
   Electorate electorate;
   std::uint32_t founding = 0;
   bool by_hand = false;    // an operator chose the winner, so cluster.prefer must not undo it
-  std::uint64_t boot = 0;  // the winner's Promise::boot; always 0 if release 0.4.0 coordinates
+  std::uint64_t boot = 0;  // the winner's Promise::boot
   std::uint64_t lossless_from = 0;  // as in GroupView
   // The latest epoch that a voter of this ballot has followed or led. Older releases send 0.
   std::uint64_t last_accepted = 0;

@@ -272,6 +272,12 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
   const std::string sender(envelope.sender);
   gossip_.on_heard(now, envelope.sender);
   if (has_left()) return false;
+  // A coordinator of a release before 0.5.0 would misjudge this node's promise. So wait until
+  // gossip knows the coordinator, which repeats its Prepare.
+  if (std::holds_alternative<Prepare>(*message) && gossip_.find(sender) == nullptr) {
+    gossip_.ask_for_record(from, sender);
+    return true;
+  }
   const GroupState& state = leadership_.state();
   if (const auto* reply = std::get_if<ProbeReply>(&*message)) {
     if (is_sidecar()) {

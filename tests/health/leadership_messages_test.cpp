@@ -48,7 +48,6 @@ std::vector<GroupMessage> one_of_each() {
   promise.epoch = 9;
   promise.known = promise.alive = true;
   promise.position = {3, 77};
-  promise.hidden_from_older = true;
   promise.checkpoint = {2, 55};
   promise.apart = 12;
   promise.restored = true;
@@ -115,6 +114,28 @@ TEST_CASE("each message comes back as it was, and fits in a datagram") {
       CHECK(decode_group_message(std::string_view(bytes).substr(0, size)).ok() == older);
     }
   }
+}
+
+TEST_CASE("a promise that release 0.6.0 has hidden from release 0.4.0 is read as it was meant") {
+  Promise meant;
+  meant.alive = meant.restarted = true;
+  meant.checkpoint = {2, 55};
+  meant.trouble = GENERATE("", "it is loading a backup");
+  // The flag for a hidden promise follows `restarted`.
+  const auto hidden = [](Promise promise) {
+    std::string bytes = encode(promise);
+    promise.restarted = false;
+    const std::string other = encode(promise);
+    *std::next(std::ranges::mismatch(bytes, other).in1) = 1;
+    return decode_group_message(bytes);
+  };
+  Promise sent = meant;
+  sent.alive = false;
+  if (sent.trouble.empty()) sent.trouble = "a newer release";
+  const Result<GroupMessage> read = hidden(sent);
+  REQUIRE(read.ok());
+  CHECK(*read == GroupMessage(meant));
+  CHECK_FALSE(hidden(meant).ok());  // as release 0.4.0 sends it
 }
 
 TEST_CASE("a source goes there and back, and is none of an older release's") {

@@ -124,6 +124,15 @@ TEST_CASE_METHOD(BesideOld, "a forwarded record without the flags makes gossip a
   CHECK_FALSE(gossip.admits("old"));
 }
 
+TEST_CASE_METHOD(BesideOld, "a node that is asked for its record is refused by its answer") {
+  gossip.ask_for_record(old.address, old.id);
+  const GossipOutbox::Packet ping = take().at(0);
+  CHECK(ping.to == old.address);
+  CHECK(decode_gossip_packet(ping.bytes).value().head.target == "old");
+  hear(old, GossipKind::kAck);
+  CHECK_FALSE(gossip.admits("old"));
+}
+
 TEST_CASE_METHOD(BesideOld, "the probe of an earlier `azimuth doctor` is answered") {
   NodeRecord probe = of_release("(probe)", 0);
   probe.status = NodeStatus::kLeft;

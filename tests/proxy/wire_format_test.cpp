@@ -148,8 +148,9 @@ std::vector<GroupMessage> group_messages(Values v) {
                  v.flag(), v.position(), v.n(), v.position(), v.text(), true});
   add(Prepare{v.n(), v.n(), v.flag(), v.flag(), v.electorate(), v.n(), v.n()});
   add(Promise{v.n(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.position(), v.n(), v.n(),
-              v.text(), v.flag(), v.flag(), v.position(), v.electorate(), v.n(), v.flag(), v.flag(),
-              v.position(), v.n(), v.flag(),
+              v.text(), v.flag(), v.flag(), v.position(), v.electorate(), v.n(), v.flag(),
+              (v.flag() /* skipped: `hidden` is always sent as false */, v.position()), v.n(),
+              v.flag(),
               {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten},
               v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
               v.flag(), v.n(), v.n(), v.position(), {v.n(), v.position(), v.n()},

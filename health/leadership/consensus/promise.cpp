@@ -267,8 +267,6 @@ Promise Consensus::stated(bool shown) const {
   Promise promise = promise_about(state, redis, shown);
   promise.epoch = pending_->prepare.epoch;
   promise.has_redis = settings.has_redis;
-  promise.hidden_from_older =
-      promise.alive && !promise.known && !promise.empty && in_group() && !pending_->prepare.forced;
   promise.diverged_at = diverged_at_;
   promise.priority_zero = redis.priority_zero;
   promise.counted_to = news.counted_to;
