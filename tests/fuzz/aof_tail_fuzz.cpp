@@ -99,21 +99,20 @@ AppendedWrites appended_writes(std::string_view bytes) {
     const Command command(words.begin(), words.end());
     if (is_about_checkpoint(words)) {
       if (!in_multi) made.add_checkpoint(is_named(words, "set"));
-    } else if (is_named(words, "publish")) {
-      made.stream += encode(command);
     } else if (encode(command).find("azimuth_") == std::string::npos) {  // no forged checkpoints
       made.add(command);
     }
     if (in_multi) return;
     made.boundaries.push_back({made.file.size(), made.stream.size()});
-    if (words.size() % 2 == 0) made.stream += encode({"PING"});
+    // The file and the stream each have entries that the other lacks.
+    if (words.size() == 2) made.stream += encode({"PING"});
+    if (words.size() == 3) made.stream += encode({"PUBLISH", "channel", "news"});
     if (words.size() % 3 == 0) made.file += "#TS:1700000000\r\n";
   });
   return made;
 }
 
-void check_fork(std::string_view bytes, std::uint64_t choice) {
-  const AppendedWrites made = appended_writes(bytes);
+void check_fork(const AppendedWrites& made, std::uint64_t choice) {
   const std::string_view file = made.file;
   const auto fork = made.boundaries[choice % made.boundaries.size()];
   const std::string unshared =
@@ -136,6 +135,8 @@ void check_fork(std::string_view bytes, std::uint64_t choice) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   azimuth::merge::check_any_appended(bytes, azimuth::fnv1a(bytes));
-  azimuth::merge::check_fork(bytes, azimuth::fnv1a(bytes));
+  const azimuth::merge::AppendedWrites made = azimuth::merge::appended_writes(bytes);
+  for (std::size_t fork = 0; fork < made.boundaries.size(); fork += 1 + made.boundaries.size() / 4)
+    azimuth::merge::check_fork(made, azimuth::fnv1a(bytes) + fork);
   return 0;
 }

@@ -103,7 +103,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const std::uint64_t choice = azimuth::fnv1a(bytes);
   azimuth::fuzz::check_any_aof(bytes, choice);
   azimuth::fuzz::check_aof_blocks(bytes, choice);
-  azimuth::fuzz::check_power_cut(bytes, choice);
+  for (std::size_t cut = 0; cut < size; cut += 1 + size / 16)
+    azimuth::fuzz::check_power_cut(bytes, choice + cut);
   azimuth::fuzz::check_manifest(bytes);
   return 0;
 }
