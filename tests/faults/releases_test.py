@@ -297,10 +297,13 @@ def older_nodes_are_refused_and_no_quorum_write_is_lost_if_the_members_skip_a_re
         cluster.text = ""
         wait_refusing(c, a, b, sidecar)
         ledger.write(a)
-        assert "one release at a time" in why(c) and "member lost" not in command_line(c, "status").stdout
+        # A lease message that arrived before the first gossip may name a primary until that lease ends.
+        wait_until(lambda: "one release at a time" in why(c), 60, f"{c.id} says why it has no primary")
+        status = command_line(c, "status").stdout
+        assert "member lost" not in status, status
         assert "older than 0.5.0" in command_line(c, "member", "lost", a.id, b.id).stdout
         doctor = subprocess.run([stage.binary, "doctor", "--config", c.file], capture_output=True, text=True)
-        for text in (doctor.stdout, command_line(c, "status").stdout, "".join(c.events("node_refused"))):
+        for text in (doctor.stdout, status, "".join(c.events("node_refused"))):
             assert re.search(r"a1 at \S+ runs azimuth 0\.[234]\.0", text) and "udp" not in text.lower(), text
         held(not c.status().get("primary"), "the upgraded member has a primary of its own")
 
