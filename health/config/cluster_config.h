@@ -43,13 +43,13 @@ struct Sight {
     std::string id;
     bool member = true;  // false for a witness
     bool alive = true;
-    bool far = false;    // the peer is in another region
+    bool far = false;  // the peer is in another region
   };
   GroupView view;
-  std::vector<Peer> peers;         // the other members and witnesses
-  bool has_outsiders = false;      // some node has no Redis of its own
-  std::string run_id;              // the run id of the local Redis
-  bool adopted = true;             // the group has accepted the local Redis as its own (GroupState)
+  std::vector<Peer> peers;     // the other members and witnesses
+  bool has_outsiders = false;  // some node has no Redis of its own
+  std::string run_id;          // the run id of the local Redis
+  bool adopted = true;         // the group has accepted the local Redis as its own (GroupState)
   // The leader's gossip says that members differ in users or settings. A sidecar gets no details.
   bool members_differ = false;
   Duration longest_lease = {};  // the longest lease of any other member, even a removed one

@@ -74,7 +74,7 @@ struct PeerFacts {
   bool keeps_nothing = false;  // as in NodeRecord
   bool impaired = false;  // the node is impaired and should be avoided (health/base/impairment.h)
   Duration slow_save{};   // how long a save takes, if its disk is slow; otherwise 0
-  ServerRelease release;          // the product and version of the node's Redis
+  ServerRelease release;  // the product and version of the node's Redis
 
   bool takes_part() const { return member || wants_vote; }  // false for a client node
   friend bool operator==(const PeerFacts&, const PeerFacts&) = default;
