@@ -78,6 +78,7 @@ struct Copies {
   Writes held = 0;       // all writes in its data
   bool has_trusted_file = false;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
   friend auto operator<=>(const Copies&, const Copies&) = default;
 };
 

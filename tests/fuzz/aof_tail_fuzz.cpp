@@ -132,6 +132,7 @@ void check_fork(const AppendedWrites& made, std::uint64_t choice) {
 }  // namespace
 }  // namespace azimuth::merge
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   azimuth::merge::check_any_appended(bytes, azimuth::fnv1a(bytes));

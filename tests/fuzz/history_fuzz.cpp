@@ -52,6 +52,7 @@ void check_new_node_learns(Exchange& old) {
 }  // namespace
 }  // namespace azimuth::history
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   namespace past = azimuth::history;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);

@@ -120,6 +120,7 @@ void check_appending(const std::string& folder, const std::vector<LoggedLine>& l
 }  // namespace
 }  // namespace azimuth::merge
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   namespace merge = azimuth::merge;
   const std::string_view input(reinterpret_cast<const char*>(data), size);

@@ -87,6 +87,7 @@ void check_snapshot_header(std::string_view bytes) {
 }  // namespace
 }  // namespace azimuth::fuzz
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   azimuth::fuzz::check_rdb({reinterpret_cast<const char*>(data), size});
   azimuth::fuzz::check_snapshot_header({reinterpret_cast<const char*>(data), size});

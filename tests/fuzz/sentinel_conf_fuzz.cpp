@@ -88,6 +88,7 @@ void check_sentinel_conf(std::string_view text, bool by_redis) {
 }  // namespace
 }  // namespace azimuth::fuzz
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   for (const bool by_redis : {false, true})
     azimuth::fuzz::check_sentinel_conf({reinterpret_cast<const char*>(data), size}, by_redis);

@@ -98,6 +98,7 @@ void check_manifest(std::string_view manifest) {
 }  // namespace
 }  // namespace azimuth::fuzz
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string bytes(reinterpret_cast<const char*>(data), size);
   const std::uint64_t choice = azimuth::fnv1a(bytes);

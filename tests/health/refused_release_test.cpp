@@ -116,7 +116,8 @@ TEST_CASE_METHOD(BesideOld, "a node that goes back to 0.4.0 is refused in spite 
 TEST_CASE_METHOD(BesideOld, "a forwarded record without the flags makes gossip ask its node") {
   GossipPacketWriter packet({}, of_release("between", kFeaturesOf050));
   REQUIRE(packet.add(old, {}));
-  CHECK(hear(std::move(packet)).at(0).to == old.address);
+  const auto sent = hear(std::move(packet));
+  CHECK(sent.at(0).to == old.address);
   CHECK(gossip.find("old") == nullptr);
   CHECK(gossip.refused().empty());
   hear(old, GossipKind::kAck);
