@@ -87,6 +87,25 @@ void write_waits_behind_lost_one(FrontWorld& world) {
   if (world.ledger.has_run(second.id)) world.fail(0, "I6", "a write runs behind an uncertain one");
 }
 
+// The first write's -UNCERTAIN leaves at once, whereas the second one's waits behind the repeated
+// ECHO. A write that the client sends in between must not run.
+void write_comes_between_two_errors(FrontWorld& world) {
+  warm_up(world);
+  ScriptedClient client(world, 0);
+  client.ask({ScriptedWrite(world).set()});
+  const Address server{world.shards[0].primary(), kRedisPort};
+  const ScriptedWrite first(world), second(world), third(world);
+  send_and_lose_replies(world, client, 0, server, {first.set(), {"ECHO", "between"}, second.set()});
+  expect_staged(world, client.hears("-UNCERTAIN"), "the first write is uncertain");
+  world.network.cut(server.machine, 0, true);
+  client.send({third.set()});
+  expect_staged(world, !client.hears("between", ms(50)), "the ECHO waits");
+  world.network.heal();
+  client.receive();
+  if (world.ledger.has_run(third.id)) world.fail(0, "I6", "a write runs behind an uncertain one");
+  expect_staged(world, client.ask({ScriptedWrite(world).set()}) == "+OK\r\n", "later writes run");
+}
+
 // Azimuth asks about a right by queueing the command in a transaction that it discards. The
 // simulated Redis fails the run if the repeated question runs that command.
 void question_about_right_is_lost(FrontWorld& world) {
@@ -503,6 +522,7 @@ std::vector<Scenario> defect_scenarios() {
       in_front("shards_reply_to_write_is_lost", kShards, reply_to_write_is_lost),
       {"link_breaks_behind_write", 4, three_and_a_sidecar, link_breaks_behind_write},
       in_front("write_waits_behind_lost_one", kSingle, write_waits_behind_lost_one),
+      in_front("write_comes_between_two_errors", kSingle, write_comes_between_two_errors),
       in_front("question_about_right_is_lost", kSingle, question_about_right_is_lost),
       in_front("reply_breaks_off", kSingle, reply_breaks_off),
       in_front("client_reads_nothing", kSingle, client_reads_nothing),

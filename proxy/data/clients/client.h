@@ -170,6 +170,7 @@ struct ClientExtra {
   // When it first changed users or settings of servers that azimuth does not control; 0: never.
   uint64_t configured_ms = 0;
   uint16_t reads_behind_loss = 0;  // of its socket, that may still bring such writes (loss.h)
+  uint32_t untold_losses = 0;      // its uncertain writes whose errors are still queued
   uint64_t stranded_ms = 0;    // since when its read waits for a replica in a cut; 0: it does not
   bool awaited_lease = false;  // its next read has found its replica without a read lease
   bool lacks_lease = false;    // see Client::lacks_lease()

@@ -200,8 +200,9 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
   worker.metrics().count_error(error_kind(entry.canned));
   Client* const client = worker.client(entry.client);
   if (client == nullptr) return;
-  if (client->behind_loss && error_kind(entry.canned) == ErrorKind::kUncertain)
-    Losses::on_told(*client);
+  const bool is_uncertain_write =
+      entry.changes_data() && error_kind(entry.canned) == ErrorKind::kUncertain;
+  if (client->behind_loss && is_uncertain_write) Losses::on_told(*client);
   // Libraries know how to go on from Redis's own refusal. After one of azimuth's they would go on
   // in a session that is not what they asked for.
   const Session& session = client->session;

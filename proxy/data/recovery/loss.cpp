@@ -151,6 +151,13 @@ bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
   return true;
 }
 
+void Losses::on_lost(const Upstream& upstream, const Entry& entry) {
+  if (ends(upstream, entry, entry.canned)) return;
+  Client* const client = worker_.client(entry.client);
+  if (client != nullptr && entry.canned == Canned::kUncertain && entry.changes_data())
+    ++client->extra().untold_losses;
+}
+
 bool Losses::ends_unknown(Client& client, uint16_t command, bool blocks) {
   if (gets_error(client, command, blocks) || is_full(worker_.backend().login().why_not_known()))
     return false;
@@ -195,11 +202,14 @@ bool Losses::stops(const Client& client, Entry& entry) {
 }
 
 void Losses::stop_writes(Client& client) {
+  if (!client.behind_loss) client.extra().untold_losses = 0;
   client.behind_loss = true;
   client.extra().reads_behind_loss = kNotTold;
 }
 
 void Losses::on_told(Client& client) {
+  uint32_t& untold = client.extra().untold_losses;
+  if (untold != 0 && --untold != 0) return;
   client.extra().reads_behind_loss = kReadsBehindLossMax;
   on_dispatched(client);
 }

@@ -80,6 +80,9 @@ class Losses {
   // Disconnects the entry's client, and returns true, if the client should not get `canned` as an
   // error. Returns false if the caller is to send the error, or if the client has left.
   bool ends(const Upstream& upstream, const Entry& entry, Canned canned);
+  // Like ends(), for a request that has just been lost with its connection. Its error is still to
+  // be queued, perhaps behind requests that are repeated. Call once per request.
+  void on_lost(const Upstream& upstream, const Entry& entry);
   // Like ends(), for a client that cannot be admitted, because no Redis is available to say whether
   // AUTH is required.
   bool ends_unknown(Client& client, uint16_t command, bool blocks);
@@ -99,8 +102,8 @@ class Losses {
   static void stop_writes(Client& client);
   // Fails `entry` as intercept() does, if it is a write that follows an uncertain write.
   static bool stops(const Client& client, Entry& entry);
-  // Call when the client gets the error for its uncertain write. Later writes that the client has
-  // already sent must still fail.
+  // Call when the client gets the error for an uncertain write. Writes that the client has sent
+  // before it got the last of these errors must still fail.
   static void on_told(Client& client);
   // A front end calls on_dispatched() when it has dispatched all of the client's input, and
   // on_new_input() when it reads more. These two functions detect when the client's writes may run

@@ -121,7 +121,7 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
   std::vector<Salvaged> all = salvage(queue_, rules);
   hand_over_.on_emptied();
   for (const Salvaged& each : all) {
-    if (each.lost) backend_.losses().ends(*this, each.entry, each.entry.canned);
+    if (each.lost) backend_.losses().on_lost(*this, each.entry);
   }
   return all;
 }
