@@ -3,17 +3,13 @@
 #include "tests/sim/absence_scenarios.h"
 
 #include <algorithm>
-#include <set>
 #include <string>
 
 #include "tests/sim/disk_scenarios.h"
 #include "tests/sim/scripted_client.h"
 
 namespace azimuth::sim {
-namespace {
 namespace absence {
-
-using Machines = std::set<std::size_t>;
 
 // An election waits ten seconds or a minute for absent voters. These limits add time to start and
 // to elect.
@@ -21,8 +17,6 @@ constexpr Time kShortWaitEnds = seconds_of(25), kLongWaitEnds = seconds_of(75);
 constexpr Time kAlmostAMinute = seconds_of(58);
 
 // --- plans ---------------------------------------------------------------------------------------
-
-enum class Shape : std::uint8_t { kFive, kThree, kTwoAndAWitness };
 
 void give_shape(Plan& plan, Shape shape) {
   plan.sessions = 1;
@@ -69,7 +63,6 @@ void snapshots_and_a_witness(Plan& plan, Random& random) {
 
 // --- steps ---------------------------------------------------------------------------------------
 
-// Waits until all machines vote, and until each file has some writes. A witness comes last.
 std::optional<Stage::Cast> settled_cast(Stage& stage) {
   World& world = stage.world;
   const auto all_vote = [&] {
@@ -82,7 +75,6 @@ std::optional<Stage::Cast> settled_cast(Stage& stage) {
   return cast;
 }
 
-// Draws one member, or up to two of five. The leader is among them more often than not.
 Machines draw_absent(World& world, const Stage::Cast& cast) {
   const std::size_t other = world.random.pick(cast.others);
   Machines absent{world.member(other) && world.random.chance(0.5) ? other : cast.leader};
@@ -97,14 +89,12 @@ void cut_power(World& world, const std::vector<std::size_t>& machines) {
   }
 }
 
-// The leader's file happens to keep every write. The other files may lose their last second.
 void cut_all_power(World& world, const Stage::Cast& cast) {
   world.node(cast.leader).lose_power();
   world.server(cast.leader).kill();
   cut_power(world, cast.others);
 }
 
-// A power cut alone sometimes spares what was not synced.
 void lose_unsynced(World& world, const std::vector<std::size_t>& machines) {
   for (const std::size_t machine : machines)
     world.server(machine).set_disk(world.server(machine).disk());
@@ -348,7 +338,6 @@ std::vector<Scenario> list() {
 }
 
 }  // namespace absence
-}  // namespace
 
 std::vector<Scenario> absence_scenarios() { return absence::list(); }
 
