@@ -37,6 +37,10 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {268435456, &NodeRecord::keeps_nothing},
     {131072, &NodeRecord::keeps_history},
     {536870912, &NodeRecord::leases_reads},
+    {1073741824, &NodeRecord::tells_disk},
+    {2147483648, &NodeRecord::has_aof},
+    {4294967296, &NodeRecord::syncs_each_write},
+    {8589934592, &NodeRecord::needs_quorum},
 };
 
 // Encodes or decodes a text. The decoder accepts only printable ASCII without spaces.

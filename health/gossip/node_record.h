@@ -84,6 +84,13 @@ struct NodeRecord {
   std::uint64_t lossless_from = 0;
   bool keeps_history = false;  // it saves the cluster's history (health/history)
   bool leases_reads = false;   // its release has read leases (health/replication/read_leases.h)
+  // The next three fields are valid if this is set. Releases up to 0.6.0 neither send nor forward
+  // them.
+  bool tells_disk = false;
+  bool has_aof = false;           // its Redis has an append-only file
+  bool syncs_each_write = false;  // as in LocalRedis
+  // A listener asks for `quorum` writes or `strong` reads, or clients send them regularly.
+  bool needs_quorum = false;
   std::uint32_t features = kFeaturesOf050;  // a subset of those bits
 
   // Whether the node's release is older than 0.5.0, and so cannot be in one cluster with this one.

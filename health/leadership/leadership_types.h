@@ -58,6 +58,10 @@ struct PodCount {
 // more time. While a save hangs, the node neither votes nor leads.
 inline constexpr Duration kSaveHangs = seconds(5);
 
+// A new leader expects `quorum` writes if it has seen one this recently. It then saves that with
+// its epoch, so that those writes wait for no further save after a failover.
+inline constexpr Duration kExpectQuorumFor = seconds(30);
+
 // What gossip knows of another node of the cluster.
 struct PeerFacts {
   bool alive = false;  // gossip does not suspect the node

@@ -21,7 +21,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
   if (self.member) self.lease_ms = settings.cluster->lease_ms;
-  self.leases_reads = true;
+  self.leases_reads = self.tells_disk = true;
   self.keeps_history = self.takes_part();
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
@@ -204,6 +204,8 @@ void Group::share_facts(Instant now) {
     record.was_busy = facts.was_busy;
     record.needs_checkpoints = facts.persists;
     record.keeps_nothing = facts.keeps_nothing;
+    record.has_aof = facts.forgets_offset && (facts.release.major > 6 || facts.has_appended);
+    record.syncs_each_write = facts.syncs_each_write;
     const bool few_databases =
         facts.needs.databases != 0 && facts.needs.databases <= kCheckpointDatabaseMax;
     record.needs =
@@ -232,6 +234,7 @@ void Group::share_facts(Instant now) {
   record.epoch = published_.epoch;
   record.leader = published_.leader;
   record.wants_vote = leadership_.wants_vote();
+  record.needs_quorum = leadership_.core().settings.expects_quorum || quorum_use_.is_regular(now);
   share_condition(now, record);
   record.has_state = barrier_.state().electorate.version > 0;
   if (!is_sidecar()) {

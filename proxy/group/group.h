@@ -30,6 +30,7 @@
 #include "health/leadership/leadership.h"
 #include "health/leadership/save_barrier.h"
 #include "health/operations/operations.h"
+#include "health/operations/power_cut.h"
 #include "health/replication/back_pressure.h"
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
@@ -283,6 +284,7 @@ class Group {
   // Returns true if a turn should follow.
   bool on_message(Instant now, std::string_view from, const Envelope& envelope);
   void on_applied(std::string_view replid, std::uint64_t offset, std::string_view bytes);
+  void on_quorum_awaited(Instant now);
   void announce();
   void catch_up();
   bool is_offset_awaited(Instant now) const;
@@ -307,6 +309,7 @@ class Group {
   SaveBarrier barrier_;  // has the view and the state of leadership_ that may be acted on
   BackPressure back_pressure_;
   Operations operations_;
+  QuorumUse quorum_use_;
 
   // The components that feed input to the state machines and carry out their decisions.
   Participation participation_;

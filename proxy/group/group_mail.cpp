@@ -133,8 +133,13 @@ void Group::await_copies() {
   decide_batches(clock_now());
   const std::vector<std::string> silent = copies_.await();
   for (const std::string& voter : silent) leadership_.ask_again(clock_now(), voter);
-  leadership_.on_quorum_awaited(clock_now());
+  on_quorum_awaited(clock_now());
   if (!silent.empty() || !published_.allows_quorum) turns_.run();
+}
+
+void Group::on_quorum_awaited(Instant now) {
+  quorum_use_.on_request(now);
+  leadership_.on_quorum_awaited(now);
 }
 
 void Group::on_drained() {
@@ -291,7 +296,7 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
   const auto* const probe = std::get_if<Probe>(&*message);
   const bool tries_disk = probe != nullptr && probe->released == 0 && sender == state.leader;
   if (tries_disk && !participation_.can_save(now)) return true;
-  if (std::holds_alternative<TellApplied>(*message)) leadership_.on_quorum_awaited(now);
+  if (std::holds_alternative<TellApplied>(*message)) on_quorum_awaited(now);
   if (read_leases_.on_message(now, sender, *message)) return false;
   if (copies_.on_message(now, sender, *message)) return false;
   if (announcer_.on_message(sender, *message)) return false;
@@ -429,6 +434,7 @@ void Group::describe(NodeReport& report) const {
   if (!has_say() && !participation_.stopping()) report.why = participation_.why_no_say();
   report.cluster->switchover = last_switchover_;
   report.cluster->placing = leadership_.placing();
+  if (!has_left()) report.cluster->power_cut = power_cut_outlook(sight(), leadership_.core());
   report.cluster->change = last_change_;
   report.cluster->history = history_.report();
   report.cluster->config = config_.notes();

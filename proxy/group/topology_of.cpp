@@ -8,6 +8,7 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
+#include "health/operations/power_cut.h"
 #include "health/replication/read_leases.h"
 #include "router/read_sample.h"
 
@@ -185,6 +186,14 @@ Findings health_findings(const GroupSight& sight) {
     if (is_heeded(sight, *each)) add_record_findings(*each, all);
   }
   return all;
+}
+
+std::optional<Finding> power_cut_outlook(const GroupSight& sight, const policy::Core& core) {
+  if (!sight.view.leader_ready || !core.in_group() || core.in_split() || core.removed())
+    return std::nullopt;
+  std::vector<const NodeRecord*> nodes = nodes_of(sight);
+  std::erase_if(nodes, [&](const NodeRecord* each) { return !is_heeded(sight, *each); });
+  return power_cut_finding(core.state, nodes, core.settings.force_after);
 }
 
 Topology topology_of(const GroupSight& sight) {

@@ -5,6 +5,7 @@
 // when its Redis is promoted (commands may be sent there). Pure.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -38,6 +39,9 @@ std::vector<std::string> avoided_members(const GroupSight& sight);
 bool has_or_gets_vote(const NodeRecord& node, const Electorate& electorate);
 // The warnings about impaired members and slow disks, this node included.
 Findings health_findings(const GroupSight& sight);
+// Whether the cluster would wait for an operator after a power cut (health/operations/power_cut.h).
+// Returns nullopt on a client node, and while no majority has a primary.
+std::optional<Finding> power_cut_outlook(const GroupSight& sight, const policy::Core& core);
 Topology topology_of(const GroupSight& sight);
 // The other nodes of this group that are not known to be dead, sidecars included.
 std::vector<PeerNode> living_peers(const GroupSight& sight);

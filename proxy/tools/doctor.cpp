@@ -270,6 +270,13 @@ void add_members_too_old(const Reasons& reasons, Findings& all) {
   }
 }
 
+// Returns the running node's report, with the finding that only `azimuth doctor` shows.
+NodeReport report_for_doctor(const Json& status) {
+  NodeReport node = report_in(status);
+  if (node.cluster && node.cluster->power_cut) node.findings.push_back(*node.cluster->power_cut);
+  return node;
+}
+
 // Returns whether the node may have an admin password. An older release does not report this in
 // /status. For such a node, assume that there is a password if this command was given one to send.
 bool may_have_password(const Json& status) {
@@ -312,7 +319,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
     return kExitFault;
   }
   if (options == nullptr) {
-    NodeReport node = report_in(*asked);
+    NodeReport node = report_for_doctor(*asked);
     append_findings(node.findings, {running_finding(node.id, "", {true}), settings_unknown()});
     return print_diagnosis(live::diagnose(node), as_json);
   }
@@ -333,7 +340,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   }
   const bool can_tell = settings.cluster || endpoint.ok() || run.unit != RunSight::Unit::kNone;
   if (can_tell) all.push_back(running_finding(settings.node.id, options->config_file, run));
-  NodeReport node = report_in(status);
+  NodeReport node = report_for_doctor(status);
   add_findings_of_node(node.findings, all);
   add_members_too_old(node.why, all);
   node.findings = std::move(all);

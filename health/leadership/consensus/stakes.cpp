@@ -9,10 +9,6 @@
 namespace azimuth {
 namespace {
 
-// A new leader expects `quorum` writes if it has seen one this recently. It then saves that with
-// its epoch, so that those writes wait for no further save after a failover.
-constexpr Duration kExpectQuorumFor = seconds(30);
-
 // Returns the position that a file must show to hold all that the local Redis has acknowledged. An
 // AOF can show only its last checkpoint, so that is enough if it is known and covers those writes.
 Position acknowledged_to(const ConsensusState& node, Position checkpoint) {

@@ -216,6 +216,7 @@ Json cluster_json(const ClusterReport& cluster) {
   }
   if (!cluster.primary_region.empty()) object["primary_region"] = cluster.primary_region;
   if (!cluster.placing.empty()) object["prefer"] = cluster.placing;
+  if (cluster.power_cut) object["power_cut"] = findings_json({*cluster.power_cut}).front();
   if (cluster.clock_ahead_ms) object["clock_ahead_ms"] = *cluster.clock_ahead_ms;
   if (cluster.lag_ms) object["lag_ms"] = *cluster.lag_ms;
   object["fresh_reads"] = cluster.why_not_fresh.empty();

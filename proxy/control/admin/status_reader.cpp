@@ -20,6 +20,16 @@ Reasons reasons_in(const Json& list) {
   return reasons;
 }
 
+// A level that this release does not know counts as a problem.
+Finding finding_in(const Json& object) {
+  Finding found{Finding::Level::kProblem, text_of(object, "name"), text_of(object, "subject"),
+                text_of(object, "text"), text_of(object, "advice")};
+  for (const Finding::Level each : {Finding::Level::kOk, Finding::Level::kWarning}) {
+    if (says(object, "level", each)) found.level = each;
+  }
+  return found;
+}
+
 }  // namespace
 
 StepsByMember steps_in(const Json& status) {
@@ -47,12 +57,7 @@ NodeReport report_in(const Json& status) {
   node.ready_for_reads = is_true(status, "ready_for_reads");
   node.isolated = is_true(status, "isolated");
   node.draining = is_true(status, "draining");
-  for (const Json& each : member(status, "findings")) {
-    const bool warning = says(each, "level", Finding::Level::kWarning);
-    node.findings.push_back({warning ? Finding::Level::kWarning : Finding::Level::kProblem,
-                             text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
-                             text_of(each, "advice")});
-  }
+  for (const Json& each : member(status, "findings")) node.findings.push_back(finding_in(each));
   node.not_ready_reason = reasons_in(member(status, "not_ready_reasons"));
   node.why = reasons_in(member(status, "reasons"));
   for (const Json& each : member(status, "members")) {
@@ -73,6 +78,8 @@ NodeReport report_in(const Json& status) {
   if (!cluster.is_object()) return node;
   node.cluster.emplace().voters = texts_of(cluster, "voters");
   node.cluster->steps = steps_in(status);
+  if (const Json& outlook = member(cluster, "power_cut"); outlook.is_object())
+    node.cluster->power_cut = finding_in(outlook);
   for (const Json& each : member(cluster, "witnesses")) {
     node.cluster->witnesses.push_back({text_of(each, "id"), "", "", is_true(each, "alive")});
   }

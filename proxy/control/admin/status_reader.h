@@ -7,8 +7,9 @@
 
 namespace azimuth {
 
-// Builds a report from the /status document `status`. Only the fields that live::diagnose() reads
-// are filled in. Control characters in strings are replaced, so the strings are safe to print.
+// Builds a report from the /status document `status`. Only the fields that live::diagnose() and
+// `azimuth doctor` read are filled in. Control characters in strings are replaced, so the strings
+// are safe to print.
 NodeReport report_in(const Json& status);
 // Returns the members' long steps in `status`. An older release reports none.
 StepsByMember steps_in(const Json& status);

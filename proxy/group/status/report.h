@@ -209,6 +209,9 @@ struct ClusterReport {
   // The reason why the primary role has not yet moved to the place that cluster.prefer names. It is
   // empty if no move is waiting, and on nodes other than the primary.
   std::string placing;
+  // Whether the cluster would wait for an operator after a power cut. It is no fault of the running
+  // cluster, so only `azimuth doctor` lists it among the findings.
+  std::optional<Finding> power_cut = {};
   // The members' long steps. Those of other members may be five seconds old.
   StepsByMember steps = {};
   // Never null. The object is shared, because reports are copied often.
