@@ -687,7 +687,7 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::force_after_ms>,
      .doc = "How long the cluster waits for missing nodes that may hold the latest writes, as "
             "after a power cut. It then forces an election, which can lose those writes. 0 waits "
-            "for an operator. If unset, the wait is at most a minute, unless a `quorum` write or "
+            "for an operator. If unset, the wait is at most 30 s, unless a `quorum` write or "
             "much data may be lost.",
      .sample = "600000",
      .range = {0, 86'400'000},

@@ -61,7 +61,7 @@ AZIMUTH_REASON(kAwaitsData, "awaits_data",
 AZIMUTH_REASON(kAwaitsRedis, "awaits_redis",
                "waiting for the Redis of {nodes}, which may hold writes that no other has{2}")
 AZIMUTH_REASON(kAwaitsNonVoter, "awaits_non_voter",
-               "{0}; {nodes}, without a vote, may hold more, and is waited for up to a minute")
+               "{0}; {nodes}, without a vote, may hold more, and is waited for up to 30 s")
 AZIMUTH_REASON(kNonVoterAhead, "non_voter_ahead", "{0}; {nodes}, {1} more")
 AZIMUTH_REASON(kNonVoterUnknown, "non_voter_unknown",
                "{0}; the Redis of {nodes}, without a vote, may hold more, since it does not "

@@ -32,6 +32,7 @@ struct Contest : Question {
   bool whole = false;               // some voter is known to hold every `quorum` write
   const Entrant* best = nullptr;    // the top-ranked voter, if any Redis answers
   Entrants ahead = {};  // the non-voters that are known to hold more than `best`, fullest last
+  bool awaits_nobody = false;  // no absent member can add more than a failover loses
 };
 
 // Whether the voter's Redis can be controlled, and has applied every write that it has received.
@@ -41,6 +42,12 @@ bool is_fit_to_lead(const Entrant& voter) {
 
 bool led_last(const Contest& c, const Entrant& one) {
   return one.promise != nullptr && one.promise->led == c.last_epoch;
+}
+
+// Whether `one` is the last leader, and its data reaches into its own epoch. That is not so at a
+// winner that never led, or with a file from before the election.
+bool has_own_epoch(const Contest& c, const Entrant& one) {
+  return led_last(c, one) && one.at_least.epoch >= c.last_epoch;
 }
 
 // --- the bounds on what each member holds --------------------------------------------------------
@@ -55,14 +62,18 @@ void apply_behind(Contest& c, const std::vector<Behind>& records) {
   }
 }
 
-// Whether `one` is the last leader, has stopped in order, and is back with its data. It has
-// evidently lost data if its Redis no longer reaches a position that it saved in Promise::behind.
+// Whether a former leader has evidently lost data, because its Redis no longer reaches a position
+// that it saved in Promise::behind.
+bool is_short(const Entrant& leader) {
+  const auto is_lost = [&](const Behind& record) { return record.counted_to > leader.at_least; };
+  return leader.checkpoints_from != kNoLimit &&
+         std::ranges::any_of(leader.promise->behind, is_lost);
+}
+
+// Whether `one` is the last leader, has stopped in order, and is back with its data.
 bool has_rested(const Contest& c, const Entrant& one) {
   if (!one.votes || !one.has_data() || !led_last(c, one)) return false;
-  const auto is_lost = [&](const Behind& record) { return record.counted_to > one.at_least; };
-  const bool is_short =
-      one.checkpoints_from != kNoLimit && std::ranges::any_of(one.promise->behind, is_lost);
-  return (one.promise->rested && !is_short) || defective(Defect::kAnyLeaderAofWins);
+  return (one.promise->rested && !is_short(one)) || defective(Defect::kAnyLeaderAofWins);
 }
 
 // Whether the file of the `rested` leader is taken to hold every write, because neither an offset
@@ -123,7 +134,10 @@ bool are_too_few(const Question& q, const auto& predicate) {
 // (copies_are_there()). Once only the new voters count, every majority knows of the change.
 // Mistaking a witness for a member only makes the test stricter.
 bool have_all(const Contest& c, bool Holding::*has_kept) {
-  return !voters_where(c, [&](auto& one) { return one.*has_kept && led_last(c, one); }).empty() ||
+  const auto has_kept_all = [&](const Entrant& one) {
+    return one.*has_kept && (one.intact ? led_last(c, one) : has_own_epoch(c, one));
+  };
+  return !voters_where(c, has_kept_all).empty() ||
          are_too_few(c, [&](auto& one) { return is_uncertain(c, one) && !(one.*has_kept); });
 }
 
@@ -212,8 +226,7 @@ const Entrant& with_most_writes(const Contest& c) {
 
 // --- what is at stake without the absent voters --------------------------------------------------
 
-bool is_stale(const Contest& c) {
-  const Position at = c.best->at_least;
+bool is_stale(const Contest& c, Position at) {
   return at < c.writes.stale_below ||
          behind(c, at) > std::max(kStaleLagBytes, c.writes.recent_bytes);
 }
@@ -227,14 +240,25 @@ bool is_past_quorum_writes(const Contest& c) {
 Stake stake_of_absent(const Contest& c) {
   if (!majority_promised(c) || c.best == nullptr) return Stake::kNothing;
   if (!c.whole && c.writes.quorum_epoch == kAnyEpoch) return Stake::kQuorumWrite;
-  const bool is_in_files = have_all(c, &Holding::complete);
-  if (!c.whole && !is_in_files && !is_past_quorum_writes(c)) return Stake::kQuorumWrite;
+  if (!c.whole && !have_all(c, &Holding::complete) && !is_past_quorum_writes(c))
+    return Stake::kQuorumWrite;
   const auto knows_of_disks = [](auto& one) { return one.promise && !one.promise->disk.diskless; };
   if (!c.best->has_data() && voters_where(c, knows_of_disks).empty()) return Stake::kUnsaved;
   const auto has_keys = [](const Entrant& one) { return one.has_data() && !one.keyless; };
   const bool may_be_flushed = c.best->promise->disk.emptied && !voters_where(c, has_keys).empty();
-  if (c.best->at_least == Position{} || may_be_flushed || is_stale(c)) return Stake::kMuchData;
-  return is_in_files ? Stake::kUnreplicated : Stake::kUnsaved;
+  const Position at = c.best->at_least;
+  return at == Position{} || may_be_flushed || is_stale(c, at) ? Stake::kMuchData : Stake::kUnsaved;
+}
+
+// Whether the last leader is back with a file that has all writes but those of its last moments.
+// Every write went through that leader, so no absent member holds much more. A snapshot that is not
+// complete may be of any age. So may an AOF that was cut or put back, which only a record can show.
+bool has_sound_leader(const Contest& c) {
+  const auto is_sound = [&](const Entrant& one) {
+    return has_own_epoch(c, one) && (one.from_aof || one.complete) && !is_short(one) &&
+           !is_stale(c, one.at_least);
+  };
+  return !voters_where(c, is_sound).empty();
 }
 
 // --- objections to the top-ranked voter ----------------------------------------------------------
@@ -309,13 +333,15 @@ Why held_by_files(const Contest& c) {
 // Whether the non-voter has data that cannot be compared with that of `c.best`.
 bool cannot_say(const Contest& c, const Entrant& one) {
   const bool has_no_age = one.is_unplaced() && one.at_least == Position{} && !c.best->is_unplaced();
-  return c.rested == nullptr && (one.kind == Holding::Kind::kDown || has_no_age);
+  return c.rested == nullptr && !c.awaits_nobody &&
+         (one.kind == Holding::Kind::kDown || has_no_age);
 }
 
 // Whether the election waits for the non-voter. After an orderly stop it waits only if `c.best` has
 // loaded a snapshot. The snapshot may be old, if Redis did not save when it stopped.
 bool must_be_heard(const Contest& c, const Entrant& one) {
-  return one.awaited && (c.rested == nullptr || (c.best->is_placed() && c.best->restarted));
+  return one.awaited && !c.awaits_nobody &&
+         (c.rested == nullptr || (c.best->is_placed() && c.best->restarted));
 }
 
 // Objects if a non-voter may hold more data than `c.best`, whose election would erase it (I5).
@@ -438,6 +464,7 @@ Choice refuse_stale(const Contest& c, const Entrants& absent) {
 Choice choose_by_data(Question question) {
   Contest c{std::move(question)};
   weigh(c);
+  c.awaits_nobody = c.trusts_leader && has_sound_leader(c) && stake_of_absent(c) == Stake::kUnsaved;
 
   // Once a majority has promised, no absent voter can know of a later leader. Absent voters then
   // matter only for their data.
@@ -450,10 +477,10 @@ Choice choose_by_data(Question question) {
     if (one.holds_nothing && has_records) return false;
     return c.whole ? may_hold_data(one) : is_uncertain(c, one);
   });
-  if (absent.empty() || (c.whole && !is_stale(c))) return choose_among_present(c);
+  if (absent.empty() || (c.whole && !is_stale(c, c.best->at_least))) return choose_among_present(c);
 
   const Stake stake = stake_of_absent(c);
-  const bool goes_on = stake != Stake::kNothing && stake <= c.accepted;
+  const bool goes_on = c.awaits_nobody || (stake != Stake::kNothing && stake <= c.accepted);
   Choice choice = goes_on   ? choose_among_present(c)
                   : c.whole ? refuse_stale(c, absent)
                             : await(c, absent);

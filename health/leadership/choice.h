@@ -68,6 +68,8 @@ struct Question {
   std::string_view forced = {};  // the winner that an operator has forced, or empty
   bool bootstrap = false;
   Stake accepted = Stake::kNothing;  // what may be lost by going on without the absent voters
+  // Whether a sound file of the last leader may end the wait for absent members (absent_voters.md).
+  bool trusts_leader = true;
 };
 
 struct Choice {

@@ -102,6 +102,7 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more(round)) codec(m.round);
   if (codec.more(checkpoints)) codec(m.checkpoints_from);
   if (codec.more(records)) codec(m.writes, m.disk);
+  if (codec.more(m.disk.from_aof)) codec(m.disk.from_aof);
 }
 
 template <class Codec, class M>

@@ -169,6 +169,7 @@ struct DiskReport {
   // Its Redis is as blank as a new one, or has ended and saves nothing.
   bool holds_nothing = false;
   bool diskless = false;  // as in MembersState
+  bool from_aof = false;  // as in LoadedData; release 0.6.0 does not send it
 
   friend bool operator==(const DiskReport&, const DiskReport&) = default;
 };

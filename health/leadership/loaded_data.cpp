@@ -45,6 +45,7 @@ LoadedData describe_data(const GroupState& state, const LocalRedis& redis,
     data.source = source_without_id(redis);
     data.written = true;
   }
+  data.from_aof = data.source == Source::kLog && (redis.has_appended || redis.release.major != 6);
   return data;
 }
 

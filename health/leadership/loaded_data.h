@@ -30,6 +30,7 @@ struct LoadedData {
 
   Source source = Source::kNothing;
   Log log = Log::kNone;
+  bool from_aof = false;      // the source is kLog, and no snapshot of Redis 6
   bool parked = false;        // Redis has been the replica of nobody since its start (parked.h)
   bool same_process = false;  // Redis is the process that GroupState::intact_run_id names
 

@@ -19,14 +19,11 @@ void AbsenceTimer::on_return(std::string_view voter, bool is_needed) {
 Instant AbsenceTimer::ends_at(Stake stake) const {
   if (since_ == kNever) return kNever;
   if (force_after_) return force_after_->ms > 0 ? since_ + *force_after_ : kNever;
-  if (stake == Stake::kUnreplicated) return since_ + kAwaitUnreplicated;
-  return stake == Stake::kUnsaved ? since_ + kAwaitUnsaved : kNever;
+  return stake == Stake::kUnsaved ? since_ + kAwaitAbsent : kNever;
 }
 
 Stake AbsenceTimer::accepted(Instant now) const {
-  for (const Stake stake : {Stake::kUnsaved, Stake::kUnreplicated})
-    if (!force_after_ && now >= ends_at(stake)) return stake;
-  return Stake::kNothing;
+  return !force_after_ && now >= ends_at(Stake::kUnsaved) ? Stake::kUnsaved : Stake::kNothing;
 }
 
 std::string AbsenceTimer::outlook(Instant now) const {

@@ -417,6 +417,7 @@ class Consensus : private ConsensusState {
   void become_leader(Instant now, const Elected& elected);
   void fail_ballot(Instant now, Why reason);
   void end_without_winner(Instant now, Choice choice);
+  bool has_asked_all(Instant now) const;
   Stake accepted_stake(Instant now) const;
   void on_elected(Instant now, std::string_view from, const Elected& elected);
   void on_ballot_over(Instant now, std::string_view from, const BallotOver& over);

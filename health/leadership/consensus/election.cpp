@@ -171,7 +171,7 @@ void Consensus::send_prepares(Instant now) {
 std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
   std::set<std::string> members;
-  if (now < awaits_since_ + kAwaitNonVoters && !defective(Defect::kReadersForgotten))
+  if (now < awaits_since_ + kAwaitAbsent && !defective(Defect::kReadersForgotten))
     members.insert(state.members.with_redis.begin(), state.members.with_redis.end());
   for (const auto& [node, known] : peers)
     if (known.facts.alive && known.facts.member) members.insert(node);
@@ -198,7 +198,8 @@ Choice Consensus::choose_winner(Instant now, const std::vector<std::string>& awa
     one.release = is_self(one.node) ? redis.release : known_of(one.node).facts.release;
   }
   return choose({electorate, std::move(entrants), state.forks, ballot_->preferred, ballot_->forced,
-                 ballot_->bootstrap, accepted_stake(now)});
+                 ballot_->bootstrap, accepted_stake(now),
+                 has_asked_all(now) && absence_.may_skip_wait()});
 }
 
 // Returns the time at which a ballot that already has a winner stops waiting for further answers.
@@ -238,7 +239,7 @@ void Consensus::ballot_progress(Instant now) {
   const bool rested = std::ranges::any_of(ballot_->promises, [&](const auto& entry) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
-  if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
+  if (now >= awaits_since_ + (rested ? times.patience : kAwaitAbsent)) unheard.clear();
   const Choice choice = choose_winner(now, unheard);
   // A non-voter that holds the most data is asked for a promise, so that it can win. That member
   // may be far away, so restart the ballot's timeout with a new round.
@@ -301,13 +302,16 @@ void Consensus::end_without_winner(Instant now, Choice choice) {
   fail_ballot(now, choice.why);
 }
 
-// A member that loads its data is not absent. One that lives but does not promise is, because its
-// disk may be broken for good.
-Stake Consensus::accepted_stake(Instant now) const {
+// Whether every voter has had its chance to promise in this ballot. One that lives but still has
+// not promised counts as absent, because its disk may be broken for good.
+bool Consensus::has_asked_all(Instant now) const {
   const bool has_asked = all_heard() || now >= ballot_->since + times.hearing;
-  const bool are_absent =
-      has_asked && lowest_rival().empty() && loading_members().empty() && refused.empty();
-  return are_absent ? absence_.accepted(now) : Stake::kNothing;
+  return has_asked && lowest_rival().empty() && refused.empty();
+}
+
+// A member that loads its data is not absent, so no timer gives it up.
+Stake Consensus::accepted_stake(Instant now) const {
+  return has_asked_all(now) && loading_members().empty() ? absence_.accepted(now) : Stake::kNothing;
 }
 
 // Whether the sender of `promise` may send a second Promise that shows more data. A voter does so

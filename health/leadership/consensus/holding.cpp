@@ -5,6 +5,12 @@
 #include "conf/defects.h"
 
 namespace azimuth {
+namespace {
+
+// How long a member's report counts after the member has fallen silent.
+constexpr Duration kReportCountsFor = seconds(60);
+
+}  // namespace
 
 bool Holding::exceeds(const Holding& other) const {
   // An offset is always higher than the checkpoint in the same data, so compare like with like.
@@ -22,6 +28,7 @@ Holding holding_in(const Promise& promise) {
   holding.restarted = promise.restarted;
   holding.keyless = promise.empty || promise.disk.emptied;
   holding.complete = promise.disk.complete;
+  holding.from_aof = promise.disk.from_aof;
   holding.intact = promise.intact || defective(Defect::kIntactIgnored);
   if (promise.known) {
     holding.kind = Holding::Kind::kPlaced;
@@ -68,7 +75,7 @@ void LastHoldings::forget(const std::function<bool(const std::string&)>& is_gone
 Holdings LastHoldings::known_to(Instant now, const std::string& self, const Holding& own) const {
   Holdings holdings{{self, own}};
   for (const auto& [node, last] : reported_)
-    if (now < last.at + kAwaitNonVoters) holdings.try_emplace(node, last.holding);
+    if (now < last.at + kReportCountsFor) holdings.try_emplace(node, last.holding);
   return holdings;
 }
 

@@ -34,6 +34,7 @@ struct Holding {
   // Only a Promise tells the rest.
   bool intact = false;             // Redis has lost no write that it acknowledged
   bool complete = false;           // Redis has restarted, but its files had all those writes
+  bool from_aof = false;           // as in LoadedData
   Position counted_to = kNoLimit;  // no `quorum` write beyond this position relies on the member
   Position checkpoints_from = kNoLimit;  // as in MembersState
   std::uint64_t file_offset = 0;  // where an unplaced snapshot ends, in an unknown epoch; or 0
@@ -51,9 +52,6 @@ using Holdings = std::map<std::string, Holding, std::less<>>;  // by member
 
 Holding holding_in(const Promise& promise);
 Holding holding_in(const ProbeReply& reply);
-
-// How long an absent member without a vote may hold up an election.
-inline constexpr Duration kAwaitNonVoters = seconds(60);
 
 // What each node has last reported. Ballots may fail for hours because one member holds more than
 // the voters. If it missed a ballot and were forgotten, a voter would win and erase its data.

@@ -71,13 +71,13 @@ bool is_rested(const Promise& promise, const LoadedData& data, const GroupState&
 // Whether a restarted Redis has loaded every write that it acknowledged.
 bool is_complete(const Promise& promise, const LoadedData& data, const MembersState& own) {
   const Holding holding = holding_in(promise);
-  // A file from before the last `quorum` writes may be an old copy.
+  // A file from before the last `quorum` writes may be an old copy. A leader answers for all writes
+  // of its epoch, so its file must be from that epoch. `stopped_at` needs neither test, since it is
+  // where the data really ended, also at a winner that was stopped before it began its epoch.
   const bool is_synced = data.log != LoadedData::Log::kNone &&
                          holding.at_least >= own.synced_from &&
-                         holding.at_least.epoch >= own.quorum_epoch;
-  // A leader answers for all writes of its epoch, so its file must be from that epoch.
-  const bool is_measured = holding.at_least.epoch >= promise.led &&
-                           (holding.is_placed() || holding.ends_at_checkpoint());
+                         holding.at_least.epoch >= std::max(own.quorum_epoch, promise.led);
+  const bool is_measured = holding.is_placed() || holding.ends_at_checkpoint();
   return promise.restarted && is_measured && (is_synced || holding.at_least >= own.stopped_at);
 }
 
@@ -107,7 +107,8 @@ Promise promise_about(const GroupState& state, const LocalRedis& redis, bool is_
   promise.disk = {.complete = !redis.diverged && is_complete(promise, data, state.members),
                   .emptied = redis.empty && holding_in(promise).is_unplaced(),
                   .holds_nothing = holds_nothing(data, redis),
-                  .diskless = state.members.diskless};
+                  .diskless = state.members.diskless,
+                  .from_aof = has_restarted && data.from_aof};
   return promise;
 }
 
