@@ -125,6 +125,9 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   bool diverged = false;
   // `alive` is false because Redis has been busy for longer than cluster.redis_silence_ms.
   bool busy = false;
+  // `alive` is false because Redis has been silent or BUSY ever since it accepted this node's first
+  // connection. It may be the primary, and has not been busy for longer than a primary may be.
+  bool busy_at_start = false;
   bool was_busy = false;       // Redis was `busy` as the primary within the last ten minutes
   bool priority_zero = false;  // replica-priority 0: its operator does not want it to lead
   ServerRelease release;       // determines which full copies this server can load

@@ -19,6 +19,8 @@ namespace {
 constexpr Duration kConnectTimeout = milliseconds(2000);
 // No failover follows from the silence of a Redis that does not lead, so it is not borne for long.
 constexpr Duration kOtherSilenceMax = seconds(5);
+// A Redis that is not busy answers a new connection within this time.
+constexpr Duration kFirstAnswerWithin = milliseconds(100);
 constexpr Duration kGiveUpAfter = milliseconds(15000);
 // How often the pilot reads Redis's settings, in order to undo a client's CONFIG SET. The shorter
 // interval applies while Redis has not reached the ordered state, since a changed setting may be
@@ -84,6 +86,7 @@ void RedisPilot::on_connected(Instant now) {
   if (phase_ != Phase::kConnecting) return;
   phase_ = Phase::kOpen;
   known_ = {};
+  if (!told_down_ && facts_.run_id.empty()) connection_.unseen_since = now;
   format_.on_connected();
   std::erase_if(refusals_, [](const auto& entry) {
     return entry.first != kTapName && entry.first != kReleaseName;
@@ -110,7 +113,7 @@ void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint
     emit("redis_down", std::string(reason.substr(0, kReasonBytesMax)));
   }
   LocalRedis next = facts_;
-  next.alive = next.busy = false;
+  next.alive = next.busy = next.busy_at_start = false;
   next.link_up = false;
   next.fenced = false;
   next.done = OrderKind::kFence;
@@ -142,6 +145,7 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
       break;
   }
   if (leaving_ && now >= leave_until_) left_ = true;
+  watch_first_silence(now);
   if (connection_.asked.empty()) {
     const Duration interval = is_order_done() ? kSettingsInterval : kSettingsAgain;
     if (now >= connection_.poll_at && !leaving_)
@@ -167,11 +171,30 @@ void RedisPilot::on_stuck(Instant now, std::string reason) {
   was_busy_until_ = now + kWasBusyFor;
 }
 
+// Keeps LocalRedis::busy_at_start. A Redis that has once refused a connection has restarted, so
+// only the first connection counts.
+void RedisPilot::watch_first_silence(Instant now) {
+  if (connection_.unseen_since == kNever) return;
+  const Duration silence = now - connection_.unseen_since;
+  if (silence >= kFirstAnswerWithin) set_fact(facts_.busy_at_start, true);
+  if (silence < primary_silence_max()) return;
+  end_first_silence();
+  set_fact(facts_.busy, true);
+  emit("redis_stuck", "no answer since this node started: it hangs, or " + std::string(kBusyText));
+}
+
+void RedisPilot::end_first_silence() {
+  connection_.unseen_since = kNever;
+  set_fact(facts_.busy_at_start, false);
+}
+
 Instant RedisPilot::next_wakeup() const {
   if (left_) return kNever;
   if (phase_ != Phase::kOpen) return wakeup_;
   if (connection_.asked.empty()) return connection_.poll_at;
-  const Instant next = connection_.progress + (facts_.alive ? silence_max() : give_up_after());
+  Instant next = connection_.progress + (facts_.alive ? silence_max() : give_up_after());
+  if (const Instant since = connection_.unseen_since; since != kNever)
+    next = since + (facts_.busy_at_start ? primary_silence_max() : kFirstAnswerWithin);
   return leaving_ ? earlier_of(next, leave_until_) : next;
 }
 
@@ -372,6 +395,7 @@ void RedisPilot::finish_round(Instant now) {
     const auto refusal = refusals_.find("INFO");
     const bool busy = refusal != refusals_.end() && refusal->second.trouble.empty();
     if (!busy) set_fact(facts_.alive, false);
+    if (!busy) end_first_silence();
     if (now - round_due_ >= silence_max()) on_stuck(now, "it refuses INFO");
     // Kill a busy script only if another node is the primary. That includes the case of a kFence
     // order that names a leader. This Redis is then a former primary, whose unreplicated writes
@@ -421,6 +445,7 @@ void RedisPilot::update_facts(Instant now) {
   if (!replica || whole) copy.reset();
   const bool served = std::exchange(process_.has_served, process_.has_served || !loading);
   if (!served) unserved_at_ = now;
+  end_first_silence();
 
   LocalRedis next;
   next.alive = true;
@@ -490,10 +515,13 @@ void RedisPilot::emit(std::string name, std::string text, LogLevel level) {
   out_.events.push_back({std::move(name), std::move(text), level});
 }
 
+Duration RedisPilot::primary_silence_max() const {
+  return fixed_silence_.value_or(busy_primary_wait(own_stalls_ + stalled_members_));
+}
+
 Duration RedisPilot::silence_max() const {
-  if (fixed_silence_) return *fixed_silence_;
-  return connection_.lead_done ? busy_primary_wait(own_stalls_ + stalled_members_)
-                               : kOtherSilenceMax;
+  const bool may_lead = connection_.lead_done || connection_.unseen_since != kNever;
+  return may_lead ? primary_silence_max() : fixed_silence_.value_or(kOtherSilenceMax);
 }
 
 Duration RedisPilot::give_up_after() const {

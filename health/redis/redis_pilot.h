@@ -258,6 +258,9 @@ class RedisPilot {
     // The order kLead has been carried out, and neither the order nor Redis's role has changed
     // since.
     bool lead_done = false;
+    // When the pilot's very first connection opened. It is kNever on any later connection, and once
+    // Redis has answered or has been busy for too long.
+    Instant unseen_since = kNever;
   };
   // Redis's state, according to the replies on one connection. It is replaced only when the next
   // connection opens, since wants_tap() and numbers() need it in between.
@@ -287,6 +290,8 @@ class RedisPilot {
   // redis_pilot.cpp
   void hang_up(Instant now, std::string_view reason, std::uint64_t random);
   void on_stuck(Instant now, std::string reason);
+  void watch_first_silence(Instant now);
+  void end_first_silence();
   void send(Instant now, std::vector<std::string> words, Asked question);
   void send_setting(Instant now, Question question, const std::string& name, std::string value,
                     std::string text = {});
@@ -334,6 +339,7 @@ class RedisPilot {
   bool is_order_done() const {
     return facts_.done == order_.kind && facts_.done_epoch == order_.epoch;
   }
+  Duration primary_silence_max() const;
   Duration silence_max() const;
   Duration give_up_after() const;
   Duration poll_interval(Instant now) const;

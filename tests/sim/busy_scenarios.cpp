@@ -56,6 +56,39 @@ void busy_primary_stays(Stage& stage) {
     stage.world.fail(cast->leader, "calm", "an election, and its Redis was only busy");
 }
 
+// Keeps the primary's Redis busy for `busy_for`, and restarts its azimuth meanwhile.
+void restart_beside_busy_redis(Stage& stage, std::size_t leader, Time busy_for) {
+  stage.faults.pause_redis(leader, busy_for);
+  stage.pass(stage.world.random.between(ms(1), seconds_of(1)));
+  stage.faults.crash_node(leader, stage.world.random.between(ms(1), ms(100)));
+}
+
+void busy_primary_outlives_its_node(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const std::uint64_t epoch = stage.world.node(cast->leader).view().epoch;
+  const Time busy_for = stage.world.random.between(seconds_of(4), seconds_of(28));
+  restart_beside_busy_redis(stage, cast->leader, busy_for);
+  stage.pass(busy_for + seconds_of(3));
+  const GroupView& view = stage.world.node(cast->leader).view();
+  if (view.epoch != epoch || !view.leader_ready)
+    return stage.world.fail(cast->leader, "calm",
+                            "its epoch has ended, and its Redis was only busy");
+  restart_beside_busy_redis(stage, cast->leader, kFirstBusyWait + seconds_of(8));
+  expect_replaced(stage, cast->leader, kFirstBusyWait - seconds_of(1),
+                  kFirstBusyWait + seconds_of(4));
+}
+
+// The checkers see to it that the new process is given no write in the old epoch.
+void busy_primary_restarts_unseen(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  restart_beside_busy_redis(stage, cast->leader, seconds_of(20));
+  stage.pass(seconds_of(3));
+  stage.faults.kill_redis(cast->leader, stage.world.random.between(ms(1), ms(500)));
+  expect_replaced(stage, cast->leader, 0, seconds_of(3));
+}
+
 void successor_stalls_too(Stage& stage) {
   stall_until_replaced(stage, kFirstBusyWait);
   stall_until_replaced(stage, 2 * kFirstBusyWait);
@@ -78,6 +111,8 @@ void frozen_primary_goes(Stage& stage) {
 std::vector<Scenario> busy_scenarios() {
   return {
       {"busy_primary_stays", 3, default_silence, busy_primary_stays},
+      {"busy_primary_outlives_its_node", 3, default_silence, busy_primary_outlives_its_node},
+      {"busy_primary_restarts_unseen", 3, default_silence, busy_primary_restarts_unseen},
       {"successor_stalls_too", 3, default_silence, successor_stalls_too},
       {"written_silence_is_fixed", 3, written_silence, written_silence_is_fixed},
       {"frozen_primary_goes", 3, visible_processes, frozen_primary_goes},

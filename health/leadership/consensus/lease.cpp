@@ -56,14 +56,17 @@ void Consensus::end_lead(Instant now, std::string_view reason) {
 
 // Lets a restarted leader go on with its epoch, but only once it has seen that its Redis is the
 // same process. A Renew before that could make members follow an epoch that has ended, and would
-// hold up the election of another member.
+// hold up the election of another member. The exception is a busy Redis, which cannot be seen. The
+// leader then holds the lease without being ready, and redis_lost() decides when Redis answers.
 void Consensus::resume_lead(Instant now) {
   if (resume_by_ == kLongAgo) return;
   const bool is_last_leader = in_group() && is_self(state.leader) && !state.forgetful &&
                               state.accepted == state.promised && !removed() && !has_stopped_;
-  if (is_last_leader && !ready_redis() && now < resume_by_) return;
+  const bool is_busy = redis.busy_at_start && fork_of(state.accepted) != nullptr;
+  if (is_last_leader && !ready_redis() && !is_busy && now < resume_by_) return;
   resume_by_ = kLongAgo;
   if (!is_last_leader) return;
+  if (is_busy) return start_leading(now, state.accepted, state.intact_run_id, false);
   if (!ready_redis()) return re_elect(now, "its Redis was not ready in time");
   if (redis.run_id != state.intact_run_id) return re_elect(now, "its Redis has restarted");
   start_leading(now, state.accepted, redis.run_id, false);
@@ -75,8 +78,9 @@ void Consensus::lead_progress(Instant now) {
   if (const std::string lost = redis_lost(); !lost.empty()) return re_elect(now, lost);
   renew_lease(now);
   hold_or_lose(now);
-  if (!leading(now)) return;
+  if (!leading(now) || (redis.busy_at_start && fork_of(lead->epoch))) return;
   if (!lead->claimed && ready_redis()) {
+    if (fork_of(lead->epoch)) lead->promote_by = now + times.promotion;  // Redis may have been busy
     lead->claimed = true;
     lead->from = own_position();
     lead->history = history();
@@ -106,8 +110,10 @@ void Consensus::lead_progress(Instant now) {
 
 // Why the elected Redis cannot be the primary any more; empty if it can.
 std::string Consensus::redis_lost() const {
-  if (redis.busy && lead->claimed) return "its Redis " + std::string(kBusyText);
-  if (!ready_redis()) return lead->claimed ? "its Redis does not answer" : "";
+  const bool has_led = lead->claimed || fork_of(lead->epoch) != nullptr;
+  if (redis.busy && has_led) return "its Redis " + std::string(kBusyText);
+  if (has_led && redis.busy_at_start) return {};
+  if (!ready_redis()) return has_led ? "its Redis does not answer" : "";
   if (redis.run_id != lead->run_id) return "its Redis has restarted";
   const bool demoting = hand_over && hand_over->stage == Stage::kDemoting;
   if (!lead->ready || demoting) return {};
