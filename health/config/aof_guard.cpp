@@ -1,5 +1,9 @@
 #include "health/config/aof_guard.h"
 
+#include <algorithm>
+
+#include "health/leadership/loaded_data.h"
+
 namespace azimuth::config {
 namespace {
 
@@ -9,6 +13,10 @@ constexpr std::string_view kNotLoaded =
     "SAVE, and pass the new dump.rdb to `azimuth restore`, which replaces the cluster's data. "
     "Azimuth keeps the file until you turn appendonly on at that Redis itself, or send CONFIG SET "
     "appendonly no to any node";
+constexpr std::string_view kNotLoadedShown =
+    " has started without its append-only file, which may hold writes that the cluster lacks: copy "
+    "that Redis's `dir`, where `redis-server --appendonly yes` can show them. Then send CONFIG SET "
+    "appendonly yes straight to that Redis, or CONFIG SET appendonly no to any node";
 constexpr std::string_view kNotKept = " has no configuration file, so a restart undoes ";
 
 // The guard's state is an entry of Memory, under a name that no release applies or reads. The entry
@@ -23,7 +31,36 @@ bool is_yes(std::uint64_t hash) { return hash == hash_of("yes"); }
 
 }  // namespace
 
+bool includes(const GroupState& state, const LocalRedis& redis, const GroupView& view,
+              Position end) {
+  if (!redis.alive || redis.loading || redis.diverged) return false;
+  const LoadedData data = loaded_data(state, redis);
+  const Position at = data.position.value_or(data.checkpoint.position);
+  if (at.epoch == end.epoch && at >= end) return true;
+  const std::vector<Fork>& forks = history_of(state, redis);
+  const auto fork = std::ranges::find(forks, end.epoch, &Fork::epoch);
+  if (fork == forks.end()) return false;
+  const bool is_current = (redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead) &&
+                          redis.done_epoch == view.epoch && redis.replid == view.replid;
+  const bool only_switchovers = view.lossless_from != 0 && view.lossless_from <= end.epoch;
+  if (is_current && (fork->replid == view.replid || only_switchovers)) return true;
+  return data.position && at > end && std::none_of(fork + 1, forks.end(), [&](const Fork& later) {
+           return later.epoch <= at.epoch && later.begin < end.offset;
+         });
+}
+
 bool AofGuard::holds() const { return memory_.get(state_name()).kept; }
+
+Position AofGuard::end() const {
+  const std::uint64_t epoch = memory_.get(state_name()).seen;
+  return std::min(file_end_, epoch != 0 ? Position{epoch, UINT64_MAX} : kNoLimit);
+}
+
+void AofGuard::on_data_end(std::string_view run_id, Position end) {
+  if (run_id.empty() || run_id != memory_.run_id()) return;
+  ended_run_id_ = run_id;
+  data_end_ = end;
+}
 
 // The state is synced to disk, because it matters most after a power cut.
 void AofGuard::remember(const Memory::Entry& entry) {
@@ -43,6 +80,7 @@ void AofGuard::on_started_without() {
   const bool was_applied = setting.applied != RecordVersion{} && !setting.kept &&
                            is_yes(setting.seen) && !is_yes(setting.filed);
   if (state.kept || (state.filed == 0 && !was_applied)) return;
+  file_end_ = ended_run_id_ == memory_.run_id() ? data_end_ : kNoLimit;
   remember({record_.version(), state.seen, Memory::kUnknown, true});
 }
 
@@ -54,14 +92,22 @@ void AofGuard::update(bool appends, std::uint64_t epoch, bool in_sync) {
   }
   const Item* const item = record_.find(append_only());
   const bool given_up = item != nullptr && item->value == "no" && item->ordered > state.applied;
-  if (appends || !state.kept || given_up || (in_sync && state.seen == epoch)) remember({});
+  if (appends || !state.kept || given_up) remember({});
 }
 
 std::string aof_not_loaded(const std::string& nodes) {
   return "the Redis of " + nodes + std::string(kNotLoaded);
 }
 
-bool is_aof_not_loaded(std::string_view note) { return note.ends_with(kNotLoaded); }
+std::string for_operators(std::string note) {
+  if (note.ends_with(kNotLoaded))
+    note.replace(note.size() - kNotLoaded.size(), kNotLoaded.size(), kNotLoadedShown);
+  return note;
+}
+
+bool is_aof_not_loaded(std::string_view note) {
+  return note.ends_with(kNotLoaded) || note.ends_with(kNotLoadedShown);
+}
 
 std::string appendonly_not_kept(const std::string& node, bool appends) {
   const std::string setting = appends ? "appendonly yes" : "appendonly no";

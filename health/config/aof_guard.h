@@ -4,8 +4,8 @@
 // restarted Redis loads its older snapshot. Turning the AOF on again would then replace the file
 // that has the later writes. So the guard remembers such an AOF, and *holds* `appendonly yes` back
 // after a restart, until one of these happens:
-// - The member is in sync again in the epoch in which it last wrote the AOF as a replica. That
-//   epoch's primary has every write of the file.
+// - Redis is known to have every write of the file: it has loaded the snapshot of an orderly stop,
+//   or has synced with a primary that has those writes (includes()).
 // - The operator turns the AOF on at that Redis itself.
 // - A client sends CONFIG SET appendonly no, and so gives the file up.
 // Pure.
@@ -17,10 +17,16 @@
 
 #include "health/config/record.h"
 #include "health/config/store.h"
+#include "health/leadership/leadership_types.h"
 
 namespace azimuth::config {
 
 inline Name append_only() { return {Kind::kSetting, "appendonly"}; }
+
+// Whether the data of `redis` is known to have all writes up to `end`. An offset of UINT64_MAX
+// stands for all writes that the primary of that epoch has ever taken.
+bool includes(const GroupState& state, const LocalRedis& redis, const GroupView& view,
+              Position end);
 
 class AofGuard {
  public:
@@ -29,6 +35,12 @@ class AofGuard {
 
   // Whether `appendonly yes` must not be sent to Redis.
   bool holds() const;
+  // Returns a position at or beyond the last write of the AOF that is held back, or kNoLimit.
+  Position end() const;
+  // Call when Redis has all writes up to end(). The file may then be replaced.
+  void release() { remember({}); }
+  // Call with the position beyond which the process `run_id` has no write, or with kNoLimit.
+  void on_data_end(std::string_view run_id, Position end);
   // Call before CONFIG SET appendonly yes is sent.
   void on_switching_on();
   // Call when a new Redis process has started without an AOF, while `memory` still describes the
@@ -43,14 +55,21 @@ class AofGuard {
 
   const Record& record_;
   Memory& memory_;
+  std::string ended_run_id_;
+  // Where the data of the process `ended_run_id_` ends, and where the AOF that is held back ends.
+  // Neither is saved, so after a crash of azimuth only the AOF's epoch is known.
+  Position data_end_ = kNoLimit, file_end_ = kNoLimit;
 };
 
 // The warnings (Note in messages.h) about a member's AOF. Do not reword them: the leader and
 // `azimuth doctor` recognize them by their text, and may run another release.
 
-// Says that the Redis of `nodes` has started without its AOF, and how to load that file.
+// Says that the Redis of `nodes` has started without its AOF, in the words that nodes exchange.
 std::string aof_not_loaded(const std::string& nodes);
-bool is_aof_not_loaded(std::string_view note);
+// Returns `note` as operators get it. aof_not_loaded() advises a restore, which would discard all
+// later writes, so that advice is replaced. Other notes stay as they are.
+std::string for_operators(std::string note);
+bool is_aof_not_loaded(std::string_view note);  // in either wording
 // Says that a restart undoes `appendonly` at the Redis of `node`, which has only arguments.
 // `appends` is the setting's present value.
 std::string appendonly_not_kept(const std::string& node, bool appends);

@@ -16,6 +16,7 @@ constexpr Duration kSaveRetryAfter = seconds(1);
 constexpr std::size_t kPasswordsMax = 8;
 constexpr std::size_t kNamesShownMax = 4;
 constexpr std::size_t kNameShownBytesMax = 40;
+constexpr std::size_t kRefusedSettingsShownMax = 3;
 // A member sends a warning (Note) when its Redis refuses a change. The warning ends with this text.
 // Do not reword it: the leader looks for this text, and may run another release.
 constexpr const char* kIfRefused = ": run the refused command in a form that it accepts";
@@ -35,9 +36,11 @@ std::string listed(const std::set<Name>& names, Kind kind) {
   return (count == 1 ? "the user " : "the users ") + text;
 }
 
+std::string redis_refuses(const std::string& node) { return "the Redis of " + node + " refuses "; }
+
 Note note_of_refusal(const std::string& node, const LocalConfig& local, const Name& name,
                      const std::string& error) {
-  const std::string refuses = "the Redis of " + node + " refuses ";
+  const std::string refuses = redis_refuses(node);
   const std::string what = listed({name}, name.kind), why = " (" + printable(error) + ")";
   if (name.kind == Kind::kUser) {
     std::set<Name> all;
@@ -389,7 +392,7 @@ std::vector<Note> ClusterConfig::own_notes() const {
   if (!local_.why_no_users().empty()) {
     notes.push_back({Note::Kind::kLimit, node + " cannot share users: " + local_.why_no_users()});
   }
-  for (const Kind kind : {Kind::kUser, Kind::kSetting, Kind::kScript, Kind::kCommand}) {
+  for (const Kind kind : {Kind::kUser, Kind::kScript, Kind::kCommand}) {
     const auto first = local_.refused().lower_bound({kind, {}});
     if (first == local_.refused().end() || first->first.kind != kind) continue;
     notes.push_back(note_of_refusal(node, local_, first->first, first->second));
@@ -400,6 +403,14 @@ std::vector<Note> ClusterConfig::own_notes() const {
   }
   if (std::string text = note_of_aof(node, local_); !text.empty())
     notes.push_back({Note::Kind::kSettings, std::move(text)});
+  // The latest settings come first, because who_skipped() looks for them.
+  std::map<RecordVersion, Note, std::greater<>> latest;
+  for (const auto& [name, error] : local_.refused()) {
+    if (const Item* const item = record().find(name); item && name.kind == Kind::kSetting)
+      latest.emplace(item->ordered, note_of_refusal(node, local_, name, error));
+    if (latest.size() > kRefusedSettingsShownMax) latest.erase(std::prev(latest.end()));
+  }
+  for (auto& each : latest) notes.push_back(std::move(each.second));
   if (!disk_trouble_.empty()) notes.push_back({Note::Kind::kLimit, node + ": " + disk_trouble_});
   return notes;
 }
@@ -454,6 +465,38 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
   }
   std::ranges::stable_sort(notes, {}, &Note::kind);
   return notes;
+}
+
+// Says which members have skipped a part of the CONFIG SET of `job`, or returns "". A member's
+// warnings are the evidence, since every release sends them.
+std::string ClusterConfig::who_skipped(const Job& job) const {
+  const Change& change = job.request.change;
+  std::string text;
+  if (change.align || change.all_users) return text;
+  for (const Name& name : change.names) {
+    if (name.kind != Kind::kSetting && !change.requirepass) continue;
+    const std::string what = name.kind == Kind::kUser ? "requirepass" : listed({name}, name.kind);
+    const auto add = [&](const std::string& who) { text += who + " skipped " + what + "; "; };
+    const Item* const item = record().find(name);
+    if (item == nullptr || item->ordered < job.first_version) {
+      if (std::ranges::any_of(sight_.peers, &Sight::Peer::member)) add("all but the primary");
+      continue;
+    }
+    for (const Sight::Peer& peer : sight_.peers) {
+      const Follower* const each = find_in(followers_, peer.id);
+      if (each == nullptr || !each->report || each->report->applied < item->ordered) continue;
+      const std::string refuses = redis_refuses(peer.id);
+      const auto tells = [&](const Note& note) {
+        if (name.kind == Kind::kUser)
+          return note.text.starts_with(refuses + "the user") &&
+                 note.text.find(" default") != std::string::npos;
+        return note.text.starts_with(refuses + what + " (") ||
+               (name == append_only() && item->value == "yes" && tells_of_held_aof(note));
+      };
+      if (std::ranges::any_of(each->report->notes, tells)) add(peer.id);
+    }
+  }
+  return text.empty() ? text : text.substr(0, kChangeBytesMax / 2) + "see azimuth status";
 }
 
 // Returns the operator's report on an align request. Such a request gives all members the primary's
@@ -516,6 +559,7 @@ bool ClusterConfig::members_differ() const {
 
 std::vector<Note> ClusterConfig::notes(Instant now) const {
   std::vector<Note> notes = leads() ? group_notes(now) : notice_ ? notice_->notes : own_notes();
+  for (Note& each : notes) each.text = for_operators(std::move(each.text));
   add_files_notes(notes);
   if (!settings_.keeps_record && sight_.members_differ) {
     notes.push_back({Note::Kind::kSettings,

@@ -183,6 +183,7 @@ class ClusterConfig {
     // True if the request changes the user `default`. The answer must then wait, because sidecars
     // cache whether that user needs a password.
     bool opens_or_shuts = false;
+    RecordVersion first_version = {};  // the version of the first item that the change recorded
   };
   // A request of this node's clients.
   struct Pending {
@@ -225,6 +226,7 @@ class ClusterConfig {
   void renew_login();
   std::vector<Note> own_notes() const;
   std::vector<Note> group_notes(Instant now) const;
+  std::string who_skipped(const Job& job) const;
   std::string describe_align(const LocalConfig::Values& values) const;
   Duration read_lease() const { return settings_.lease + settings_.lease; }
 

@@ -160,6 +160,9 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
     return {Verdict::Kind::kWait, "no majority was seen to have it on disk"};
   }
   Verdict verdict = job.verdict;
+  if (verdict.kind == Verdict::Kind::kDone && verdict.why.empty() &&
+      job.first_version != RecordVersion{})
+    verdict.why = who_skipped(job);
   if (verdict.kind != Verdict::Kind::kWait) jobs_.erase(found);
   return verdict;
 }
@@ -267,6 +270,7 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
     return;
   }
   job.verdict = {Verdict::Kind::kDone, change.align ? describe_align(values) : ""};
+  job.first_version = record().next_version(sight_.view.epoch);
   for (const auto& [name, value] : values) {
     if (change.align && may_weaken_persistence(name, value)) continue;
     if (is_user(name) ? !local_.why_no_users().empty() : !value) continue;

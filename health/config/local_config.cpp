@@ -294,9 +294,26 @@ std::set<Name> LocalConfig::overridden() const {
   return names;
 }
 
-void LocalConfig::set_replication(std::uint64_t epoch, std::string in_sync) {
-  epoch_ = epoch;
-  in_sync_ = std::move(in_sync);
+void LocalConfig::on_data(const GroupState& state, const LocalRedis& redis, const GroupView& view,
+                          bool in_sync) {
+  epoch_ = view.epoch;
+  in_sync_ = in_sync ? redis.run_id : "";
+  if (!std::exchange(has_state_, true))
+    aof_.on_data_end(state.intact_run_id, state.members.stopped_at);
+  // No position counts the writes under an id of Redis's own, or those that bypass this node.
+  const std::vector<Fork>& forks = history_of(state, redis);
+  const bool is_counted = epoch_of(forks, redis.replid) != 0 && !redis.spared;
+  aof_.on_data_end(redis.run_id,
+                   is_counted ? position_of(forks, redis).value_or(kNoLimit) : kNoLimit);
+
+  if (!aof_.holds() || !redis.alive || redis.loading || redis.run_id != memory_.run_id()) return;
+  if (includes(state, redis, view, aof_.end())) {
+    aof_.release();
+    on_item(append_only());
+  } else if (std::exchange(aof_untold_, false)) {
+    events_.push_back(
+        {"aof_not_loaded", for_operators(aof_not_loaded("this node")), LogLevel::kWarn});
+  }
 }
 
 bool LocalConfig::appends() const { return present_hash(append_only()) == hash_of("yes"); }

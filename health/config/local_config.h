@@ -84,9 +84,10 @@ class LocalConfig {
   // changes what a restarted Redis reports about its data.
   enum class Allowed : std::uint8_t { kNothing, kUsers, kAll };
   void allow(Allowed allowed) { allowed_ = allowed; }
-  // Sets the present epoch. `in_sync` is the run id of the local Redis if that is a replica in sync
-  // with the epoch's primary, and is otherwise empty.
-  void set_replication(std::uint64_t epoch, std::string in_sync);
+  // Call after each change of the arguments, beginning with the `state` that the node has started
+  // from. `in_sync` is true if Redis is a replica in sync with the primary of `view`.
+  void on_data(const GroupState& state, const LocalRedis& redis, const GroupView& view,
+               bool in_sync);
   // Whether all items of the record have been applied to the Redis process with this run id.
   bool settled(std::string_view run_id) const;
   // Whether all users are applied to the Redis process `run_id`, and none was left with access that
@@ -223,7 +224,9 @@ class LocalConfig {
   InFlux in_flux_;
   AofGuard aof_{record_, memory_};
   std::uint64_t epoch_ = 0;
-  std::string in_sync_;  // see set_replication()
+  std::string in_sync_;      // the run id of the local Redis, if that is a replica in sync
+  bool has_state_ = false;   // on_data() was called
+  bool aof_untold_ = false;  // the log does not say yet that this process's AOF is held back
 
   std::vector<Command> commands_;
   std::deque<Handler> handlers_;  // one callback for each unanswered command

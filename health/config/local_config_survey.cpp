@@ -204,9 +204,7 @@ void LocalConfig::begin_process() {
   restored_.clear();
   // A parked Redis has loaded the snapshot of its last stop, which has all writes of its AOF.
   if (!appends() && !parked_) aof_.on_started_without();
-  if (!appends() && aof_.holds()) {
-    events_.push_back({"aof_not_loaded", aof_not_loaded("this node"), LogLevel::kWarn});
-  }
+  aof_untold_ = !appends() && aof_.holds();
   const std::set<std::string> added = take_added_();
   for (const auto& [name, item] : record_.items())
     judge_restart(name, item, name.kind == Kind::kSetting && added.contains(name.text));

@@ -96,7 +96,8 @@ struct Verdict {
   };
   Kind kind = Kind::kWait;
   // The reason for the verdict. After a successful request with `Change::align`, this is instead a
-  // report for the operator, which a leader of an older release leaves empty.
+  // report for the operator. After a successful commit of CONFIG SET, it names any members that
+  // have skipped the change. A leader of an older release leaves both empty.
   std::string why = {};
   std::string leader = {};
   std::uint64_t epoch = 0;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "conf/letters.h"
+#include "conf/quoted.h"
 #include "health/config/local_config.h"
 #include "health/config/messages.h"
 #include "health/config/redis_conf.h"
@@ -95,12 +96,26 @@ Step refuse_change(Worker& worker, Client& client, const Request& request, const
   return ask_redis(worker, client, &row, encode_request(question), then);
 }
 
+// Adds to Redis's OK which members lack a CONFIG SET. The reply is no error, because the primary
+// has the setting, and an application that sets it at its start must still start.
+std::string qualified(const std::string& reply, const std::string& skipped) {
+  if (skipped.empty() || !reply.starts_with("+OK")) return reply;
+  return reply.substr(0, reply.size() - 2) + ", but " + skipped + "\r\n";
+}
+
+// Says that `setting` has reached no other member; "" if there is no such setting or member.
+std::string only_at_primary(Worker& worker, const std::string& setting) {
+  const bool has_others =
+      worker.settings().cluster && worker.backend().topology().members.size() > 1;
+  return has_others && !setting.empty() ? "only the primary has got " + printable(setting) : "";
+}
+
 // Asks the leader to spread a change that the primary has made, and calls `tell` with the client's
 // reply. This implements Spread for azimuth's own cluster.
 void commit(Worker& worker, const config::Change& change, const ChangeVerdict& prepared,
             const std::string& reply, const Continuation& tell) {
   const OnVerdict then = [&worker, reply, tell](const ChangeVerdict& verdict) {
-    if (verdict.kind == ChangeVerdict::Kind::kDone) return tell(reply);
+    if (verdict.kind == ChangeVerdict::Kind::kDone) return tell(qualified(reply, verdict.why));
     if (verdict.kind == ChangeVerdict::Kind::kRefused)
       return tell(error_line("azimuth: " + verdict.why));
     worker.metrics().count_error(ErrorKind::kUncertain);
@@ -423,7 +438,16 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   }
   if (!why.empty()) return refuse_change(worker, client, request, row, why);
   std::optional<config::Change> change = config::change_of(row.name, args);
-  if (!change) return std::nullopt;
+  const bool sets = is(row, CommandId::kConfigSet);
+  const std::string unshared = only_at_primary(worker, sets ? config::unshared_setting(args) : "");
+  const auto run_alone = [&](const std::string& skipped) -> std::optional<Step> {
+    if (skipped.empty() || client.transaction.open()) return std::nullopt;
+    return ask_redis(worker, client, &row, request.bytes,
+                     [&worker, &client, skipped](const std::string& reply) {
+                       answer(worker, client, qualified(reply, skipped));
+                     });
+  };
+  if (!change) return run_alone(unshared);
   if (to_wire(*change).size() > config::kChangeBytesMax) {
     return refuse_change(worker, client, request, row,
                          "one command may name up to 60 KiB of users and rules");
@@ -456,7 +480,8 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
     return prepare(worker, client, request, std::move(*change));
   }
   const ChangeVerdict& verdict = prepared->verdict;
-  if (verdict.kind == ChangeVerdict::Kind::kAlone) return std::nullopt;
+  if (verdict.kind == ChangeVerdict::Kind::kAlone)
+    return run_alone(only_at_primary(worker, sets && !verdict.why.empty() ? "requirepass" : ""));
   if (client.transaction.open()) return poison(client, row.id);
   if (verdict.kind == ChangeVerdict::Kind::kRefused) {
     return refuse_change(worker, client, request, row, verdict.why);
@@ -467,8 +492,8 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
         !fits_batch(*batch, row, *change, request.bytes.size())) {
       return run_change(
           worker, client, request, row,
-          [&worker, made = *change, verdict](const std::string& reply, const Continuation& tell) {
-            commit(worker, made, verdict, reply, tell);
+          [=, &worker, made = *change](const std::string& reply, const Continuation& tell) {
+            commit(worker, made, verdict, qualified(reply, unshared), tell);
           });
     }
     client.extra().batch = std::move(batch);

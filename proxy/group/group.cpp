@@ -341,11 +341,10 @@ void Group::order(Instant now, const RedisOrder& wanted) {
 void Group::share_view() {
   const GroupView& view = is_sidecar() ? published_ : barrier_.view();
   const bool peers_changed = std::exchange(peers_changed_, false);
-  const bool adopted = barrier_.state().adopted;
-  if (has_say()) return config_.on_group(view, adopted, peers_changed);
+  if (has_say()) return config_.on_group(view, barrier_.state(), peers_changed);
   GroupView vacant = view;
   vacant.leader.clear();
-  config_.on_group(vacant, adopted, peers_changed);
+  config_.on_group(vacant, barrier_.state(), peers_changed);
 }
 
 void Group::route_tunnel() {
@@ -358,7 +357,8 @@ void Group::set_lease() {
   if (!takeover_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
   checkpoints_.on_round(view, barrier_.state(), leadership_.state(), gossip_);
   if (will_stop_) checkpoints_.hurry();
-  if (view.leading && has_say()) {
+  // A Redis that has not answered yet may have restarted, so neither client nor replica reaches it.
+  if (view.leading && has_say() && !redis_.reported_facts().busy_at_start) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
     read_leases_.grantor().lead(clock_now(), view.epoch);
     copies_.lead(defective(Defect::kQuorumByOwnView) ? by_gossip(view, gossip_) : view,

@@ -80,10 +80,11 @@ void ConfigKeeper::close() {
 
 // --- inputs
 
-void ConfigKeeper::on_group(const GroupView& view, bool adopted, bool peers_changed) {
+void ConfigKeeper::on_group(const GroupView& view, const GroupState& state, bool peers_changed) {
+  const bool adopted = state.adopted;
   const std::string& run_id = redis_.reported_facts().run_id;
   const bool in_sync = !view.leading && is_readable(redis_.reported_facts(), view);
-  machine_->redis().set_replication(view.epoch, in_sync ? run_id : "");
+  machine_->redis().on_data(state, redis_.reported_facts(), view, in_sync);
   if (!peers_changed && view == sight_.view && run_id == sight_.run_id && adopted == sight_.adopted)
     return;
   if (peers_changed || view.electorate != sight_.view.electorate ||
