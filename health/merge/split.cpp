@@ -205,6 +205,11 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
 
 std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
                                    const GroupState& state, const Reign& reign, const Past& past) {
+  // Neither an offset nor a checkpoint says what a changed file holds.
+  if (redis.files_changed && !redis.empty) {
+    return Split{.replid = std::string(kChangedPrefix) + redis.run_id,
+                 .evidence = Evidence::kUnplaced};
+  }
   if (std::optional<Split> tail = find_split(forks, redis, reign)) return tail;
   if (!redis.master && reign.saved > reign.saved_before) return std::nullopt;
   const std::vector<Fork>& history = reign.forks.empty() ? past.history : reign.forks;
@@ -262,7 +267,7 @@ Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const Lo
   // primary that shut down cleanly (`rested`): its AOF holds all writes of its epoch.
   const LoadedData data = loaded_data(state, redis, history);
   const bool rested = data.log == LoadedData::Log::kFilled && !history.empty() &&
-                      history.back().epoch == state.rested;
+                      history.back().epoch == state.rested && !redis.files_changed;
   if (rested && state.members.checkpoints_from == kNoLimit)
     return {epoch, history.back().replid, {state.rested, UINT64_MAX}, true};
   // Otherwise a stale checkpoint shows that the file is older than the shutdown.

@@ -138,6 +138,9 @@ enum class Evidence : std::uint8_t {
   kUnplaced,
 };
 
+// Begins the id of data from files that somebody has changed (changed_files.h).
+inline constexpr std::string_view kChangedPrefix = "changed-";
+
 struct Split {
   std::uint64_t epoch = 0;  // the epoch that the loser (the former primary) led
   std::string replid;       // the replication id of that epoch
@@ -176,6 +179,7 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
                                 const Reign& reign);
 // Returns the writes that must be merged or saved before `redis` follows a new primary. These are
 // the result of find_split(), or else any data that `redis` is known to hold beyond `forks`.
+// Data from changed files is always saved, as a whole.
 // Returns nothing if `redis` is merely stale. For a replica, the result shows only that such writes
 // exist, so promote the replica and then call this function again.
 std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,

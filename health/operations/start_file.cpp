@@ -47,8 +47,9 @@ StartChoice choose_start_file(const StartFacts& facts) {
   // An AOF loses the snapshot's position, and a first AOF has no checkpoint. The node would then go
   // by merge.past, which lacks the hand-over of a primary that has just stopped. It would suspect a
   // split, and save all data on its own volume. Without that file it goes by group.state.
+  const bool is_redundant = had_aof && !facts.is_aof_changed;
   return {.file = StartFile::kSnapshotAsAof,
-          .old_aof = had_aof || !facts.has_room ? OldAof::kDeleted : OldAof::kSetAside,
+          .old_aof = is_redundant || !facts.has_room ? OldAof::kDeleted : OldAof::kSetAside,
           .forgets_past = !had_aof && facts.is_snapshot_in_history};
 }
 

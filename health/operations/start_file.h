@@ -42,6 +42,8 @@ struct StartFacts {
   bool is_snapshot_in_history = false;
   // Only for kPod: the volume could keep the present AOF beside a new one.
   bool has_room = true;
+  // Only for kPod: the AOF is shorter than the node has seen it (health/merge/changed_files.h).
+  bool is_aof_changed = false;
 };
 
 // What Redis loads. If that file does not exist, Redis starts empty.

@@ -146,6 +146,9 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   // after Redis has begun to lead.
   std::vector<Checkpoint> checkpoints;
   std::uint64_t checkpoints_read_at = 0;  // the `offset` at which they were read, or 0
+  // Somebody changed the files from which Redis has its data, and it has neither followed nor led
+  // since (health/merge/changed_files.h). RedisPilot does not set this field.
+  bool files_changed = false;
   // On a primary, the position of the last checkpoint written. It is {} if that checkpoint does not
   // cover every acknowledged `quorum` write, and kNoLimit if the primary writes no checkpoints.
   // RedisPilot does not set this field.

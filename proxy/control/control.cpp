@@ -156,6 +156,7 @@ void Control::supervise(SupervisedRedis& redis) {
   });
   if (group_ != nullptr) {
     if (redis.awaits_aof()) group_->expect_aof();
+    if (redis.has_changed_files()) group_->note_changed_files();
     return group_->config().learn_edits_from([&redis] { return redis.take_added_directives(); });
   }
   process_.shared_config.ask =

@@ -331,7 +331,7 @@ void Group::order(Instant now, const RedisOrder& wanted) {
   RedisOrder now_wanted =
       merges_.on_round(waits ? wanted.withheld() : wanted,
                        {now, redis_.control(), barrier_.view(), barrier_.state().forks, *topology_,
-                        gossip_, barrier_.state()});
+                        gossip_, barrier_.state(), redis_.reported_facts().files_changed});
   if (defective(Defect::kTailOverwritten)) now_wanted = wanted;
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
@@ -538,7 +538,7 @@ void Group::close() {
   config_.close();
   reach_.close();
   messenger_.close();
-  if (redis_.started()) redis_.control().close();
+  if (redis_.started()) redis_.close();
 }
 
 }  // namespace azimuth

@@ -142,6 +142,8 @@ class Group {
   void want_read_lease() { read_leases_.want(); }
   // See RedisPilot::expect_aof(). Call it before start().
   void expect_aof() { redis_.expect_aof(); }
+  // See MemberRedis::note_changed_files(). Call it before start().
+  void note_changed_files() { redis_.note_changed_files(); }
   // Reads at the replica have begun, or ceased, at one worker.
   void on_reading(bool begun);
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.

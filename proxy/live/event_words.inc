@@ -141,6 +141,7 @@
 {"merge_state_damaged", "{} may have writes that it cannot bring back"},
 {"merge_clocks_differ", "{} may misjudge which write was later, because clocks differ"},
 {"merge_untimed", "{} does not know when some writes were made"},
+{"snapshot_not_kept", "{} could not keep a snapshot that somebody had replaced"},
 {"merge_snapshot_dropped", "{} deleted its oldest snapshot of writes that were set aside"},
 {"losers_rotated", "{} began a new file for writes that are set aside"},
 {"conflicts_not_counted", "{} cannot count the writes that it has set aside"},

@@ -60,6 +60,8 @@ void report_failure(Progress& progress, const std::string& id, const std::string
                     const std::string& kept);
 
 inline constexpr std::size_t kSnapshotsKept = 3;
+// Deletes the oldest other snapshots in the folder of `newest`, until kSnapshotsKept are left.
+void drop_snapshots_before(const std::filesystem::path& newest);
 
 // The file in which an operator names a merge whose data may be discarded.
 inline constexpr const char* kDiscardName = "merge.discard";

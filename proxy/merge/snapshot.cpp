@@ -91,6 +91,8 @@ void write_snapshot(const FormerPrimary& loser, const std::filesystem::path& pat
   }
 }
 
+}  // namespace
+
 void drop_snapshots_before(const std::filesystem::path& newest) {
   std::vector<std::filesystem::path> older = merge_files(newest.parent_path(), ".rdb");
   std::erase(older, newest);
@@ -100,8 +102,6 @@ void drop_snapshots_before(const std::filesystem::path& newest) {
     std::filesystem::remove(older[i], ignored);
   }
 }
-
-}  // namespace
 
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress) {

@@ -39,7 +39,7 @@ std::vector<StartFacts> all_facts() {
   vary(&StartFacts::snapshot_began_s, {Time(), Time(90), Time(110)});
   for (const auto flag :
        {&StartFacts::wants_aof, &StartFacts::has_save_points, &StartFacts::is_last_save,
-        &StartFacts::is_snapshot_in_history, &StartFacts::has_room})
+        &StartFacts::is_snapshot_in_history, &StartFacts::has_room, &StartFacts::is_aof_changed})
     vary(flag, {false, true});
   return all;
 }
@@ -130,10 +130,11 @@ TEST_CASE("start file: every combination of facts keeps the rules") {
     REQUIRE((file == kRefused) ==
             (!facts.wants_aof && facts.has_save_points && had_aof && is_aof_later && !parked));
 
-    // An AOF that the last Redis did not write is given up only for lack of room.
+    // An AOF that the last Redis did not write, or not alone, is given up only for lack of room.
     if (!replaces_aof) REQUIRE(old_aof == kStays);
+    const bool is_redis_own = had_aof && !facts.is_aof_changed;
     if (file == kSnapshotAsAof)
-      REQUIRE(old_aof == (had_aof || !facts.has_room ? kDeleted : kSetAside));
+      REQUIRE(old_aof == (is_redis_own || !facts.has_room ? kDeleted : kSetAside));
     if (file == kSnapshotThenAof) REQUIRE(old_aof != kDeleted);
 
     REQUIRE(forgets_past == (file == kSnapshotAsAof && !had_aof && facts.is_snapshot_in_history));

@@ -112,6 +112,7 @@ void RedisStarter::prepare_pod() {
     if (choice.file == StartFile::kSnapshotAsAof && disk.snapshot) {
       world_.trace(machine_, "its snapshot becomes the AOF");
       ++world_.starts.snapshot_as_aof;
+      world_.node(machine_).disk().inodes.erase(saved::kLastSeen.name);
       disk.end_rewrite(disk.snapshot->data, world_.scheduler.now());
     }
   }

@@ -103,7 +103,8 @@ Promise promise_about(const GroupState& state, const LocalRedis& redis, bool is_
   promise.accepted = majority_epoch(state);
   if (is_split_epoch(state.accepted) ? state.split.led : state.leader == state.node)
     promise.led = promise.accepted;
-  promise.rested = is_rested(promise, data, state);
+  // Fresh checkpoints show what a changed file lacks. Without them it must not be taken on trust.
+  promise.rested = is_rested(promise, data, state) && (data.fresh || !redis.files_changed);
   promise.disk = {.complete = !redis.diverged && is_complete(promise, data, state.members),
                   .emptied = redis.empty && holding_in(promise).is_unplaced(),
                   .holds_nothing = holds_nothing(data, redis),

@@ -17,6 +17,7 @@
 
 #include "conf/letters.h"
 #include "conf/quoted.h"
+#include "health/merge/changed_files.h"
 #include "health/operations/snapshot_header.h"
 #include "health/operations/torn_aof.h"
 #include "proxy/backup/rdb_check.h"
@@ -225,6 +226,9 @@ Result<StartFacts> pod_facts(const RedisConf& conf, const PodFiles& pod) {
   const SnapshotHeader header = read_snapshot_header(head);
   facts.snapshot_began_s = header.began_s;
   facts.is_snapshot_in_history = is_in_history(header, saved_forks(pod.data_dir));
+  if (std::string seen; !pod.data_dir.empty() && read_start(pod.data_dir / saved::kLastSeen.name,
+                                                            saved::kLastSeen.bytes_max, seen))
+    facts.is_aof_changed = merge::ChangedFiles(seen).has_seen_more_than(aof_files_bytes(conf));
   // The volume must hold the copy, its growth as an AOF, and another snapshot.
   std::error_code error;
   const std::uintmax_t bytes = head.empty() ? 0 : fs::file_size(data.snapshot, error);
@@ -305,6 +309,9 @@ Result<StartFile> prepare_aof(const RedisConf& conf, const PodFiles& pod,
   const StartChoice choice = choose_start_file(*facts);
   if (choice.file == StartFile::kSnapshotAsAof) {
     report.push_back("starting the AOF from " + printable(data.snapshot.filename().string()));
+    // The new AOF is smaller than the old one, which the node must not take for somebody's change.
+    if (!facts->is_aof_changed && !pod.data_dir.empty())
+      ::unlink((pod.data_dir / saved::kLastSeen.name).c_str());
     const Outcome replaced = replace_aof(conf, pod, choice, report);
     ::unlink((folder / kSnapshotCopyName).c_str());
     if (!replaced.ok()) return replaced.error();

@@ -157,6 +157,10 @@ DataSignatures data_signatures(const RedisConf& conf) {
   return signatures;
 }
 
+std::uint64_t aof_files_bytes(const RedisConf& conf) {
+  return find_aof(conf).value_or(AofFiles{}).bytes;
+}
+
 std::filesystem::path unfinished_snapshot(const RedisConf& conf, int pid) {
   return data_directory(conf) / ("temp-" + std::to_string(pid) + ".rdb");
 }

@@ -53,6 +53,9 @@ struct DataSignatures {
 };
 DataSignatures data_signatures(const RedisConf& conf);
 
+// Returns the size of all files of the AOF, or 0 if there is no complete AOF.
+std::uint64_t aof_files_bytes(const RedisConf& conf);
+
 // The file into which the Redis process `pid` writes a snapshot, until that is complete.
 std::filesystem::path unfinished_snapshot(const RedisConf& conf, int pid);
 

@@ -19,6 +19,7 @@
 #include "proxy/base/log.h"
 #include "proxy/base/random.h"
 #include "proxy/base/script_name.h"
+#include "proxy/control/redis/stopped_files.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/control/system/memory.h"
 #include "proxy/net/files.h"
@@ -316,7 +317,9 @@ Outcome SupervisedRedis::spawn() {
   if (Outcome written = write_conf(); !written.ok()) return written;
   // A Redis that was killed while it saved has left a file that may be as large as the data.
   ::unlink(unfinished_snapshot(conf_, last_redis_pid(plan_.directory)).c_str());
-  repair_.before_start(conf_, has_aof(conf_) && !awaits_aof_);
+  const bool loads_aof = has_aof(conf_) && !awaits_aof_;
+  has_changed_files_ |= plan_.member && check_stopped_files(*files_, conf_, loads_aof);
+  repair_.before_start(conf_, loads_aof);
   started_at_ = clock_now();
   std::vector<std::string> words = command_.program;
   words.push_back(files_->path_of(kRedisConfFile));
@@ -573,6 +576,7 @@ bool SupervisedRedis::stop() {
   if (last_save_ != LastSave::kNone && ended_well && now.snapshot != snapshot_before) {
     log_if_failed(files_->replace(kLastSaveFile, now.snapshot + now.aof));
   }
+  if (plan_.member && !has_left()) note_stopped_files(*files_, conf_);
   return !killed && !left_dead_;
 }
 

@@ -80,6 +80,8 @@ class SupervisedRedis {
   // turned on.
   bool awaits_aof() const { return awaits_aof_; }
   void on_aof_started() { awaits_aof_ = false; }
+  // True if Redis loads a file that somebody has changed since azimuth last stopped it.
+  bool has_changed_files() const { return has_changed_files_; }
   // Records on disk whether the AOF is on, by creating the file aof.off for kOff and removing it
   // for kOn. At the next start of Redis, that file shows that the AOF lacks some writes.
   void note_aof(AofUse use);
@@ -127,7 +129,7 @@ class SupervisedRedis {
   Child child_;
   DataRepair repair_;
   bool awaits_aof_ = false, awaits_users_ = false;
-  bool aof_off_ = false, has_replicas_ = false;
+  bool aof_off_ = false, has_replicas_ = false, has_changed_files_ = false;
   bool left_dead_ = false;  // Redis has died, and azimuth ends instead of restarting it
   bool parked_ = false;     // whether Redis was last started parked (see the top of this file)
   LastSave last_save_ = LastSave::kNone;

@@ -60,6 +60,7 @@ inline constexpr SavedFile kAofMark{"aof.mark"};
 inline constexpr SavedFile kAofReached{"aof.reached"};
 inline constexpr SavedFile kAofSize{"aof.size"};
 inline constexpr SavedFile kDivergence{"redis.applied"};
+inline constexpr SavedFile kLastSeen{"redis.seen"};  // see health/merge/changed_files.h
 inline constexpr SavedFile kReign{"merge.reign"};
 inline constexpr SavedFile kPast{"merge.past"};
 inline constexpr SavedFile kFormerKeys{"former.keys"};
@@ -74,9 +75,9 @@ inline constexpr SavedFile kLeaveState{
 // The files that are valid only for the node's current cluster. After `azimuth leave`, a node
 // removes them before it joins another cluster. kLeaveState must come last. As long as that file
 // exists, the next start resumes an interrupted removal.
-inline constexpr std::array kOfCluster{kState,     kMembers,    kConfig,  kAofMark,   kAofReached,
-                                       kAofSize,   kDivergence, kReign,   kPast,      kSourceUsers,
-                                       kAddresses, kStaleBelow, kHistory, kLeaveState};
+inline constexpr std::array kOfCluster{kState,     kMembers,    kConfig,  kAofMark,  kAofReached,
+                                       kAofSize,   kDivergence, kReign,   kPast,     kSourceUsers,
+                                       kAddresses, kStaleBelow, kHistory, kLastSeen, kLeaveState};
 
 }  // namespace saved
 

@@ -104,6 +104,26 @@ std::vector<EpochStart> last_epochs(const merge::Split& split, const merge::Reig
   return starts;
 }
 
+LocalRedis facts_in(const Merges::Sight& sight) {
+  LocalRedis facts = sight.redis.pilot().facts();
+  facts.files_changed = sight.files_changed;
+  return facts;
+}
+
+Finding kept_finding(const std::filesystem::path& file) {
+  if (file.filename().string().starts_with("merge-" + std::string(merge::kChangedPrefix))) {
+    return {Finding::Level::kWarning, "data_kept", file,
+            file.string() + " holds the data of files that were changed while this member was " +
+                "stopped; the cluster may lack it",
+            "to replace all of the cluster's data by it, take a backup, and run `azimuth restore " +
+                shell_word(file.string()) + " --yes` at a voter; then delete the file"};
+  }
+  return {Finding::Level::kWarning, "data_kept", file,
+          file.string() + " holds this member's data from before it was overwritten",
+          "start a separate Redis with a copy as its dump.rdb, take what the cluster lacks, and "
+          "delete the file"};
+}
+
 bool has_ended(const auto& future) {
   return future.wait_for(std::chrono::seconds(0)) != std::future_status::timeout;
 }
@@ -214,11 +234,7 @@ void Merges::add_findings(Findings& all) const {
                        shell_word(data_dir_.string()) + " --merge " + id + " --discard`"});
   }
   for (const std::filesystem::path& file : set_aside_.open_files()) {
-    if (file.extension() != ".rdb") continue;
-    all.push_back({Finding::Level::kWarning, "data_kept", file,
-                   file.string() + " holds this member's data from before it was overwritten",
-                   "start a separate Redis with a copy as its dump.rdb, take what the cluster "
-                   "lacks, and delete the file"});
+    if (file.extension() == ".rdb") all.push_back(kept_finding(file));
   }
 }
 
@@ -259,7 +275,7 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
   const LocalRedis& redis = sight.redis.pilot().facts();
   const bool leads = redis.done == OrderKind::kLead;
   if (wanted.kind == OrderKind::kLead && !leads)
-    notes_.claimed = merge::origin_of(wanted.epoch, past_.history, redis, sight.state);
+    notes_.claimed = merge::origin_of(wanted.epoch, past_.history, facts_in(sight), sight.state);
   if (has_begun) {
     const std::uint64_t first = sight.forks.front().epoch;
     if (past_.origin.epoch > first && past_.origin.epoch <= wanted.epoch) past_.origin = {};
@@ -333,7 +349,7 @@ bool Merges::awaits_origin(const Sight& sight) {
 
 // Starts saving Redis's unreplicated writes, if it finds any. Returns true if nothing needs saving.
 bool Merges::has_nothing_to_save(const Sight& sight) {
-  const LocalRedis& redis = sight.redis.pilot().facts();
+  const LocalRedis redis = facts_in(sight);
   if (!redis.alive) return false;
   // There is nothing left to save during a restore, or after an interrupted full resync (`loading`
   // without `copying`). In both cases, Redis's former data has already been replaced.
@@ -366,7 +382,9 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   const merge::SaveEffort effort{sight.now - rejoin_.found, thread_.valid(), is_needed(sight),
                                  will_merge};
   if (redis.master && split->evidence == merge::Evidence::kUnplaced) {
-    give_up_saving(sight.now, "the local Redis holds data that the primary may lack");
+    give_up_saving(sight.now, redis.files_changed
+                                  ? "the local Redis has loaded files that somebody has changed"
+                                  : "the local Redis holds data that the primary may lack");
   } else if (redis.master && effort.is_overdue()) {
     give_up_saving(sight.now,
                    failures_.any() ? last_error_ : "saving the unreplicated writes took too long");
@@ -430,7 +448,9 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       loaded_data(sight.state, sight.redis.pilot().facts(), custody_.reign().forks).checkpoint,
       notes_.seen.replid == split.replid ? notes_.seen.offset : 0,
       has_saved(split)};
-  if (past_.origin.follows(custody_.reign().forks)) loser.origin = past_.origin;
+  // A changed file may differ in any key, not only in those written since the origin.
+  if (past_.origin.follows(custody_.reign().forks) && !sight.files_changed)
+    loser.origin = past_.origin;
   if (notes_.fenced.replid == split.replid) loser.fenced_at = notes_.fenced.offset;
   const std::optional<Opener> open = opener_of_primary(sight);
   if (open && (!failures_.any() || awaits_primary(sight, rejoin_.found))) {

@@ -64,6 +64,7 @@ class Merges {
     const Topology& topology;
     const Gossip& gossip;
     const GroupState& state;
+    bool files_changed;  // as in LocalRedis
   };
 
   // `membership` must outlive this object.

@@ -71,6 +71,9 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   divergence_file_ = std::make_unique<BackgroundFile>(state, saved::kDivergence, kNotSavedEvent);
   divergence_ = state.read(saved::kDivergence);
   control_->pilot().set_divergence(divergence_);
+  seen_file_ = std::make_unique<BackgroundFile>(state, saved::kLastSeen, "merge_state_not_saved");
+  seen_ = state.read(saved::kLastSeen);
+  if (!files_.changed()) files_ = merge::ChangedFiles(seen_);
   control_->start(tls);
   if (!is_loopback(settings_->address)) {
     log_warning("redis_not_local",
@@ -86,6 +89,24 @@ LocalRedis MemberRedis::current_facts() const {
   LocalRedis facts = control_->pilot().facts();
   facts.waits = waits_;
   return facts;
+}
+
+bool MemberRedis::watch_files(const GroupState& state, const LocalRedis& facts) {
+  files_.on_redis(state, facts, control_->pilot().last_info());
+  store_seen();
+  return files_.changed();
+}
+
+void MemberRedis::store_seen() {
+  seen_file_->poll();
+  if (const std::string was = std::exchange(seen_, files_.record()); was != seen_)
+    seen_file_->replace(seen_);
+}
+
+void MemberRedis::close() {
+  files_.on_stop();
+  store_seen();
+  control_->close();
 }
 
 MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {

@@ -21,6 +21,7 @@
 
 #include "conf/settings.h"
 #include "health/leadership/leadership.h"
+#include "health/merge/changed_files.h"
 #include "health/operations/direct_clients.h"
 #include "health/redis/backlog_size.h"
 #include "health/replication/stopped_members.h"
@@ -69,6 +70,8 @@ class MemberRedis {
   // Call before start() if Redis was started with its AOF off, and the AOF will be switched on
   // after the load. Redis may then replicate only once the AOF is on.
   void expect_aof() { expects_aof_ = true; }
+  // Call before start() if the files that Redis loads are known to have changed since its stop.
+  void note_changed_files() { files_.on_changed(); }
   // False before start(), and always on a node without a Redis.
   bool started() const { return control_ != nullptr; }
   // Call control(), current_facts(), order() and on_tunnel_port() only if started() is true.
@@ -79,6 +82,10 @@ class MemberRedis {
   bool set_waits(bool waits) { return std::exchange(waits_, waits) != waits; }
   // Returns the pilot's current facts about Redis, plus the flag from set_waits().
   LocalRedis current_facts() const;
+  // Returns the value of LocalRedis::files_changed for `facts`, and updates the file redis.seen.
+  bool watch_files(const GroupState& state, const LocalRedis& facts);
+  // Call once, when the node stops. Requires started().
+  void close();
   struct Changes {
     bool any = false;
     bool release = false;         // Redis is a different server or version
@@ -135,6 +142,8 @@ class MemberRedis {
     friend bool operator==(const TunnelSource&, const TunnelSource&) = default;
   };
 
+  void store_seen();
+
   const std::optional<RedisSettings> settings_;  // the Redis settings at start-up
   const std::optional<std::uint32_t> silence_ms_;
   const BacklogRules backlog_;
@@ -143,6 +152,9 @@ class MemberRedis {
   StoppedMembers stopped_;
   std::unique_ptr<BackgroundFile> divergence_file_;
   std::string divergence_;  // the text last passed to `divergence_file_`
+  merge::ChangedFiles files_{""};
+  std::unique_ptr<BackgroundFile> seen_file_;
+  std::string seen_;  // the text last passed to `seen_file_`
   std::unique_ptr<RedisControl> control_;
 
   LocalRedis reported_;

@@ -1,0 +1,61 @@
+// Notices that somebody has changed Redis's files while Redis was stopped, for example by cutting a
+// FLUSHALL out of the append-only file (AOF). Such data looks merely outdated, but may be the last
+// copy of deleted keys. This code needs no access to the files: it compares what a restarted Redis
+// has loaded with what its predecessor was last seen to hold. "Changed files" in README.md has the
+// reasons.
+//
+// Invariant: once the files count as changed, they do so until Redis has followed or led, through
+// any number of restarts. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "health/leadership/group_state.h"
+#include "health/redis/local_redis.h"
+#include "session/info_fields.h"
+
+namespace azimuth::merge {
+
+class ChangedFiles {
+ public:
+  // `saved` is the last result of record(). Damaged text counts as empty.
+  explicit ChangedFiles(std::string_view saved);
+
+  // Call with all new facts, before anything acts on them. `info` is Redis's last INFO.
+  void on_redis(const GroupState& state, const LocalRedis& redis, const InfoFields& info);
+  // Call if the files themselves have shown a change.
+  void on_changed() { changed_ = true; }
+  // Call when the node stops in order.
+  void on_stop();
+
+  bool changed() const { return changed_; }
+  // Returns the text to keep on disk. It is empty while the node watches unchanged data, because it
+  // would be outdated by the time of a crash.
+  std::string record() const;
+  // Whether the node has seen an AOF of more than `bytes`, or knows that the files were changed.
+  bool has_seen_more_than(std::uint64_t bytes) const { return changed_ || seen_.aof_bytes > bytes; }
+
+ private:
+  // What one Redis process was seen to hold.
+  struct Seen {
+    std::string run_id;
+    std::string intact_run_id;  // as in GroupState, at that time
+    std::uint64_t keys = 0;     // an upper bound
+    std::uint64_t offset = 0;
+    std::uint64_t aof_bytes = 0;  // 0 without an AOF, or if the file may shrink by itself
+    Position checkpoint;          // the latest that is known to be in the data
+    bool stopped = false;         // the node has stopped in order while this process ran
+  };
+
+  bool differs(const GroupState& state, const LocalRedis& redis, const InfoFields& info) const;
+
+  Seen seen_;
+  Instant asked_ = kNever;  // the time of the poll that `seen_` is from
+  bool is_alive_ = false;   // the process of `seen_` has answered the last poll
+  bool is_saved_ = false;   // `seen_` belongs on disk
+  bool changed_ = false;
+};
+
+}  // namespace azimuth::merge
