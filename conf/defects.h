@@ -26,6 +26,8 @@ enum class Defect : std::uint8_t {
   kUncoveredIsSafe,        // a `quorum` write is acknowledged before a checkpoint covers it
   kQuorumUseUnsaved,       // no voter saves that the epoch has `quorum` writes
   kAnyAofIsSynced,         // an AOF counts as complete without `appendfsync always`
+  kMissedWritesIgnored,    // a replica wins although it has missed over a minute of writes
+  kConfirmedIgnored,       // an old copy of a synced AOF wins without later `quorum` writes
   kAnyCheckpointTrusted,   // checkpoints decide although later writes went without one
   kForceNamesLastLeader,   // the advice to elect by force names the last leader
   kReadersForgotten,       // an absent member without a vote is not waited for

@@ -76,6 +76,8 @@ AZIMUTH_REASON(kBestDiverged, "best_diverged",
 AZIMUTH_REASON(kBestLags, "best_lags",
                "{0} is the most current and lacks {1} bytes of the last primary; waiting for "
                "{nodes}{2}")
+AZIMUTH_REASON(kBestStale, "best_stale",
+               "{0} is the most current, but lacks {1}; waiting for {nodes}{2}")
 AZIMUTH_REASON(kNoRedis, "no_redis", "no voter has a Redis that answers")
 AZIMUTH_REASON(kAllUncontrolled, "all_uncontrolled", "no Redis can be controlled: {0}")
 AZIMUTH_REASON(kForceLacksVotes, "force_lacks_votes",

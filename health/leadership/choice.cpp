@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <iterator>
 #include <tuple>
 #include <utility>
 
@@ -27,6 +28,7 @@ struct Contest : Question {
   std::uint64_t last_epoch = 1;
   Position leader_at = {};                   // the last position that a leader has reported
   WriteRecord writes = {.quorum_epoch = 0};  // the latest that any promise knows
+  StaleRecord stale = {};                    // all that the promises of `last_epoch` know
   const Entrant* rested = nullptr;  // the last leader, if it stopped in order and has its data
   Position most = {};               // the highest lower bound among the voters that may win
   bool whole = false;               // some voter is known to hold every `quorum` write
@@ -193,6 +195,11 @@ void weigh(Contest& c) {
   for (Entrant& one : c.entrants) {
     if (gave_no_promise(one)) continue;
     apply_behind(c, one.promise->behind);
+    // A voter that has missed the last leader may remember writes that were given up since.
+    if (one.promise->accepted == c.last_epoch) {
+      c.stale.confirmed = std::max(c.stale.confirmed, one.promise->stale.confirmed);
+      std::ranges::copy(one.promise->stale.missed, std::back_inserter(c.stale.missed));
+    }
     if (c.rested != nullptr || !has_rested(c, one)) continue;
     c.rested = &one;
     if (is_taken_on_trust(c, one)) one.at_least = kEveryWrite;
@@ -226,9 +233,43 @@ const Entrant& with_most_writes(const Contest& c) {
 
 // --- what is at stake without the absent voters --------------------------------------------------
 
-bool is_stale(const Contest& c, Position at) {
-  return at < c.writes.stale_below ||
-         behind(c, at) > std::max(kStaleLagBytes, c.writes.recent_bytes);
+bool lacks_many_bytes(const Contest& c, const Entrant& one) {
+  return one.at_least < c.writes.stale_below ||
+         behind(c, one.at_least) > std::max(kStaleLagBytes, c.writes.recent_bytes);
+}
+
+bool lacks_confirmed_write(const Contest& c, const Entrant& one) {
+  return one.at_least < c.stale.confirmed && !defective(Defect::kConfirmedIgnored);
+}
+
+// In a cluster that saves nothing, a restarted Redis may win even if it is empty. So it may also
+// win with the file of its last full copy.
+bool has_missed_long(const Contest& c, const Entrant& voter) {
+  if (voter.restarted && voter.promise->disk.diskless) return false;
+  const auto is_lacking = [&](const MissedWrites& missed) {
+    return missed.node == voter.node && missed.is_long() && voter.at_least < missed.up_to;
+  };
+  return std::ranges::any_of(c.stale.missed, is_lacking) &&
+         !defective(Defect::kMissedWritesIgnored);
+}
+
+bool is_stale(const Contest& c, const Entrant& voter) {
+  return lacks_many_bytes(c, voter) || lacks_confirmed_write(c, voter) || has_missed_long(c, voter);
+}
+
+// Says for operators what the StaleRecord shows `c.best` to lack. Empty if it shows nothing, or if
+// the data may reach further than is known.
+std::string_view known_lack(const Contest& c) {
+  if (c.best == nullptr || !(c.best->is_placed() || c.best->ends_at_checkpoint())) return {};
+  if (lacks_confirmed_write(c, *c.best)) return "writes that a quorum has confirmed";
+  return has_missed_long(c, *c.best) ? "over a minute of writes" : "";
+}
+
+// Whether the voter may have a confirmed write that `c.best` lacks. Its `counted_to` is no proof of
+// the contrary, since that may come from an old copy of the leader's data_dir.
+bool may_have_confirmed(const Contest& c, const Entrant& voter) {
+  return c.best != nullptr && lacks_confirmed_write(c, *c.best) && may_hold_data(voter) &&
+         std::ranges::count(c.stale.missed, voter.node, &MissedWrites::node) == 0;
 }
 
 // Whether `c.best` has every `quorum` write because there was none, or none in its epoch or later.
@@ -239,6 +280,7 @@ bool is_past_quorum_writes(const Contest& c) {
 
 Stake stake_of_absent(const Contest& c) {
   if (!majority_promised(c) || c.best == nullptr) return Stake::kNothing;
+  if (lacks_confirmed_write(c, *c.best)) return Stake::kQuorumWrite;
   if (!c.whole && c.writes.quorum_epoch == kAnyEpoch) return Stake::kQuorumWrite;
   if (!c.whole && !have_all(c, &Holding::complete) && !is_past_quorum_writes(c))
     return Stake::kQuorumWrite;
@@ -246,8 +288,8 @@ Stake stake_of_absent(const Contest& c) {
   if (!c.best->has_data() && voters_where(c, knows_of_disks).empty()) return Stake::kUnsaved;
   const auto has_keys = [](const Entrant& one) { return one.has_data() && !one.keyless; };
   const bool may_be_flushed = c.best->promise->disk.emptied && !voters_where(c, has_keys).empty();
-  const Position at = c.best->at_least;
-  return at == Position{} || may_be_flushed || is_stale(c, at) ? Stake::kMuchData : Stake::kUnsaved;
+  const bool lacks_much = c.best->at_least == Position{} || may_be_flushed || is_stale(c, *c.best);
+  return lacks_much ? Stake::kMuchData : Stake::kUnsaved;
 }
 
 // Whether the last leader is back with a file that has all writes but those of its last moments.
@@ -256,7 +298,7 @@ Stake stake_of_absent(const Contest& c) {
 bool has_sound_leader(const Contest& c) {
   const auto is_sound = [&](const Entrant& one) {
     return has_own_epoch(c, one) && (one.from_aof || one.complete) && !is_short(one) &&
-           !is_stale(c, one.at_least);
+           !is_stale(c, one);
   };
   return !voters_where(c, is_sound).empty();
 }
@@ -457,7 +499,9 @@ Choice refuse_stale(const Contest& c, const Entrants& absent) {
   const std::uint64_t lag = behind(c, c.best->at_least);
   const std::string bytes =
       lag > kStaleLagBytes ? std::to_string(lag) : fmt::format("over {}", kStaleLagBytes);
-  const Why why{WhyCode::kBestLags, to_await(absent), {c.best->node, bytes}};
+  Why why{WhyCode::kBestLags, to_await(absent), {c.best->node, bytes}};
+  if (const std::string_view lack = known_lack(c); !lack.empty() && !lacks_many_bytes(c, *c.best))
+    why = {WhyCode::kBestStale, to_await(absent), {c.best->node, std::string(lack)}};
   return nobody(why.advising(Remedy::kForceDespiteLag, {advised(c)}), c.best->node);
 }
 
@@ -475,9 +519,9 @@ Choice choose_by_data(Question question) {
     if (one.answers()) return false;
     if (!has_majority) return gave_no_promise(one) || may_hold_data(one);
     if (one.holds_nothing && has_records) return false;
-    return c.whole ? may_hold_data(one) : is_uncertain(c, one);
+    return c.whole ? may_hold_data(one) : is_uncertain(c, one) || may_have_confirmed(c, one);
   });
-  if (absent.empty() || (c.whole && !is_stale(c, c.best->at_least))) return choose_among_present(c);
+  if (absent.empty() || (c.whole && !is_stale(c, *c.best))) return choose_among_present(c);
 
   const Stake stake = stake_of_absent(c);
   const bool goes_on = c.awaits_nobody || (stake != Stake::kNothing && stake <= c.accepted);
@@ -486,6 +530,8 @@ Choice choose_by_data(Question question) {
                             : await(c, absent);
   choice.absent = entrant_names(absent);
   choice.stake = stake;
+  if (const std::string_view lack = known_lack(c); !lack.empty() && !c.whole)
+    choice.lack = fmt::format("; {} lacks {}", c.best->node, lack);
   return choice;
 }
 

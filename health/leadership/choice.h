@@ -30,7 +30,8 @@
 namespace azimuth {
 
 // Data is stale if it lacks both more than kStaleLagBytes and more than the last kStaleLag of the
-// primary's writes. Back-pressure's defaults let a replica lag that far.
+// primary's writes. Back-pressure's defaults let a replica lag that far. StaleRecord shows
+// when less than that is stale.
 inline constexpr std::uint64_t kStaleLagBytes = 48 * kMiB;
 inline constexpr Duration kStaleLag = seconds(5);
 
@@ -86,6 +87,8 @@ struct Choice {
   // The voters that may hold more than any that answers, and what going on without them may lose.
   std::vector<std::string> absent = {};
   Stake stake = Stake::kNothing;
+  // Says for operators why the best data is stale, unless `why` does. Empty, or begins with "; ".
+  std::string lack = {};
 };
 
 // Returns how many copies a `quorum` write needs, so that every majority of voters includes one.

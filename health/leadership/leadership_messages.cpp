@@ -52,6 +52,14 @@ void fields(auto& codec, MaybeConst<WriteRecord> auto& m) {
   codec(m.quorum_epoch, m.stale_below, m.recent_bytes);
 }
 
+void fields(auto& codec, MaybeConst<MissedWrites> auto& m) {
+  codec.clipped(m.node, kNameBytesMax), codec(m.up_to, m.span_ms);
+}
+
+void fields(auto& codec, MaybeConst<StaleRecord> auto& m) {
+  codec(m.confirmed), codec.list(m.missed, kVotersMax, codec);
+}
+
 void fields(auto& codec, MaybeConst<DiskReport> auto& m) {
   codec(m.complete, m.emptied, m.holds_nothing, m.diskless);
 }
@@ -93,7 +101,8 @@ void promise_fields(auto& codec, auto& m) {
   bool keyless = false;
   codec(estimate, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
   codec.list(m.behind, kVotersMax, codec);
-  const bool records = m.writes != WriteRecord{} || m.disk != DiskReport{};
+  const bool stale = m.stale != StaleRecord{};
+  const bool records = stale || m.writes != WriteRecord{} || m.disk != DiskReport{};
   const bool checkpoints = records || m.checkpoints_from != kNoLimit;
   const bool round = checkpoints || m.round != 0, boot = round || m.boot != 0;
   if (!codec.more(boot || m.diverged_at != Position{} || m.priority_zero)) return;
@@ -102,7 +111,8 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more(round)) codec(m.round);
   if (codec.more(checkpoints)) codec(m.checkpoints_from);
   if (codec.more(records)) codec(m.writes, m.disk);
-  if (codec.more(m.disk.from_aof)) codec(m.disk.from_aof);
+  if (codec.more(stale || m.disk.from_aof)) codec(m.disk.from_aof);
+  if (codec.more(stale)) codec(m.stale);
 }
 
 template <class Codec, class M>
@@ -114,13 +124,15 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.source_version), codec.clipped(m.source, kNameBytesMax);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restored);
-    const bool writes = m.writes != WriteRecord{}, lossless = writes || m.lossless_from != 0;
+    const bool stale = m.stale != StaleRecord{}, writes = stale || m.writes != WriteRecord{};
+    const bool lossless = writes || m.lossless_from != 0;
     const bool checkpoints = lossless || m.checkpoints_from != kNoLimit;
     if (codec.more(m.counted_to != Position{} || !m.committed.empty() || checkpoints))
       codec(m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
     if (codec.more(checkpoints)) codec(m.checkpoints_from);
     if (codec.more(lossless)) codec(m.lossless_from);
     if (codec.more(writes)) codec(m.writes);
+    if (codec.more(stale)) codec(m.stale);
   } else if constexpr (MaybeConst<M, Grant>) {
     codec(m.epoch, m.leader_boot, m.asked_ms, m.granted, m.forgetful);
     codec(m.boot, m.has_redis, m.in_sync, m.intact, m.offset);
@@ -249,6 +261,7 @@ bool fits(const GroupMessage& message) { return written(message).size() <= kGrou
 
 void cut_to_fit(Renew& renew) {
   if (renew.electorate.version == 0 && renew.forks.empty()) return;
+  if (!fits(renew)) renew.stale = {};
   if (!fits(renew)) renew.lossless_from = 0;
   if (!fits(renew)) renew.forks.clear();
   if (!fits(renew)) renew.committed.clear();

@@ -29,6 +29,30 @@ struct WriteRecord {
   friend bool operator==(const WriteRecord&, const WriteRecord&) = default;
 };
 
+// A voter is stale once the writes that it has missed span more than this time.
+inline constexpr Duration kStaleSpan = seconds(60);
+
+// The writes of clients that a primary took while the voter `node` was not in sync.
+struct MissedWrites {
+  std::string node;
+  // The end of the last such write. Once is_long() holds, it trails the last by kStaleSpan,
+  // so that a voter that has replayed nearly all of them is not stale.
+  Position up_to;
+  std::uint64_t span_ms = 0;  // the time from the first to the last, summed over all leaders
+
+  bool is_long() const { return span_ms > static_cast<std::uint64_t>(kStaleSpan.ms); }
+  friend bool operator==(const MissedWrites&, const MissedWrites&) = default;
+};
+
+// What a member must hold to win while a voter is absent, however few bytes it lacks
+// (absent_voters.md). The leader keeps it, and all nodes copy it. Release 0.6.0 sends none.
+struct StaleRecord {
+  Position confirmed = {};  // the last checkpoint that has confirmed a `quorum` write, or {}
+  std::vector<MissedWrites> missed = {};  // at most one for each voter
+
+  friend bool operator==(const StaleRecord&, const StaleRecord&) = default;
+};
+
 // The leader sends this regularly to ask for a renewal of its lease. It also carries the cluster
 // state that followers need.
 struct Renew {
@@ -57,6 +81,7 @@ struct Renew {
   Position checkpoints_from = kNoLimit;      // as in MembersState
   std::uint64_t lossless_from = 0;           // as in GroupView
   WriteRecord writes = {};
+  StaleRecord stale = {};  // omitted if it does not fit
 
   friend bool operator==(const Renew&, const Renew&) = default;
 };
@@ -220,6 +245,7 @@ struct Promise {
   Position checkpoints_from = kNoLimit;  // as in MembersState
   WriteRecord writes = {};
   DiskReport disk = {};
+  StaleRecord stale = {};  // omitted if it does not fit
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };

@@ -282,6 +282,7 @@ void Checkpoints::give_up(Instant now, std::string_view reason) {
 std::optional<std::uint64_t> Checkpoints::covered(std::uint64_t copied) {
   while (written_.size() > 1 && written_[1].end <= copied) written_.pop_front();
   if (written_.empty() || written_.front().end > copied) return std::nullopt;
+  confirmed_ = {lead_.epoch, written_.front().offset};
   return std::min(copied, written_.front().covers);
 }
 

@@ -119,6 +119,8 @@ class Checkpoints {
   std::optional<std::uint64_t> covered(std::uint64_t copied);
   // Returns the last stored checkpoint if it covers the stream up to `offset`, and otherwise {}.
   Position last_covering(std::uint64_t offset) const;
+  // Returns the checkpoint that covered() has last found on enough members, or {}.
+  Position confirmed() const { return confirmed_; }
 
  private:
   // The next request to Redis. kIdentify checks the run id. kReadLibrary and kReadKey test that a
@@ -169,6 +171,7 @@ class Checkpoints {
   std::optional<Written> sent_;
   // The newest checkpoint that enough members hold, followed by all later ones.
   std::deque<Written> written_;
+  Position confirmed_;
   // Watches the stream for a client's write after the newest checkpoint, which may still await
   // Redis's reply. Unset if a new checkpoint is needed.
   std::optional<QuietStream> quiet_;

@@ -115,7 +115,8 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       leave_(settings, membership_, messenger_, keys_, hooks_.config.ask),
       takeover_(loop, settings, *membership_.file, messenger_, redis_, config_),
       stateful_set_(StatefulSet::of(loop, settings, now, [this] { turns_.run(); })) {
-  leadership_.raise_stale_below(stale_mark_.saved());
+  leadership_.raise_stale_below(stale_mark_.below());
+  leadership_.recall(stale_mark_.record());
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
@@ -283,7 +284,9 @@ void Group::take_leadership(Instant now) {
   barrier_.add(leadership_.take_outbox(), leadership_.view());
   const Instant other_save = earlier_of(config_.saving_since(), merges_.saving_since());
   participation_.save(now, other_save);
-  stale_mark_.follow(now, barrier_.state().founding, leadership_.stale_below());
+  if (participation_.stopping()) stale_mark_.hurry();
+  stale_mark_.follow(now, barrier_.state().founding, leadership_.stale_below(),
+                     leadership_.stale_record());
   const LeadershipOutbox outbox = barrier_.take();
   // A promotion waits for the other saves too (order()).
   const bool waits =

@@ -40,6 +40,8 @@ constexpr auto kRows = std::to_array<Row>({
     {Defect::kUncoveredIsSafe, "uncovered_is_safe", "checkpoint_is_late"},
     {Defect::kQuorumUseUnsaved, "quorum_use_unsaved", "first_quorum_write_is_the_last"},
     {Defect::kAnyAofIsSynced, "any_aof_is_synced", "unsynced_files_are_not_enough"},
+    {Defect::kMissedWritesIgnored, "missed_writes_ignored", "long_absent_replica_returns"},
+    {Defect::kConfirmedIgnored, "confirmed_ignored", "old_volume_returns"},
     {Defect::kAnyCheckpointTrusted, "any_checkpoint_trusted", "crash_without_checkpoints"},
     {Defect::kForceNamesLastLeader, "force_names_last_leader", "advice_is_followed"},
     {Defect::kReadersForgotten, "readers_forgotten", "voters_return_before_the_reader"},

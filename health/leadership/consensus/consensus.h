@@ -57,6 +57,9 @@ class Consensus : private ConsensusState {
   // and then, and passes it to raise_stale_below() after a restart.
   Position stale_below() const { return stale_below_; }
   void raise_stale_below(Position position) { stale_below_ = std::max(stale_below_, position); }
+  // The owner saves this record too, and passes it to recall() before any other input.
+  const StaleRecord& stale_record() const { return stale_record_; }
+  void recall(StaleRecord saved) { stale_record_ = std::move(saved); }
   // Call when this node begins to shut down, so that no leader picks it as a successor.
   void on_leaving(Instant now);
   // Records that this node has shut down cleanly, and where its data ends. Call this last, when no
@@ -154,6 +157,7 @@ class Consensus : private ConsensusState {
   bool all_ports_tried_ = true;
   Instant next_era_news_ = kLongAgo;
   Position stale_below_;
+  StaleRecord stale_record_;
   Instant quorum_awaited_ = kLongAgo;  // the last call of on_quorum_awaited()
 
   // --- slow disks ---
@@ -345,9 +349,12 @@ class Consensus : private ConsensusState {
 
   void watch_quorum_use(Instant now);
   void note_leader_offset(std::uint64_t offset, std::uint64_t recent_bytes);
+  void inherit_stale_record();
+  void watch_confirmed_writes(Instant now);
+  void watch_missed_writes(Instant now);
   void watch_persistence(Instant now);
   WriteRecord writes_so_far(Instant now) const;
-  void learn_writes(const Renew& renew);
+  void learn_writes(const Renew& renew, bool is_newest);
 
   // --- splits.cpp ---
 

@@ -131,6 +131,7 @@ struct ConsensusState {
     bool allows_quorum = false;  // as in GroupView
     Instant checkpoints_ceased = kLongAgo;
     OffsetTrail offsets;  // of the last kStaleLag
+    OffsetTrail writes;   // the changes of LocalRedis::last_write, over kStaleSpan
   };
 
   // A proposed change of the electorate (the list of voters) that has not been saved yet.

@@ -297,7 +297,7 @@ void Consensus::end_without_winner(Instant now, Choice choice) {
   }
   if (choice.stake != Stake::kNothing && loading_members().empty()) {
     choice.why.details.resize(2);
-    choice.why.details.push_back(absence_.outlook(now));
+    choice.why.details.push_back(choice.lack + absence_.outlook(now));
   }
   fail_ballot(now, choice.why);
 }

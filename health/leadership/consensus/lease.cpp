@@ -84,6 +84,7 @@ void Consensus::lead_progress(Instant now) {
     lead->claimed = true;
     lead->from = own_position();
     lead->history = history();
+    inherit_stale_record();
   }
   if (hand_over) return;
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
@@ -261,6 +262,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
     renew.committed = state.members.committed;
     renew.checkpoints_from = state.members.checkpoints_from;
     renew.writes = writes_so_far(now);
+    renew.stale = stale_record_;
   }
   cut_to_fit(renew);
   if (in_split()) return send(node, SplitRenew{std::move(renew)});
@@ -406,7 +408,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   // checkpoints. So never lower `own` past the start of the leader's epoch.
   if (Position& own = state.members.checkpoints_from; is_newest && !in_split())
     own = std::max(std::min(own, {renew.epoch, 0}), renew.checkpoints_from);
-  if (!in_split()) learn_writes(renew);
+  if (!in_split()) learn_writes(renew, is_newest);
   if (state.forgetful && renew.readmitted == boot_) {
     state.forgetful = false;
     event("readmitted", "votes again from epoch " + std::to_string(renew.epoch));

@@ -29,8 +29,12 @@ void Consensus::memory_progress(Instant now) {
   watch_persistence(now);
   watch_quorum_use(now);
   if (!leading(now) || in_split()) return;
-  if (lead->ready) watch_checkpoints(now);
-  if (lead->ready) watch_behind(now);
+  if (lead->ready) {
+    watch_checkpoints(now);
+    watch_behind(now);
+    watch_confirmed_writes(now);
+    watch_missed_writes(now);
+  }
   // note_committed() causes a disk write, which would delay the failover. So a new leader first
   // waits until it has `settled`. That takes one round of Renews after the election's last save.
   const bool settled = state.electorate.voters.size() == 1 ||

@@ -9,6 +9,10 @@
 namespace azimuth {
 namespace {
 
+// Workers repeat on_quorum_awaited() only now and then, and Redis's state arrives later still. So a
+// checkpoint that is confirmed within this time after that call may have released a reply.
+constexpr Duration kConfirmedWithin = seconds(1);
+
 // Returns the position that a file must show to hold all that the local Redis has acknowledged. An
 // AOF can show only its last checkpoint, so that is enough if it is known and covers those writes.
 Position acknowledged_to(const ConsensusState& node, Position checkpoint) {
@@ -56,13 +60,19 @@ WriteRecord Consensus::writes_so_far(Instant now) const {
   return {state.members.quorum_epoch, stale_below_, redis.offset - std::min(before, redis.offset)};
 }
 
-void Consensus::learn_writes(const Renew& renew) {
+void Consensus::learn_writes(const Renew& renew, bool is_newest) {
   MembersState& own = state.members;
   // After an upgrade the past is unknown, but the leader knows its own epoch.
   if (own.quorum_epoch == kAnyEpoch) own.quorum_epoch = renew.epoch - 1;
   own.quorum_epoch = std::max(own.quorum_epoch, std::min(renew.writes.quorum_epoch, renew.epoch));
   raise_stale_below(renew.writes.stale_below);
   if (renew.ready) note_leader_offset(renew.offset, renew.writes.recent_bytes);
+  if (!is_newest) return;
+  // Only the leader knows what is no longer true, so its record replaces this node's. But a leader
+  // that has restarted may have forgotten its last seconds.
+  const Position confirmed = std::exchange(stale_record_, renew.stale).confirmed;
+  if (confirmed.epoch == renew.epoch)
+    stale_record_.confirmed = std::max(confirmed, renew.stale.confirmed);
 }
 
 // --- which data is stale -------------------------------------------------------------------------
@@ -73,6 +83,51 @@ void Consensus::note_leader_offset(std::uint64_t offset, std::uint64_t recent_by
   if (fork == nullptr || in_split() || offset <= lag) return;
   raise_stale_below(
       position_of(state.forks, fork->replid, offset - lag, {}, -1).value_or(Position{}));
+}
+
+// A winner that lacks a confirmed write was elected by force, by a restore, or because every member
+// had lost that write. No later election can get it back by waiting.
+void Consensus::inherit_stale_record() {
+  const Position held = lead->from ? base_of(lead->history, *lead->from) : checkpoint();
+  if (held < stale_record_.confirmed && !in_split()) stale_record_.confirmed = {};
+}
+
+// Records a checkpoint rather than an offset, because an AOF can show nothing else. As many members
+// hold it as any `quorum` write, so whoever is proven to have all those writes has it too.
+void Consensus::watch_confirmed_writes(Instant now) {
+  if (lead->allows_quorum && now < quorum_awaited_ + kConfirmedWithin &&
+      redis.confirmed_checkpoint.epoch == lead->epoch)
+    stale_record_.confirmed = std::max(stale_record_.confirmed, redis.confirmed_checkpoint);
+}
+
+// A voter is out of sync while watch_behind() does not count it. Its span grows only from one
+// missed write to the next, so neither the time after the last write counts, nor the time without
+// a leader.
+void Consensus::watch_missed_writes(Instant now) {
+  std::vector<MissedWrites>& missed = stale_record_.missed;
+  std::erase_if(missed, [&](const MissedWrites& one) {
+    const Peer& known = known_of(one.node);
+    if (is_self(one.node) || !state.electorate.has(one.node) || !known.facts.member) return true;
+    if (known.uncounted || !known.grant || !known.grant->in_sync) return false;
+    return position_of(state.forks, redis.replid, known.grant->offset, {}, -1) >= one.up_to;
+  });
+  const OffsetTrail::Sample previous =
+      lead->writes.last() != nullptr ? *lead->writes.last() : OffsetTrail::Sample{kLongAgo, 0};
+  if (redis.last_write.epoch != lead->epoch || redis.last_write.offset <= previous.offset) return;
+  lead->writes.add(now, redis.last_write.offset, kStaleSpan);
+  const Position long_ago{lead->epoch, lead->writes.at({now.ms - kStaleSpan.ms})};
+  for (const std::string& voter : other_voters()) {
+    const Peer& known = known_of(voter);
+    if (!known.uncounted || !known.facts.member) continue;
+    const auto its = std::ranges::find(missed, voter, &MissedWrites::node);
+    if (its == missed.end()) {
+      missed.push_back({voter, redis.last_write});
+      continue;
+    }
+    its->up_to = its->is_long() ? std::max(its->up_to, long_ago) : redis.last_write;
+    if (previous.at >= *known.uncounted)
+      its->span_ms += static_cast<std::uint64_t>((now - previous.at).ms);
+  }
 }
 
 // --- what the disks hold -------------------------------------------------------------------------

@@ -3,6 +3,8 @@
 #include <fmt/core.h>
 
 #include <sstream>
+#include <string>
+#include <utility>
 
 #include "conf/limits.h"
 
@@ -15,20 +17,36 @@ constexpr const char* kStaleMarkNotSavedEvent = "stale_mark_not_saved";
 
 }  // namespace
 
+// The control thread also releases the replies to `quorum` writes, so it never waits for a save.
 StaleMark::StaleMark(const StateFile& directory, std::uint32_t founding)
-    : file_(directory, saved::kStaleBelow, kStaleMarkNotSavedEvent) {
+    : file_(directory, saved::kStaleBelow, kStaleMarkNotSavedEvent, Duration{}) {
   std::istringstream text(directory.read(saved::kStaleBelow));
   std::uint32_t cluster = 0;
-  if (!(text >> cluster >> saved_.epoch >> saved_.offset) || cluster != founding) saved_ = {};
+  Position read;
+  if (!(text >> cluster >> read.epoch >> read.offset) || cluster != founding) return;
+  below_ = read;
+  if (text >> read.epoch >> read.offset) record_.confirmed = read;
+  MissedWrites missed;
+  while (record_.missed.size() < kVotersMax &&
+         text >> missed.node >> missed.up_to.epoch >> missed.up_to.offset >> missed.span_ms)
+    record_.missed.push_back(missed);
 }
 
-void StaleMark::follow(Instant now, std::uint32_t founding, Position position) {
+void StaleMark::follow(Instant now, std::uint32_t founding, Position below,
+                       const StaleRecord& record) {
   file_.poll();
-  if (now < next_save_ || position < Position{saved_.epoch, saved_.offset + kStaleMarkStepBytes})
-    return;
-  saved_ = position;
+  const bool has_moved = below >= Position{below_.epoch, below_.offset + kStaleMarkStepBytes};
+  if (now < next_save_ || (!has_moved && record == record_)) return;
+  below_ = below;
+  record_ = record;
   next_save_ = now + kStaleMarkPause;
-  file_.replace(fmt::format("{} {} {}\n", founding, position.epoch, position.offset));
+  std::string text = fmt::format("{} {} {}\n{} {}\n", founding, below.epoch, below.offset,
+                                 record.confirmed.epoch, record.confirmed.offset);
+  for (const MissedWrites& missed : record.missed) {
+    text += fmt::format("{} {} {} {}\n", missed.node, missed.up_to.epoch, missed.up_to.offset,
+                        missed.span_ms);
+  }
+  file_.replace(std::move(text));
 }
 
 }  // namespace azimuth

@@ -57,6 +57,7 @@ void CheckpointWriter::on_round(const GroupView& view, const GroupState& saved,
 
 void CheckpointWriter::on_stream(std::uint64_t offset, std::string_view bytes) {
   if (!machine_) return;
+  last_write_.on_stream({machine_->lead().epoch, offset}, bytes);
   machine_->on_stream(offset, bytes);
   write_if_due();
 }

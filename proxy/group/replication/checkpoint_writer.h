@@ -18,6 +18,7 @@
 
 #include "health/gossip/gossip.h"
 #include "health/leadership/leadership_types.h"
+#include "health/merge/last_write.h"
 #include "health/replication/checkpoints.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/redis/member_redis.h"
@@ -57,6 +58,10 @@ class CheckpointWriter {
   // cover every acknowledged `quorum` write, and kNoLimit if this primary writes no checkpoints.
   // The result stays when the lease ends.
   Position last() const;
+  // As in Checkpoints; {} unless this node is a ready primary.
+  Position confirmed() const { return machine_ ? machine_->confirmed() : Position{}; }
+  // As in LastWrite, for the stream that on_stream() has seen, even without checkpoints.
+  Position last_write() const { return last_write_.end(); }
   // Returns why needed checkpoints cannot be written, or an empty string.
   std::string trouble() const { return machine_ ? machine_->trouble() : ""; }
 
@@ -71,6 +76,7 @@ class CheckpointWriter {
   const Hooks hooks_;
   RedisClient client_;
   std::optional<Checkpoints> machine_;  // set while this node is a ready primary
+  merge::LastWrite last_write_;
   bool closed_ = false;
   bool promised_ = false;  // the node's state guarantees a checkpoint for every `quorum` write
   Position acknowledged_;  // the last result of covered()
