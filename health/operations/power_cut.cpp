@@ -99,8 +99,9 @@ bool goes_on(const Setup& setup, const std::string& missing) {
   Question question{
       setup.electorate,
       list_entrants(setup.electorate, promises, non_voters, setup.with(Disk::kNoRedis)), table};
-  const Choice first = choose(question);
   AbsenceTimer timer(setup.force_after);
+  question.trusts_leader = timer.may_skip_wait();
+  const Choice first = choose(question);
   timer.on_failed_ballot({}, first.stake, !first.without_absent.empty());
   const Instant in_the_end{kNever.ms - 1};
   question.accepted = timer.accepted(in_the_end);
@@ -124,7 +125,8 @@ Setup but(Setup setup, T Setup::*field, std::type_identity_t<T> value) {
 std::optional<Disk> disk_of(const NodeRecord& node) {
   if (!node.tells_disk) return std::nullopt;
   if (!node.member) return Disk::kNoRedis;
-  if (!node.redis_ready) return std::nullopt;
+  // A member that is not in sync may be stale.
+  if (!node.redis_ready || !node.readable) return std::nullopt;
   if (node.syncs_each_write) return Disk::kSyncedAof;
   if (node.has_aof) return Disk::kAof;
   if (node.needs_checkpoints) return Disk::kSnapshot;
@@ -230,9 +232,8 @@ std::optional<Finding> power_cut_finding(const GroupState& own,
   if (!unknown.empty()) {
     return power_cut::fine(
         "it is not known whether the cluster would wait for you after a power cut: " +
-        listed(unknown) +
-        (unknown.size() == 1 ? " does not answer, or runs" : " do not answer, or run") +
-        " an older release");
+        listed(unknown) + (unknown.size() == 1 ? " is" : " are") +
+        " unreachable, not in sync, or of an older release");
   }
   const std::uint64_t last = own.members.quorum_epoch;
   if (last != 0) setup.quorum_epoch = power_cut::kEarlierEpoch;

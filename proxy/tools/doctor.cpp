@@ -270,10 +270,17 @@ void add_members_too_old(const Reasons& reasons, Findings& all) {
   }
 }
 
-// Returns the running node's report, with the finding that only `azimuth doctor` shows.
+// Returns the running node's report, with the finding that only `azimuth doctor` shows. That
+// finding assumes that each Redis restarts as it runs now. So it is left out while another finding
+// says that a member's `appendonly` is amiss.
 NodeReport report_for_doctor(const Json& status) {
   NodeReport node = report_in(status);
-  if (node.cluster && node.cluster->power_cut) node.findings.push_back(*node.cluster->power_cut);
+  if (!node.cluster || !node.cluster->power_cut) return node;
+  const auto is_about_aof = [](const config::Note& note) {
+    return note.text.find("appendonly") != std::string::npos;
+  };
+  if (std::ranges::none_of(node.cluster->config, is_about_aof))
+    node.findings.push_back(*node.cluster->power_cut);
   return node;
 }
 
