@@ -23,7 +23,8 @@ PATIENCE_SECONDS = 60
 # matches the manual.
 ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup|history)\b|.*redis-cli .*\b(GET|PING|INFO|NODES)\b")
 # Maps each placeholder in the manual's commands to a pattern that finds its value in an earlier command's output.
-PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n"}
+PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n",
+                "AOF-FILE": r"(?m)^(\S+\.aof):\d+:", "OFFSET": r"\.aof:(\d+):"}
 SUDO = '#!/bin/sh\nexec env -u REDISCLI_AUTH "$@"\n'
 # A wrapper that adds --no-raw when the output goes to a file, as it does in this test. The manual shows the format that
 # redis-cli uses in a terminal.
@@ -47,6 +48,10 @@ class Step:
 
 # This step checks that all three members are in sync, as operations.md tells the operator to do before each change.
 ALL_IN_SYNC = Step("a", "azimuth status", ["...", *(f"{name} ... yes    yes ..." for name in "abc"), "..."])
+
+
+def placeholders_in(printed: str) -> dict[str, str]:
+    return {word: found[1] for word, pattern in PLACEHOLDERS.items() if (found := re.search(pattern, printed))}
 
 
 def steps_in(text: str) -> list[Step]:
@@ -102,9 +107,7 @@ class Reader:
             self.exported[step.machine][variable[1]] = program.output().rstrip("\n")
             return
         printed = self._look(step) if ONLY_LOOKS.match(step.command) else self._do(step)
-        for word, pattern in PLACEHOLDERS.items():
-            if found := re.search(pattern, printed):
-                self.values[word] = found[1]
+        self.values |= placeholders_in(printed)
 
     def _start(self, name: str, command: str) -> Program:
         for word, value in self.values.items():

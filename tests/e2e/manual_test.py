@@ -6,13 +6,15 @@ import shutil
 import subprocess
 import sys
 import textwrap
+from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
 
 import netns  # noqa: E402
-from harness import Stage, directory, only_azimuth, wait_until  # noqa: E402
+from harness import Stage, directory, only_azimuth, server_has, wait_until  # noqa: E402
 from machines import ORDINARY_USER, Machine  # noqa: E402
-from manual_reader import ALL_IN_SYNC, MANUAL, PATIENCE_SECONDS, Step, reader_at, steps_in, steps_of  # noqa: E402
+from manual_reader import (ALL_IN_SYNC, MANUAL, PATIENCE_SECONDS, Reader, Step, reader_at, steps_in,  # noqa: E402
+                           steps_of)
 
 PASSWORD = "s3cret"
 SEARCH_MODULE = "/usr/lib/redis/modules/redisearch.so"
@@ -86,6 +88,93 @@ def the_way_to_production_ends_with_the_account_of_a_failover(stage: Stage) -> N
         reader.take(ALL_IN_SYNC)
         reader.machines["a"].power_off()
         reader.follow("machines.md", "Did the failover lose anything?")
+
+
+class Rescue:
+    """Follows "Keys were deleted by mistake" at the member a of a new cluster."""
+
+    def __init__(self, reader: Reader) -> None:
+        reader.follow("machines.md", "A new cluster")
+        self.reader, self.a = reader, reader.machines["a"]
+        self.home = self.a.root / "run/home"
+        self.password = (self.a.root / "etc/azimuth/redis.password").read_text().strip()
+        self.unpack, self.find_flush, self.find_deletions, self.cut = steps_of("backup.md", "Cut the copy")
+
+    def send(self, *commands: str) -> list[Any]:
+        with self.a.client(password=self.password) as client:
+            return list(client.pipeline(*(each.split() for each in commands)))
+
+    def at_redis(self, command: str, member: str = "a") -> str:
+        return self.reader.machines[member].run("redis-cli", "-s", "/var/lib/azimuth/redis/redis.sock", *command.split(),
+                                                REDISCLI_AUTH=self.password).strip()
+
+    def copy(self, *mistake: str) -> None:
+        """Sends the commands in `mistake`, and then copies and unpacks a's files."""
+        self.send(*mistake)
+        wait_until(lambda: self.at_redis("GET order:1") == "(nil)", PATIENCE_SECONDS, "the mistake is at a")
+        shutil.rmtree(self.home / "rescue", ignore_errors=True)
+        self.reader.follow("backup.md", "Copy the files")
+        # With the real sudo, the reader's own shell creates the file.
+        os.chown(self.home / "rescue.tar", ORDINARY_USER, ORDINARY_USER)
+        self.reader.take(self.unpack)
+
+    def restore(self, from_aof: bool) -> None:
+        start, *check = steps_of("backup.md", "Check the copy")
+        if not from_aof:
+            start.command = start.command.replace("--appendonly yes", "")
+        first_shell, self.reader.exported["a"] = self.reader.exported["a"], {}
+        for step in (start, *check):
+            self.reader.take(step)
+        self.reader.exported["a"] = first_shell
+        for step in (ALL_IN_SYNC, *steps_of("backup.md", "Restore the copy"), ALL_IN_SYNC):
+            self.reader.take(step)
+
+
+@only_azimuth
+def deleted_keys_come_back_from_an_aof_a_snapshot_and_a_backup(stage: Stage) -> None:
+    with reader_at(stage, "abc") as reader:
+        rescue = Rescue(reader)
+        settings = rescue.send("CONFIG GET save", "CONFIG GET auto-aof-rewrite-percentage")
+        rescue.copy("SET order:1 paid", "SET login ann EX 9999", "FLUSHALL", "SET later 1")
+        wait_until(lambda: all("9999" in rescue.at_redis("CONFIG GET save", name) for name in "abc"), PATIENCE_SECONDS,
+                   "no member saves a snapshot")
+        assert "switchover" not in rescue.a.start("azimuth", "doctor").says(r"(?s).*\d+ warnings?\n")[0]
+        reader.take(rescue.find_flush)
+        reader.take(rescue.cut)
+        rescue.restore(from_aof=True)
+        assert rescue.send("MGET order:1 login later") == [[b"paid", b"ann", None]]
+        assert rescue.send("TTL login")[0] > 0
+        assert rescue.send("CONFIG GET save", "CONFIG GET auto-aof-rewrite-percentage") == settings
+
+        # The deploy deletes inside a transaction. A rewrite that has not ended gives Redis 7's AOF a further file.
+        wait_until(lambda: re.search(r"aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0", rescue.at_redis("INFO")),
+                   PATIENCE_SECONDS, "the restored data is in the AOF")
+        rescue.send("SET order:2 new", "DEL login", "MULTI", "SET half 1", "DEL order:1", "EXEC", "DEL order:2",
+                    "CONFIG SET rdb-key-save-delay 100000000", "SET later 2", "BGREWRITEAOF")
+        rescue.copy("SET later 3")
+        rescue.send("CONFIG SET rdb-key-save-delay 0", "CONFIG SET appendonly no")
+        reader.take(rescue.find_deletions)
+        reader.take(rescue.cut)
+        if server_has((7, 0)):
+            [manifest] = (rescue.home / "rescue").glob("appendonlydir/*.manifest")
+            *kept, further = manifest.read_text().splitlines(keepends=True)
+            assert os.path.basename(reader.values["AOF-FILE"]) in kept[-1], further
+            manifest.write_text("".join(kept))
+        rescue.restore(from_aof=True)
+        assert rescue.send("MGET order:1 order:2 login half later") == [[b"paid", b"new", None, None, None]]
+
+        rescue.send("SET saved 1")
+        wait_until(lambda: rescue.at_redis("SAVE") == "OK", PATIENCE_SECONDS, "a snapshot")
+        rescue.copy("SET unsaved 1", "DEL order:1")
+        rescue.restore(from_aof=False)
+        assert rescue.send("MGET order:1 saved unsaved") == [[b"paid", b"1", None]]
+
+        reader.follow("backup.md", "Back up")
+        rescue.copy("FLUSHALL")
+        assert b"order:1" not in (rescue.home / "rescue/dump.rdb").read_bytes()
+        shutil.copyfile(rescue.home / "monday.rdb", rescue.home / "rescue/dump.rdb")
+        rescue.restore(from_aof=False)
+        assert rescue.send("MGET order:1 saved") == [[b"paid", b"1"]]
 
 
 @only_azimuth
