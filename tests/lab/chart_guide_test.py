@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Follows the manual's kubernetes.md, for an empty cluster and for a move from Sentinels that have passwords."""
+"""Follows the manual's kubernetes.md, for an empty cluster and for a move from Sentinels that have passwords. The
+first test also undoes a FLUSHALL by backup.md."""
 import re
 import tempfile
 from pathlib import Path
@@ -9,13 +10,13 @@ import harness
 from common import EXAMPLES
 from harness import Stage, test
 from helm_release import Release, new_release
-from manual_reader import Step, blocks, steps_of
+from manual_reader import Step, blocks, placeholders_in, steps_of
 from sentinel_group import install_other, service_address
 
 GUIDE = "kubernetes.md"
 PASSWORDS = {"redis": "REDIS-PASSWORD", "sentinel": "SENTINEL-PASSWORD"}
 # These commands may be repeated until their output matches the page.
-REPEATABLE = re.compile(r"azimuth (status|history)|get-master-addr-by-name|SET greeting")
+REPEATABLE = re.compile(r"azimuth (status|history)|get-master-addr-by-name|SET greeting|redis.sock PING")
 
 
 class Shell:
@@ -65,6 +66,20 @@ class Shell:
         except AssertionError as error:
             error.add_note(step.complaint(printed))
             raise
+        self.placeholders |= placeholders_in(printed)
+
+
+def undo_flushall(release: Release, shell: Shell) -> None:
+    with release.client() as client:
+        assert client.pipeline(["SET", "order:1", "paid"], ["FLUSHALL"], ["SET", "later", 1]) == ["OK"] * 3
+    # The reader has the cluster's version of Redis, and a terminal.
+    shell.prologue += [f"PATH={shell.box.tools['redis']}/bin:$PATH", 'redis-cli() { command redis-cli --no-raw "$@"; }']
+    hold, copy, *restore = steps_of("backup.md", "With the chart")
+    unpack, find, _, cut = steps_of("backup.md", "Cut the copy")
+    shell.take(hold, copy, unpack, find, cut, *steps_of("backup.md", "Check the copy"), *restore)
+    shell.follow("Check the cluster")
+    with release.client() as client:
+        assert client.cmd("MGET", "order:1", "later") == [b"paid", None]
 
 
 @test
@@ -72,7 +87,8 @@ def an_empty_cluster_is_backed_up_and_accounts_for_a_failover(stage: Stage) -> N
     with new_release(stage) as release:
         shell = Shell(release)
         shell.follow("Install", "Check the cluster", "Connect", "Back up and restore", "Check the cluster")
-        # The restore has made orders-0 the primary, as the page assumes.
+        undo_flushall(release, shell)
+        # The restores have made orders-0 the primary, as the page assumes.
         failover = "Did the failover lose anything?"
         shell.take(Step("a", blocks(GUIDE, failover, "sh")[0], ["..."]))
         shell.follow(failover, "Check the cluster")
