@@ -95,6 +95,8 @@ AZIMUTH_REASON(kReleaseRefused, "release_refused",
 AZIMUTH_REASON(kDiskHangs, "disk_hangs", "the disk of {nodes} hangs: fix that")
 AZIMUTH_REASON(kAwaitsLoading, "awaits_loading",
                "wait until the Redis of {nodes} has loaded its data")
+AZIMUTH_REASON(kPrimaryBusy, "primary_busy",
+               "the Redis of {nodes} is busy, and has not answered since that node restarted")
 
 // Reasons why a client node (a node with neither a Redis nor a vote) finds no primary.
 AZIMUTH_REASON(kNoVoterAnswers, "no_voter_answers", "no node that votes answers")

@@ -12,6 +12,14 @@ Why unknown_data(const std::string& node) {
   return {WhyCode::kUnknownData, {node}, {}, Remedy::kEmptyOrForce, {node}};
 }
 
+// Whether a restarted leader holds its lease for a Redis that it has not seen yet. Other nodes can
+// tell, because a leader that has once been ready otherwise gives up with its Redis.
+bool is_primary_busy(const Core& core, const GroupView& seen) {
+  if (seen.leader_ready || core.fork_of(seen.epoch) == nullptr) return false;
+  const PeerFacts& leader = core.known_of(seen.leader).facts;
+  return core.lead ? core.redis.busy_at_start : leader.alive && !leader.redis_ready;
+}
+
 Why why_no_primary(const Core& core, Instant now) {
   if (!core.in_group()) return core.why.empty() ? Why{WhyCode::kAwaitsContact} : core.why;
   const Names missing = core.silent_voters();
@@ -110,6 +118,8 @@ Reasons Advice::explain(Instant now, const GroupView& seen, PodCount pods) const
   Reasons reasons;
   if (seen.leader.empty()) {
     reasons = with_safest_advice(why_no_primary(core_, now));
+  } else if (is_primary_busy(core_, seen)) {
+    reasons = Why{WhyCode::kPrimaryBusy, {seen.leader}};
   } else if (core_.stays_out) {
     reasons = unknown_data(self);
   } else if (core_.lead && !core_.lead->forced_while.empty() &&

@@ -85,6 +85,10 @@ void busy_primary_restarts_unseen(Stage& stage) {
   if (!cast) return;
   restart_beside_busy_redis(stage, cast->leader, seconds_of(20));
   stage.pass(seconds_of(3));
+  for (const std::size_t machine : {cast->leader, cast->others.front()}) {
+    if (stage.world.node(machine).view().why.text().find("is busy") == std::string::npos)
+      stage.world.fail(machine, "liveness", "does not say that the primary's Redis is busy");
+  }
   stage.faults.kill_redis(cast->leader, stage.world.random.between(ms(1), ms(500)));
   expect_replaced(stage, cast->leader, 0, seconds_of(3));
 }
