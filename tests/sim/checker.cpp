@@ -54,6 +54,7 @@ void Checker::check_electorate(std::size_t node, const Electorate& before) {
 
 void Checker::on_message(std::size_t node, std::string_view to, const GroupMessage& message) {
   if (strays_.contains(node)) return;
+  stale_.on_message(node, message);
   const GroupState* disk = world_.node(node).on_disk();
   std::uint64_t said = 0;
   if (const auto* promise = std::get_if<Promise>(&message)) {
@@ -76,9 +77,13 @@ void Checker::on_message(std::size_t node, std::string_view to, const GroupMessa
   }
 }
 
-void Checker::on_start(std::size_t node) { last_epoch_.erase(node); }
+void Checker::on_start(std::size_t node) {
+  last_epoch_.erase(node);
+  stale_.on_start(node);
+}
 
 void Checker::on_disk_put_back(std::size_t node) {
+  stale_.on_forgot(node);
   const GroupState* const disk = world_.node(node).on_disk();
   if (disk == nullptr || disk->electorate.voters.size() != 1) return;
   if (disk->electorate.voters != electorates_[node].back().voters) strays_.insert(node);
@@ -93,6 +98,7 @@ void Checker::count_readers() {
 }
 
 void Checker::on_disk_lost(std::size_t loser) {
+  stale_.on_forgot(loser);
   std::erase_if(promised_, [&](const auto& entry) { return entry.first.first == loser; });
   readers_.clear();
   Electorate newest;
@@ -267,6 +273,7 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   world_.history.on_leader(epoch, redis->data());
   mind_backup(index, epoch, redis->data());
   note_overruled_losses(epoch, redis->data());
+  stale_.on_ready(index, epoch);
   // All that older epochs ever acknowledge must be in here.
   if (epoch == *ready_.rbegin()) newest_ = redis->data();
   world_.trace(index, "leads epoch " + std::to_string(epoch) + " with " +
@@ -410,6 +417,7 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   ++acked_;
   write.acked = true;
   world_.outcomes.on_acked(id);
+  stale_.on_acked(id, write.epoch, quorum);
   if (world_.plan.checks_merges()) world_.merges.on_acked(id);
   if (!quorum) return;
   if (is_split_epoch(write.epoch)) world_.fail(node, "I3", "a split acknowledges a quorum write");

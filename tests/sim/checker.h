@@ -28,6 +28,7 @@
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/holdings.h"
 #include "tests/sim/node.h"
+#include "tests/sim/stale_judge.h"
 
 namespace azimuth::sim {
 
@@ -35,7 +36,7 @@ class World;
 
 class Checker {
  public:
-  explicit Checker(World& world) : world_(world), holdings_(world) {}
+  explicit Checker(World& world) : world_(world), holdings_(world), stale_(world) {}
 
   WriteId new_write();
   void on_save(std::size_t node, const GroupState* before, const GroupState& after);
@@ -136,6 +137,7 @@ class Checker {
 
   World& world_;
   TrueHoldings holdings_;
+  StaleJudge stale_;
   std::vector<Write> writes_{1};
   std::map<std::uint64_t, std::string> leader_of_;
   std::map<std::pair<std::size_t, std::uint64_t>, std::string> promised_;  // by node and epoch

@@ -14,7 +14,9 @@
 #include "tests/sim/member_scenarios.h"
 #include "tests/sim/procedure_scenarios.h"
 #include "tests/sim/region_scenarios.h"
+#include "tests/sim/return_scenarios.h"
 #include "tests/sim/split_scenarios.h"
+#include "tests/sim/stale_scenarios.h"
 #include "tests/sim/start_scenarios.h"
 #include "tests/sim/subscriber_scenarios.h"
 #include "tests/sim/tree_scenarios.h"
@@ -570,6 +572,8 @@ const std::vector<Scenario>& scenarios() {
     std::ranges::copy(subscriber_scenarios(), std::back_inserter(joined));
     std::ranges::copy(gray_scenarios(), std::back_inserter(joined));
     std::ranges::copy(absence_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(return_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(stale_scenarios(), std::back_inserter(joined));
     std::ranges::copy(fresh_scenarios(), std::back_inserter(joined));
     std::ranges::copy(busy_scenarios(), std::back_inserter(joined));
     std::ranges::copy(start_scenarios(), std::back_inserter(joined));
