@@ -149,6 +149,14 @@ groups:
           summary: "{{ $labels.member }} of {{ $labels.job }} holds writes that the data may lack"
           description: "Look at them there with azimuth conflicts --open, then apply some by --key or dismiss them. See incident.md in the manual."
 
+      - alert: AzimuthStartedEmpty
+        expr: max by (job) (azimuth_started_empty) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has lost all keys"
+          description: "A primary has started empty; azimuth history says when. Unless this is a cache, restore a backup."
+
       - alert: AzimuthShardDown
         expr: max by (job) (azimuth_shards_slots_served) < 16384
         for: 1m

@@ -7,6 +7,7 @@
 #include "conf/defects.h"
 #include "conf/split_epoch.h"
 #include "conf/text.h"
+#include "conf/units.h"
 #include "health/history/facts.h"
 #include "health/leadership/era.h"
 
@@ -148,6 +149,74 @@ std::optional<std::uint64_t> pause_of(const Succession& change) {
   return static_cast<std::uint64_t>(change.unix_ms - resigned.unix_ms) + resigned.paused_ms;
 }
 
+// --- whether the data went back ------------------------------------------------------------------
+
+// Whether a primary that began with `start` certainly lacked the `write` of `term`. A file may hold
+// any writes after its last checkpoint, so only a missing checkpoint shows where it ends.
+bool lacks(const Start& start, const Term& term, const WriteMark& write) {
+  if (start.from == Start::From::kCheckpoint)
+    return write.checkpoint && start.at < Position{term.epoch, *write.checkpoint};
+  if (start.from != Start::From::kOffset) return false;
+  return start.lineage == term.lineage ? start.at.offset < write.offset
+                                       : start.at < Position{term.epoch, write.offset};
+}
+
+// Measures the writes that the former primary held, and the new one's file lacks. They include
+// those of earlier terms, as far as each primary since then is known to have begun with them.
+Back writes_missing(const Succession& change, const std::vector<Succession>& all,
+                    const FactSet& facts) {
+  Back back;
+  std::int64_t first_ms = kUnixMsMax, last_ms = 0;
+  std::uint64_t beyond_file = 0;
+  Position kept{UINT64_MAX, UINT64_MAX};
+  for (const Term* term = &change.before;;) {
+    std::vector<WriteMark> writes = fact_at<Held>(facts, term->key()).value_or(Held{}).writes;
+    std::erase_if(writes, [&](const WriteMark& write) {
+      return Position{term->epoch, write.offset} > kept || !lacks(change.start, *term, write);
+    });
+    if (!writes.empty()) {
+      back.to = Back::To::kOlderFile;
+      const std::uint64_t last = writes.back().offset;
+      back.bytes += last - std::min(writes.front().offset, last);
+      if (change.start.lineage == term->lineage)
+        beyond_file = std::max(beyond_file, last - change.start.at.offset);
+      first_ms = std::min(first_ms, writes.front().unix_ms);
+      last_ms = std::max(last_ms, writes.back().unix_ms);
+    }
+    const auto began = std::ranges::find(all, term->key(), &Succession::key);
+    if (began == all.end() || began->before.epoch >= term->epoch ||
+        began->before.epoch < change.start.at.epoch)
+      break;
+    kept = std::min(kept, began->start.at);
+    term = &began->before;
+  }
+  back.bytes = std::max(back.bytes, beyond_file);
+  back.ms = static_cast<std::uint64_t>(std::max<std::int64_t>(last_ms - first_ms, 0));
+  return back;
+}
+
+Back went_back(const Succession& change, const std::vector<Succession>& all, const FactSet& facts) {
+  const Start& start = change.start;
+  if (change.in_split() || start.from == Start::From::kOther) return {};
+  const bool is_blank = start.from == Start::From::kNothing;
+  const Back missing = is_blank ? Back{} : writes_missing(change, all, facts);
+  if (!start.keyless) return missing;
+  // A file that lacks no write has no keys because they were deleted, or have expired.
+  const bool had_keys = fact_at<Held>(facts, change.before.key()).value_or(Held{}).has_keys;
+  return had_keys && (is_blank || missing.to != Back::To::kNone) ? Back{Back::To::kEmpty} : Back{};
+}
+
+std::string back_in_words(const Back& back, const std::string& primary) {
+  if (back.to == Back::To::kEmpty) return "all keys were lost: " + primary + " started empty";
+  std::vector<std::string> amounts;
+  if (back.bytes > 1) amounts.push_back(size_text(back.bytes, SizeStyle::kLong));
+  if (const std::uint64_t s = back.ms / 1000; s != 0)
+    amounts.push_back(s < 120 ? std::to_string(s) + " s" : std::to_string(s / 60) + " min");
+  return "the data went back: " + primary + " started from an older file" +
+         (amounts.empty() ? ""
+                          : ", which lacks at least " + joined(amounts, " and ") + " of writes");
+}
+
 // --- what it has cost ----------------------------------------------------------------------------
 
 // Returns why no acknowledged write can have been lost, or "" if that is not certain.
@@ -195,8 +264,10 @@ std::vector<std::string> count_tails(const std::vector<Tail>& tails, Record& rec
   return parts;
 }
 
-// Says which writes are not accounted for, if nothing proves that none was lost.
-std::pair<Fate, std::string> doubt_about(const Succession& change, const FactSet& facts) {
+// Says which writes are not accounted for, if nothing proves that none was lost. `is_back`
+// means that the data is known to lack writes.
+std::pair<Fate, std::string> doubt_about(const Succession& change, const FactSet& facts,
+                                         bool is_back) {
   const std::string former = primary_of(change.at_stake());
   const auto own = std::ranges::find(change.tails, former, &Tail::member);
   const std::optional<Settled> settled = fact_at<Settled>(facts, change.at_stake().key());
@@ -219,6 +290,7 @@ std::pair<Fate, std::string> doubt_about(const Succession& change, const FactSet
     return {Fate::kUnknown, "the last writes of " + former + " may be lost; " +
                                 change.tails.front().member + " has kept those that it had"};
   }
+  if (is_back) return {Fate::kUnknown, ""};
   if (change.resigned.stops && leads_again) {
     return {Fate::kUnknown,
             former + " stopped in order, so only writes that its files lacked can be lost"};
@@ -242,8 +314,11 @@ void add_outcome(const Succession& change, const std::vector<Succession>& all, c
     record.outcome = "nothing lost: " + proof;
     return;
   }
-  const auto [fate, doubt] = doubt_about(change, facts);
+  record.back = went_back(change, all, facts);
+  const bool is_back = record.back.to != Back::To::kNone;
+  const auto [fate, doubt] = doubt_about(change, facts, is_back);
   if (parts.empty()) record.fate = fate;
+  if (is_back) parts.insert(parts.begin(), back_in_words(record.back, record.to));
   if (!doubt.empty()) parts.push_back(doubt);
   record.outcome =
       parts.empty() ? "the merge of the last writes changed nothing" : joined(parts, "; ");

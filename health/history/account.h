@@ -1,7 +1,8 @@
 // Turns the members' facts into the records that operators read. This is the only place that
 // decides the outcome of a change.
 //
-// Invariant: "nothing lost" needs a proof (README.md), so a missing fact never leads to it. Pure.
+// Invariant: "nothing lost" needs a proof (README.md), so a missing fact never leads to it. The
+// same holds for "the data went back". Pure.
 #pragma once
 
 #include "health/history/fact_set.h"

@@ -39,6 +39,25 @@ void fields(auto& codec, MaybeConst<Term> auto& m) {
   codec(m.epoch), codec.text(m.lineage, kLineageBytes), codec.clipped(m.primary, kNameBytesMax);
 }
 
+// What the Redis of a new primary held when it was elected.
+struct Start {
+  enum class From : std::uint8_t {
+    kOther,       // Redis has kept running, or nothing shows how old its file is
+    kNothing,     // Redis has restarted, and has loaded nothing
+    kOffset,      // Redis has loaded a file that ends at `at`
+    kCheckpoint,  // Redis has loaded a file whose last checkpoint is `at`
+  };
+  From from = From::kOther;
+  Position at = {};          // the data reaches at least this far
+  std::string lineage = {};  // the lineage of `at`, for kOffset
+  bool keyless = false;
+};
+
+void fields(auto& codec, MaybeConst<Start> auto& m) {
+  codec.byte(m.from, Start::From::kCheckpoint), codec(m.at);
+  codec.text(m.lineage, kLineageBytes), codec(m.keyless);
+}
+
 // A new primary takes writes. That primary states this, or its followers if its release is older.
 struct Began {
   static constexpr std::uint8_t kTopic = 0;
@@ -51,6 +70,7 @@ struct Began {
   std::optional<std::uint64_t> vacant_ms = {};  // since the author last heard of a ready primary
   bool handed_over = false;                     // a switchover has been completed
   bool forced = false, restored = false;
+  Start start = {};  // release 0.6.0 states none
 
   std::string key() const { return term.key(); }
 };
@@ -60,6 +80,7 @@ void fields(auto& codec, MaybeConst<Began> auto& m) {
   if (codec.has(m.holds)) codec(*m.holds);
   if (codec.has(m.vacant_ms)) codec(*m.vacant_ms);
   codec(m.handed_over, m.forced, m.restored);
+  if (codec.more(m.start.from != Start::From::kOther || m.start.at != Position{})) codec(m.start);
 }
 
 // A primary says why it has given up its term. An empty `cause` takes that back.
@@ -152,6 +173,35 @@ struct Unresolved {
 
 void fields(auto& codec, MaybeConst<Unresolved> auto& m) {
   codec.text(m.member, kNameBytesMax), codec(m.open.writes, m.open.files);
+}
+
+// One write of a client, in the replication stream of a term.
+struct WriteMark {
+  std::uint64_t offset = 0;  // of the write's first byte; data that ends before it lacks the write
+  std::optional<std::uint64_t> checkpoint = {};  // the offset that an earlier checkpoint names
+  std::int64_t unix_ms = 0;
+
+  friend bool operator==(const WriteMark&, const WriteMark&) = default;
+};
+inline constexpr std::size_t kWriteMarksMax = 12;  // so many fit into a fact
+
+void fields(auto& codec, MaybeConst<WriteMark> auto& m) {
+  codec(m.offset), codec.number(m.unix_ms, kUnixMsMax);
+  if (codec.has(m.checkpoint)) codec(*m.checkpoint);
+}
+
+// A primary says what its Redis holds, so that a later one can tell whether the data went back.
+struct Held {
+  static constexpr std::uint8_t kTopic = 7;
+  Term term = {};
+  bool has_keys = false;
+  std::vector<WriteMark> writes = {};  // some of this term's writes, oldest first
+
+  std::string key() const { return term.key(); }
+};
+
+void fields(auto& codec, MaybeConst<Held> auto& m) {
+  codec(m.term, m.has_keys), codec.list(m.writes, kWriteMarksMax, codec);
 }
 
 // Returns the fact of type T under `key`, or nothing if it is missing or malformed.

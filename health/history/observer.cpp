@@ -5,12 +5,17 @@
 #include <utility>
 
 #include "conf/text.h"
+#include "health/leadership/loaded_data.h"
 #include "health/merge/split.h"
 
 namespace azimuth::history {
 namespace {
 
 using Names = std::vector<std::string>;
+
+// Each statement makes every member save its history. So while writes go on, the pause between two
+// doubles up to the longer of these.
+constexpr Duration kHeldPauseLeast = seconds(1), kHeldPauseMost = seconds(10);
 
 // Both lists must be sorted.
 Names names_without(const Names& names, const Names& others) {
@@ -44,6 +49,33 @@ std::optional<std::uint64_t> reach_into(const Term& term, const std::vector<Fork
   return std::nullopt;
 }
 
+Start start_of(const GroupState& state, const LocalRedis& redis) {
+  const LoadedData data = loaded_data(state, redis);
+  Start start{.at = data.checkpoint.position, .keyless = redis.empty};
+  if (data.position) start.at = base_of(history_of(state, redis), *data.position);
+  if (!data.restarted() || state.restoring) return start;
+  // Without a checkpoint, a snapshot of Redis 6 whose keys have expired looks like no file at all.
+  const bool may_hide_file =
+      redis.release.major == 6 && redis.persists && state.members.checkpoints_from == kNoLimit;
+  if (data.position) {
+    start.from = Start::From::kOffset;
+    start.lineage = lineage_of(data.replid);
+  } else if (start.at != Position{}) {
+    start.from = Start::From::kCheckpoint;
+  } else if (redis.empty && redis.checkpoints.empty() && !redis.has_appended && data.offset == 0 &&
+             !may_hide_file) {
+    start.from = Start::From::kNothing;
+  }
+  return start;
+}
+
+// A database with a single key may hold only the checkpoint. That key avoids database 0 if it can.
+bool has_keys_of_clients(const InfoFields& info, const LocalRedis& redis) {
+  return std::ranges::any_of(info.keyspace(), [&](const auto& database) {
+    return database.second > (database.first == 0 && redis.needs.databases != 1 ? 0U : 1U);
+  });
+}
+
 // Returns the terms whose primary may still bring writes.
 std::vector<Term> unsettled_in(const FactSet& facts) {
   std::vector<Term> terms;
@@ -74,7 +106,9 @@ Observer::Observer(Exchange& exchange, const GroupState& saved)
 
 void Observer::on_round(const Sight& sight) {
   watch_resignation(sight);
+  watch_start(sight);
   watch_term(sight);
+  watch_data(sight);
   watch_tail(sight);
   watch_own_end(sight);
   watch_members(sight);
@@ -98,6 +132,12 @@ void Observer::on_round(const Sight& sight) {
   }
 }
 
+void Observer::on_stream(std::string_view replid, std::uint64_t offset, std::string_view bytes,
+                         std::int64_t unix_ms) {
+  if (held_.term.epoch != 0 && replid.starts_with(held_.term.lineage))
+    writes_.on_stream(offset, bytes, unix_ms);
+}
+
 // --- changes of primary --------------------------------------------------------------------------
 
 void Observer::watch_resignation(const Sight& sight) {
@@ -111,6 +151,15 @@ void Observer::watch_resignation(const Sight& sight) {
                                           ms_until(sight.now, since), told.hands_over, told.stops});
 }
 
+// Redis is looked at before its promotion, which hides where its data came from.
+void Observer::watch_start(const Sight& sight) {
+  const ConsensusState& core = sight.core;
+  if (!core.lead || !core.lead->claimed || core.lead->epoch == last_.epoch) return;
+  if (core.lead->run_id == start_run_id_ && !core.is_restoring()) return;
+  start_run_id_ = core.lead->run_id;
+  start_ = start_of(core.state, core.redis);
+}
+
 void Observer::watch_term(const Sight& sight) {
   const ConsensusState& core = sight.core;
   const GroupView& view = sight.view;
@@ -122,6 +171,7 @@ void Observer::watch_term(const Sight& sight) {
     if (view.leading || (!sight.primary_keeps_history && voted_in_ == term.epoch))
       state_beginning(sight, term);
     resigned_ = resigned_ && !view.leading;
+    start_run_id_.clear();
   } else if (view.leading && !primary_seen_ && fact_at<Resigned>(exchange_.facts(), term.key())) {
     exchange_.state(sight.unix_ms, Resigned{term});  // the term goes on after a restart
   }
@@ -152,8 +202,38 @@ void Observer::state_beginning(const Sight& sight, const Term& term) {
     began.last_accepted = core.lead->last_accepted;
     began.forced = core.lead->forced;
     began.restored = core.restore && core.restore->epoch == term.epoch;
+    if (start_run_id_ == core.lead->run_id) began.start = start_;
   }
   exchange_.state(sight.unix_ms, began);
+}
+
+void Observer::watch_data(const Sight& sight) {
+  const GroupView& view = sight.view;
+  const bool leads = view.leading && view.leader_ready && view.epoch == led_.epoch;
+  const Fork* const fork = leads && held_.term != led_ ? sight.core.fork_of(led_.epoch) : nullptr;
+  if (fork != nullptr && !is_split_epoch(fork->epoch)) {
+    held_ = fact_at<Held>(exchange_.facts(), led_.key()).value_or(Held{});
+    held_.term = led_;
+    has_keys_ = held_.has_keys;
+    writes_ = WriteWatch({fork->epoch, fork->begin}, held_.writes);
+    held_pause_ = kHeldPauseLeast;
+    keys_counted_ = state_held_at_ = kLongAgo;
+  }
+  if (held_.term.epoch == 0) return;
+  const LocalRedis& redis = sight.redis;
+  if (leads && sight.info != nullptr && redis.alive && !redis.loading &&
+      std::exchange(keys_counted_, redis.asked.at) != redis.asked.at &&
+      lineage_of(sight.info->text("master_replid")) == held_.term.lineage)
+    has_keys_ = has_keys_of_clients(*sight.info, redis);
+  // That the keys are gone is stated at once, or a crash would get the blame.
+  const bool is_due = !leads || (held_.has_keys && !has_keys_) || sight.now >= state_held_at_;
+  if (is_due && (has_keys_ != held_.has_keys || writes_.marks() != held_.writes)) {
+    held_ = {held_.term, has_keys_, writes_.marks()};
+    exchange_.state(sight.unix_ms, held_);
+    state_held_at_ = sight.now + held_pause_;
+    held_pause_ = std::min(held_pause_ + held_pause_, kHeldPauseMost);
+  }
+  if (last_.epoch != held_.term.epoch) held_ = {};
 }
 
 // --- the writes of a former primary --------------------------------------------------------------

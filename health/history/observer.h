@@ -5,12 +5,15 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "health/history/exchange.h"
 #include "health/history/facts.h"
+#include "health/history/write_watch.h"
 #include "health/leadership/consensus/consensus_state.h"
 #include "session/floor.h"
+#include "session/info_fields.h"
 
 namespace azimuth::history {
 
@@ -28,6 +31,7 @@ class Observer {
     Tail tail = {};          // the id, state and counts of this node's last merge, if it had one
     bool merging = false;    // some tail is still to be saved or merged
     MergedTail merged = {};  // the last tail of which no write was left out
+    const InfoFields* info = nullptr;  // Redis's last reply to INFO; null without a Redis
   };
 
   // `saved` is the state with which the node starts. `exchange` must outlive this object.
@@ -35,11 +39,16 @@ class Observer {
 
   // Call after each change of what `sight` shows.
   void on_round(const Sight& sight);
+  // Takes the next `bytes` of the local Redis's replication stream, which end at `offset`.
+  void on_stream(std::string_view replid, std::uint64_t offset, std::string_view bytes,
+                 std::int64_t unix_ms);
 
  private:
   void watch_resignation(const Sight& sight);
+  void watch_start(const Sight& sight);
   void watch_term(const Sight& sight);
   void state_beginning(const Sight& sight, const Term& term);
+  void watch_data(const Sight& sight);
   void watch_tail(const Sight& sight);
   void watch_own_end(const Sight& sight);
   void watch_members(const Sight& sight);
@@ -55,6 +64,17 @@ class Observer {
   std::uint64_t voted_in_ = 0;  // the epoch of the last election in which this node took part
   // Redis has failed to apply a write. LocalRedis::diverged ends too early, at the promotion.
   bool diverged_ = false;
+
+  // What Redis held when it first won an election after the term `last_`, and which process it was.
+  Start start_;
+  std::string start_run_id_;
+
+  // The data of this node's term: what was stated last, what is known now, and when to state that.
+  Held held_;
+  bool has_keys_ = false;
+  WriteWatch writes_;
+  Instant keys_counted_{}, state_held_at_{};
+  Duration held_pause_{};
 
   std::optional<Instant> primary_seen_;  // when a ready primary was last known to hold its lease
   // On the primary: when Redis last answered, and since when a hand-over holds writes.

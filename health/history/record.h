@@ -42,6 +42,23 @@ inline constexpr std::array<std::string_view, 7> kFateNames = {
     "none", "nothing_lost", "merged", "set_aside", "pending", "unknown", "replaced"};
 inline std::string_view to_string(Fate fate) { return name_of(kFateNames, fate); }
 
+// How far the data went back when a primary began. It is set only if that is certain.
+struct Back {
+  enum class To : std::uint8_t {
+    kNone,
+    kEmpty,      // the primary began without keys, although the cluster had some
+    kOlderFile,  // the primary loaded a file that lacks writes
+  };
+  To to = To::kNone;
+  // For kOlderFile: lower bounds on the missing part of the replication stream, and on the time
+  // from the first missing write to the last. Each is 0 if no bound is known.
+  std::uint64_t bytes = 0, ms = 0;
+
+  friend bool operator==(const Back&, const Back&) = default;
+};
+inline constexpr std::array<std::string_view, 3> kBackNames = {"none", "empty", "older_file"};
+inline std::string_view to_string(Back::To to) { return name_of(kBackNames, to); }
+
 struct Record {
   std::int64_t unix_ms = 0;  // when the change was complete, by the primary's clock
   Kind kind = Kind::kMembers;
@@ -52,6 +69,7 @@ struct Record {
   std::uint64_t merged = 0, superseded = 0, set_aside = 0;  // counts of writes
   // Plain words without a full stop. `cause` and `outcome` may be empty.
   std::string title = {}, cause = {}, outcome = {};
+  Back back = {};
 
   friend bool operator==(const Record&, const Record&) = default;
 };

@@ -60,15 +60,6 @@ class CommandWalk {
   bool in_transaction_ = false, malformed_ = false;
 };
 
-std::optional<Checkpoint> stored_by(const Words& words) {
-  if (!is_about_checkpoint(words)) return std::nullopt;
-  std::string_view text = words.back();
-  // A checkpoint may be stored as a Redis function library. The library's source begins with `#`
-  // and holds the checkpoint as a quoted string.
-  if (text.starts_with('#')) take_until(text, '\'');
-  return checkpoint_from(take_until(text, '\''));
-}
-
 struct PlacedCheckpoint {
   Checkpoint checkpoint;
   std::size_t begin = 0, end = 0;  // the bytes of the command that stores it
@@ -209,6 +200,15 @@ std::optional<AofTail> tail_by_checkpoint(const AofEnd& file, std::string_view w
 }
 
 }  // namespace
+
+std::optional<Checkpoint> stored_by(const Words& words) {
+  if (!is_about_checkpoint(words)) return std::nullopt;
+  std::string_view text = words.back();
+  // A checkpoint may be stored as a Redis function library. The library's source begins with `#`
+  // and holds the checkpoint as a quoted string.
+  if (text.starts_with('#')) take_until(text, '\'');
+  return checkpoint_from(take_until(text, '\''));
+}
 
 // A checkpoint is repeated if Redis's reply was lost. The first copy counts, in the stream as in
 // the file. All copies lie after the offset that they name.

@@ -25,6 +25,9 @@
 
 namespace azimuth::merge {
 
+// Returns the checkpoint that this command stores, if any.
+std::optional<Checkpoint> stored_by(const Words& words);
+
 // The end of the history that both primaries share.
 struct SharedEnd {
   std::string replid;

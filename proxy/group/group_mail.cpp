@@ -4,6 +4,7 @@
 
 #include "health/operations/set_aside_finding.h"
 #include "health/operations/size_findings.h"
+#include "health/operations/started_empty.h"
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
 
@@ -64,6 +65,7 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset, std::strin
   merges_.on_written(offset, bytes);
   if (published_.leading) {
     if (replid == published_.replid) checkpoints_.on_stream(offset, bytes);
+    history_.on_stream(replid, offset, bytes);
     announcer_.on_written(replid, offset);
     return copies_.on_written(offset);
   }
@@ -244,6 +246,9 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
 LocalRedis Group::facts_to_share(Instant now) {
   LocalRedis facts = redis_.current_facts();
   facts.last_checkpoint = checkpoints_.last();
+  facts.confirmed_checkpoint = checkpoints_.confirmed();
+  facts.last_write = checkpoints_.last_write();
+  facts.files_changed = redis_.watch_files(leadership_.state(), facts);
   facts.refuses_users = config_.standing().reluctant;
   if (!facts.disk_trouble.empty() && !may_leave_bad_disk(now)) facts.disk_trouble.clear();
   // While an application moves in, its clients could not follow the first primary to another.
@@ -404,6 +409,8 @@ Findings Group::findings() const {
   merges_.add_findings(all);
   for (const auto& [member, held] : history_.report()->unresolved)
     all.push_back(writes_set_aside(member, held));
+  if (auto emptied = started_empty(*history_.report(), history_unix_ms(clock_now())))
+    all.push_back(std::move(*emptied));
   if (const unsigned copies = pilot() != nullptr ? pilot()->repeated_copies() : 0; copies != 0)
     all.push_back(copies_repeat(gossip_.self().id, copies));
   if (const std::string trouble = checkpoints_.trouble(); !trouble.empty()) {

@@ -101,8 +101,9 @@ void put_notices(json& document, const Picture& picture) {
 }
 
 // Only an outcome that accounts for every acknowledged write is green.
-Tone tone_of(history::Fate fate) {
-  switch (fate) {
+Tone tone_of(const history::Record& record) {
+  if (record.back.to != history::Back::To::kNone) return Tone::kWarning;
+  switch (record.fate) {
     case history::Fate::kNothingLost:
     case history::Fate::kMerged:
       return Tone::kGood;
@@ -119,7 +120,7 @@ Tone tone_of(history::Fate fate) {
 
 json change_json(const history::Record& record) {
   json object = {{"at", record.unix_ms},
-                 {"tone", to_string(tone_of(record.fate))},
+                 {"tone", to_string(tone_of(record))},
                  {"title", record.title},
                  {"cause", in_plain_words(record.cause)},
                  {"outcome", record.outcome}};

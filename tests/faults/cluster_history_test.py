@@ -1,17 +1,19 @@
 #!/usr/bin/python3
 """Tests `azimuth history`: its records, their outcomes, and that they outlive restarts and lost files."""
-# load: 40 s, 15 % of a core
+# load: 55 s, 15 % of a core
 import json
 import pathlib
+import re
 import shutil
 from typing import Any
 
 from backups import azimuth, folder, succeeds
+from disks import OLD_RDB, ask, boot, cut_power, save
 from splits import MergingCluster, Split
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, needs, only_azimuth, wait_until
 
 
 def records_at(node: ClusterNode) -> list[dict[str, Any]]:
@@ -24,6 +26,19 @@ def wait_record(cluster: Cluster, **fields: Any) -> dict[str, Any]:
         found = wait_until(lambda: [each for each in records_at(node) if fields.items() <= each.items()], 60,
                            f"{node.id} shows {fields}")
     return dict(found[-1])
+
+
+def wait_data_stated(cluster: Cluster, writes: int) -> None:
+    """Waits until each member has saved that the primary has keys, and has taken this many writes (history::Held)."""
+    primary = cluster.wait_whole()
+    lineage = primary.redis_info("master_replid")[:16].encode()
+    fact = re.compile(rb"\x07.\d+ %s.{7,12}\x10%s.%s\x01\x%02x" % (lineage, lineage, primary.id.encode(), writes), re.S)
+    files = [pathlib.Path(node.data_dir, "cluster.history") for node in cluster.nodes]
+    wait_until(lambda: all(each.exists() and fact.search(each.read_bytes()) for each in files), 60, "the fact is saved")
+
+
+def warns_of_empty_start(node: ClusterNode) -> bool:
+    return "\nazimuth_started_empty 1\n" in node.get("/metrics")[1]
 
 
 @only_azimuth
@@ -97,6 +112,53 @@ def a_forced_election_is_recorded(stage: Stage) -> None:
             node.start()
         wait_until(lambda: azimuth(stage, kept, "elect", "--force", kept.id).returncode == 0, 60, "the election")
         wait_record(cluster, kind="forced", to=kept.id, outcome="unknown")
+
+
+@only_azimuth
+def an_empty_start_after_there_were_keys_needs_attention_until_a_restore(stage: Stage) -> None:
+    def kill_every_redis() -> ClusterNode:
+        epoch = wait_record(cluster, to=cluster.wait_whole().id)["epoch"]
+        for node in cluster.nodes:
+            node.redis.freeze()
+        for node in cluster.nodes:
+            node.redis.process.kill()
+            node.redis.process.wait()
+        for node in cluster.nodes:
+            node.redis.restart()
+        wait_until(lambda: records_at(cluster.nodes[0])[-1]["epoch"] > epoch, 60, "an election")
+        return cluster.wait_whole()
+
+    with Cluster(stage) as cluster:
+        primary = kill_every_redis()
+        cluster.write(primary, "k", "v")
+        wait_data_stated(cluster, writes=1)
+        assert {each["went_back"] for each in records_at(primary)} == {"none"}
+        backup = folder() / "backup.rdb"
+        succeeds(azimuth(stage, primary, "backup", backup))
+        primary = kill_every_redis()
+        wait_record(cluster, went_back="empty", to=primary.id)
+        succeeds(azimuth(stage, primary, "status"), "all keys were lost", "azimuth restore")
+        assert all(warns_of_empty_start(node) for node in cluster.nodes)
+        succeeds(azimuth(stage, primary, "restore", backup, "--yes"))
+        wait_until(lambda: not any(map(warns_of_empty_start, cluster.nodes)), what="the warning ends")
+        assert ask(cluster.wait_whole(), "GET", "k") == b"v"
+
+
+@only_azimuth
+@needs(redis=(7, 0))  # Redis 6 takes no position from its snapshot.
+def a_start_from_an_older_snapshot_is_recorded_after_a_power_cut(stage: Stage) -> None:
+    with Cluster(stage, members=1, redis=OLD_RDB) as cluster:
+        node = cluster.wait_whole()
+        cluster.write(node, "saved", "v")
+        wait_data_stated(cluster, writes=1)
+        save(node)
+        cluster.write(node, "lost", "v")
+        wait_data_stated(cluster, writes=2)
+        cut_power([node])
+        boot([node])
+        record = wait_record(cluster, kind="reelection", went_back="older_file", outcome="unknown")
+        assert record["back_bytes"] > 0 and ask(node, "MGET", "saved", "lost") == [b"v", None], record
+        assert not warns_of_empty_start(node)
 
 
 if __name__ == "__main__":

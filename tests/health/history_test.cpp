@@ -6,6 +6,8 @@
 
 #include "health/history/account.h"
 #include "health/history/observer.h"
+#include "health/history/write_watch.h"
+#include "health/operations/started_empty.h"
 #include "tests/catch.h"
 
 namespace azimuth::history::history_test {
@@ -48,6 +50,17 @@ struct Failover {
   Began began{.term = of_b, .before = of_a, .unix_ms = 9000, .last_accepted = 4, .holds = 500};
   Tail tail{.member = "a", .merge_id = of_a.lineage + "-500", .found_in = 7};
   Exchange exchange{{}, 0};
+};
+
+// a had keys, and took writes at the offsets 600 and 3000, the second one after a checkpoint.
+struct Crash : Failover {
+  Crash() { began.holds.reset(); }
+  Back back() {
+    state(held, began);
+    return last().back;
+  }
+
+  Held held{of_a, true, {{600, {}, 1000}, {3000, 2000, 91'000}}};
 };
 
 }  // namespace
@@ -222,6 +235,105 @@ TEST_CASE_METHOD(Failover, "history: a guess after a restart does not erase a me
   state(tail);
   converse(restarted, exchange, restarted.on_tick({}, {"b"}).at(0).bytes, [] { return false; });
   CHECK(account_of(restarted.facts()).records.back().set_aside == 51);
+}
+
+TEST_CASE_METHOD(Crash, "history: a start is empty only if keys were lost") {
+  began.start = {.from = Start::From::kNothing, .keyless = true};
+  bool is_empty = false;
+  SECTION("Redis has loaded nothing") { is_empty = true; }
+  SECTION("its snapshot is from before the keys") {
+    began.start = {Start::From::kOffset, {4, 0}, of_a.lineage, true};
+    is_empty = true;
+  }
+  SECTION("clients had deleted all keys") { held.has_keys = false; }
+  SECTION("the keys of a complete file have expired") {
+    began.start = {Start::From::kOffset, {4, 3100}, of_a.lineage, true};
+  }
+  SECTION("Redis has kept running") { began.start.from = Start::From::kOther; }
+  SECTION("the former primary has stated nothing") { held.term.epoch = 3; }
+  SECTION("a backup is restored") { began.restored = true; }
+  CHECK(back() == (is_empty ? Back{Back::To::kEmpty} : Back{}));
+  CHECK(says("b started empty") == is_empty);
+  CHECK(started_empty(account_of(exchange.facts()), began.unix_ms).has_value() == is_empty);
+}
+
+TEST_CASE_METHOD(Crash, "history: the warning about an empty start ends") {
+  began.start = {.from = Start::From::kNothing, .keyless = true};
+  const Term later{8, std::string(kLineageBytes, 'c'), "c"};
+  state(held, began, Began{.term = later, .before = of_b});
+  const auto warns = [&](std::int64_t minutes) {
+    return started_empty(account_of(exchange.facts()), began.unix_ms + minutes * 60'000)
+        .has_value();
+  };
+  CHECK(warns(59));
+  CHECK_FALSE(warns(60));
+  CHECK_FALSE(warns(-60));
+  state(Began{.term = later, .before = of_b, .restored = true});
+  CHECK_FALSE(warns(0));
+}
+
+TEST_CASE_METHOD(Crash, "history: a file is older only if it is known to lack a write") {
+  using From = Start::From;
+  const auto back_from = [&](From from, Position at, const std::string& lineage = "") {
+    began.start = {from, at, lineage};
+    return back();
+  };
+  CHECK(back_from(From::kOffset, {4, 3000}, of_a.lineage) == Back{});
+  CHECK(back_from(From::kOffset, {4, 700}, of_a.lineage) == Back{Back::To::kOlderFile, 2300, 0});
+  CHECK(back_from(From::kOffset, {3, 9000}, "other") == Back{Back::To::kOlderFile, 2400, 90'000});
+  CHECK(says("older file, which lacks at least 2.3 KiB and 90 s of writes"));
+  // An AOF may hold any writes after its last checkpoint.
+  CHECK(back_from(From::kCheckpoint, {4, 2000}) == Back{});
+  CHECK(back_from(From::kCheckpoint, {4, 100}) == Back{Back::To::kOlderFile, 0, 0});
+  CHECK(back_from(From::kOther, {4, 100}) == Back{});
+}
+
+TEST_CASE_METHOD(Crash, "history: an idle primary passes on only the writes that it began with") {
+  const std::uint64_t offset = GENERATE(500U, 700U);
+  began.start.at = {4, offset};
+  state(held, began,
+        Began{.term = {8, std::string(kLineageBytes, 'c'), "c"},
+              .before = of_b,
+              .start = {Start::From::kOffset, {4, 500}, of_a.lineage}});
+  CHECK(last().back == (offset == 500 ? Back{} : Back{Back::To::kOlderFile, 100, 0}));
+}
+
+TEST_CASE("history: only a client's write leaves a mark") {
+  WriteWatch watch({4, 100});
+  const std::string write = merge::encode({"SET", "k", std::string(100, 'v')});
+  watch.on_stream(write.size(), write, 0);  // of the term before
+  const std::string checkpoint = to_text(Checkpoint{1, {4, 100}, "id", 100});
+  for (const merge::Command& command :
+       {merge::Command{"ping"}, merge::Command{"PUBLISH", "c", "m"}, merge::Command{"DEL", "k"},
+        merge::Command{"SELECT", "0"}, merge::Command{"REPLCONF", "GETACK", "*"},
+        load_checkpoint_library(checkpoint), set_checkpoint_key(checkpoint)}) {
+    const std::string bytes = merge::encode(command);
+    for (std::size_t cut = 0; cut <= bytes.size(); ++cut) {
+      watch.on_stream(1000, bytes.substr(0, cut), 0);
+      watch.on_stream(1000, bytes.substr(cut), 0);
+    }
+  }
+  CHECK(watch.marks().empty());
+  watch.on_stream(2049, write.substr(0, 50), 7);
+  CHECK(watch.marks() == std::vector<WriteMark>{{2000, 100, 7}});
+}
+
+TEST_CASE("history: a day of writes fits into a fact, and dates files of any age") {
+  constexpr std::int64_t kDayMs = 86'400'000;
+  constexpr std::uint64_t kFirst = UINT64_MAX / 2;
+  WriteWatch watch({4, 0});
+  const std::string bytes = merge::encode(set_checkpoint_key(to_text({1, {4, kFirst}, "id", 0}))) +
+                            merge::encode({"INCR", "n"});
+  for (std::int64_t ms = 0; ms <= kDayMs; ms += 3000)
+    watch.on_stream(kFirst + static_cast<std::uint64_t>(ms), bytes, kUnixMsMax - kDayMs + ms);
+  const Term term{UINT64_MAX, std::string(kLineageBytes, 'a'), std::string(kNameBytesMax, 'a')};
+  CHECK(to_wire(Held{term, true, watch.marks()}).size() <= kFactBodyBytesMax);
+  for (std::int64_t age_ms = 60'000; age_ms < kDayMs; age_ms *= 2) {
+    CAPTURE(age_ms);
+    CHECK(std::ranges::any_of(watch.marks(), [&](const WriteMark& each) {
+      return kUnixMsMax - each.unix_ms <= age_ms && kUnixMsMax - each.unix_ms >= age_ms / 10;
+    }));
+  }
 }
 
 }  // namespace azimuth::history::history_test

@@ -507,8 +507,10 @@ TEST_CASE("the history's datagrams, file and facts keep their bytes") {
   };
   const auto term = [](Values& v) { return history::Term{v.n(), v.text(), v.text()}; };
   pin_fact([&](Values v) {
-    return history::Began{term(v), term(v),  v.n(),    v.n(),   v.n(),
-                          v.n(),   v.flag(), v.flag(), v.flag()};
+    history::Began began{term(v), term(v),  v.n(),    v.n(),   v.n(),
+                         v.n(),   v.flag(), v.flag(), v.flag()};
+    began.start = {history::Start::From::kCheckpoint, v.position(), v.text(), v.flag()};
+    return began;
   });
   pin_fact([&](Values v) {
     return history::Resigned{term(v), v.text(), v.n(), v.n(), v.flag(), v.flag()};
@@ -521,6 +523,7 @@ TEST_CASE("the history's datagrams, file and facts keep their bytes") {
   });
   pin_fact([](Values v) { return history::MembersChanged{v.n(), v.n(), v.text()}; });
   pin_fact([](Values v) { return history::Unresolved{v.text(), {v.n(), v.n()}}; });
+  pin_fact([&](Values v) { return history::Held{term(v), v.flag(), {{v.n(), v.n(), v.n()}}}; });
 }
 
 TEST_CASE("the frames and notes of a link keep their bytes") {

@@ -10,6 +10,11 @@ constexpr std::string_view kCopyEnd = "0123456789012345678901234567890123456789"
 constexpr std::string_view kCopyBegin =
     "$EOF:0123456789012345678901234567890123456789\r\nREDIS0010";
 
+// A write is a command of three words, so that azimuth can tell it from pings and checkpoints: this
+// head, "#INDEX", and padding whose length has as many digits as an index.
+constexpr std::string_view kWriteHead = "*3\r\n$1\r\nW\r\n$9\r\n";
+constexpr std::size_t kWriteBytesLeast = kWriteHead.size() + 2 * (kIndexDigits + 3) + 2;
+
 std::string index_text(std::size_t index) {
   const std::string digits = std::to_string(index);
   return std::string(kIndexDigits - digits.size(), '0') + digits;
@@ -35,7 +40,14 @@ void StreamBytes::encode(const StreamMessage& message, std::string& out) {
     // middle of an item, the remaining length may be so short that resize() truncates the index.
     // That is harmless: only azimuth's own replication connection starts there, and azimuth does
     // not decode the index.
-    out.append("#").append(index_text(items_.size())).resize(end, '.');
+    const std::size_t size = end - out.size();
+    if (message.item->write == 0 || message.item->erases || size < kWriteBytesLeast) {
+      out.append("#").append(index_text(items_.size())).resize(end, '.');
+    } else {
+      out.append(kWriteHead).append("#").append(index_text(items_.size())).append("\r\n$");
+      out.append(index_text(size - kWriteBytesLeast)).append("\r\n").resize(end - 2, '.');
+      out.append("\r\n");
+    }
     items_.push_back(*message.item);
   }
 }
@@ -44,9 +56,10 @@ std::optional<StreamMessage> StreamBytes::decode(std::string_view& bytes) const 
   while (bytes.starts_with('\n')) bytes.remove_prefix(1);  // keep-alive newlines
   StreamMessage message;
   std::size_t size = 0;
-  if (bytes.starts_with('#')) {
-    if (bytes.size() <= kIndexDigits) return std::nullopt;
-    message.item = items_.at(index_at(bytes, 1));
+  if (bytes.starts_with('#') || bytes.starts_with(kWriteHead)) {
+    const std::size_t at = bytes.starts_with('#') ? 1 : kWriteHead.size() + 1;
+    if (bytes.size() < at + kIndexDigits) return std::nullopt;
+    message.item = items_.at(index_at(bytes, at));
     size = message.item->end - message.item->begin;
   } else if (bytes.starts_with('*')) {
     std::string_view rest = bytes;

@@ -35,7 +35,10 @@ Json history_record_json(const history::Record& record) {
           {"outcome_text", record.outcome},
           {"merged", record.merged},
           {"superseded", record.superseded},
-          {"set_aside", record.set_aside}};
+          {"set_aside", record.set_aside},
+          {"went_back", to_string(record.back.to)},
+          {"back_bytes", record.back.bytes},
+          {"back_ms", record.back.ms}};
 }
 
 // Returns "-" if the pause is unknown, as text_of() does.

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "conf/split_epoch.h"
+#include "health/operations/started_empty.h"
 #include "proxy/control/admin/figures.h"
 #include "proxy/control/admin/status.h"
 
@@ -404,6 +405,10 @@ void append_group_facts(Text& text, const NodeReport& node) {
   if (node.cluster->syncs) append_syncs(text, *node.cluster->syncs);
   if (node.cluster->merges) append_merges(text, *node.cluster->merges);
   append_set_aside(text, node);
+  text.single("azimuth_started_empty",
+              "Whether a primary has started empty in the last hour, although the cluster had "
+              "keys. A restore resets it.",
+              std::ranges::count(node.findings, kStartedEmpty, &Finding::name) != 0);
 }
 
 void append_certificates(Text& text, const NodeReport& node) {

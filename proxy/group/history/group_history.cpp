@@ -1,9 +1,7 @@
 // Shows the Group's state to its HistoryKeeper.
-#include <algorithm>
 #include <utility>
 
 #include "health/merge/rules.h"
-#include "proxy/base/clock.h"
 #include "proxy/group/group.h"
 
 namespace azimuth {
@@ -29,17 +27,17 @@ void Group::keep_history(Instant now) {
   if (const auto open = merges_.set_aside().open()) history_.set_unresolved(*open);
   merge::MergeReport merges = merges_.report();
   const NodeRecord* const primary = gossip_.find(published_.leader);
-  history_.on_round(
-      {.now = now,
-       .unix_ms = std::clamp<std::int64_t>((now + clock_day()).ms, 0, history::kUnixMsMax),
-       .core = leadership_.core(),
-       .view = published_,
-       .saved = barrier_.state(),
-       .redis = pilot() != nullptr ? pilot()->facts() : redis_.reported_facts(),
-       .primary_keeps_history = primary == nullptr || primary->keeps_history,
-       .tail = tail_for_history(merges.last),
-       .merging = merges_.pending() || merges.last.under_way(),
-       .merged = std::move(merges.merged)});
+  history_.on_round({.now = now,
+                     .unix_ms = history_unix_ms(now),
+                     .core = leadership_.core(),
+                     .view = published_,
+                     .saved = barrier_.state(),
+                     .redis = pilot() != nullptr ? pilot()->facts() : redis_.reported_facts(),
+                     .primary_keeps_history = primary == nullptr || primary->keeps_history,
+                     .tail = tail_for_history(merges.last),
+                     .merging = merges_.pending() || merges.last.under_way(),
+                     .merged = std::move(merges.merged),
+                     .info = pilot() != nullptr ? &pilot()->last_info() : nullptr});
 }
 
 }  // namespace azimuth

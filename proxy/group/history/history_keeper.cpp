@@ -1,10 +1,12 @@
 #include "proxy/group/history/history_keeper.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "health/history/account.h"
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 
 namespace azimuth {
@@ -28,6 +30,10 @@ history::Archive load_history(const StateFile& directory) {
 
 }  // namespace
 
+std::int64_t history_unix_ms(Instant now) {
+  return std::clamp<std::int64_t>((now + clock_day()).ms, 0, history::kUnixMsMax);
+}
+
 HistoryKeeper::HistoryKeeper(const StateFile& directory, Messenger& messenger,
                              const GroupState& state)
     : messenger_(messenger),
@@ -50,6 +56,11 @@ void HistoryKeeper::on_round(const history::Observer::Sight& sight) {
     exchange_.compare_soon(sight.now);
   send_due(sight.now);
   save_if_due(sight.now);
+}
+
+void HistoryKeeper::on_stream(std::string_view replid, std::uint64_t offset,
+                              std::string_view bytes) {
+  observer_.on_stream(replid, offset, bytes, history_unix_ms(clock_now()));
 }
 
 void HistoryKeeper::on_datagram(Instant now, const Envelope& envelope) {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string_view>
 
 #include "health/history/observer.h"
 #include "health/history/record.h"
@@ -15,6 +16,9 @@
 #include "proxy/group/network/messenger.h"
 
 namespace azimuth {
+
+// Returns the time of day at `now`, within the range that the history can store.
+std::int64_t history_unix_ms(Instant now);
 
 class HistoryKeeper {
  public:
@@ -26,6 +30,8 @@ class HistoryKeeper {
   void set_unresolved(SetAside open) { unresolved_ = open; }
   // Call at the end of each round of the Group, and at least once a second.
   void on_round(const history::Observer::Sight& sight);
+  // Takes the next `bytes` of the primary's replication stream, which end at `offset`.
+  void on_stream(std::string_view replid, std::uint64_t offset, std::string_view bytes);
   void on_datagram(Instant now, const Envelope& envelope);
 
   // Never null. The same object is returned until the history changes.

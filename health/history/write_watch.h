@@ -1,0 +1,37 @@
+// Finds writes of clients in a primary's replication stream. An offset alone shows no write, since
+// pings, checkpoints, messages and expiry move it too.
+//
+// Invariant: each mark stands for a real write. Writes may be missed, because only the beginning of
+// each piece of the stream is read, which keeps the cost low under load. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "health/history/facts.h"
+#include "health/merge/command.h"
+
+namespace azimuth::history {
+
+class WriteWatch {
+ public:
+  // The term begins at `begin`. `earlier` are the marks that it had before the node restarted.
+  explicit WriteWatch(Position begin = {}, std::vector<WriteMark> earlier = {});
+
+  // Takes the stream's next `bytes`, which end at `offset`.
+  void on_stream(std::uint64_t offset, std::string_view bytes, std::int64_t unix_ms);
+  // Oldest first, and at most kWriteMarksMax. The recent ones are closer together.
+  const std::vector<WriteMark>& marks() const { return marks_; }
+
+ private:
+  void add(WriteMark mark);
+
+  Position begin_;
+  std::optional<std::uint64_t> checkpoint_;  // as in WriteMark, for the next write
+  std::vector<WriteMark> marks_;
+  merge::Words words_;  // kept only for its memory
+};
+
+}  // namespace azimuth::history

@@ -1,0 +1,24 @@
+#include "health/operations/started_empty.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+namespace azimuth {
+
+std::optional<Finding> started_empty(const history::Report& report, std::int64_t now_unix_ms) {
+  constexpr std::int64_t kShownForMs = 3'600'000;
+  const auto last =
+      std::find_if(report.records.rbegin(), report.records.rend(), [](const history::Record& each) {
+        return each.back.to == history::Back::To::kEmpty || each.kind == history::Kind::kRestore;
+      });
+  // The record's time is by another node's clock, which may be far ahead.
+  if (last == report.records.rend() || last->kind == history::Kind::kRestore ||
+      std::abs(now_unix_ms - last->unix_ms) >= kShownForMs)
+    return std::nullopt;
+  return warning_of(kStartedEmpty, last->to,
+                    "all keys were lost: " + last->to + " started empty as the primary",
+                    "`azimuth history` says when; unless this is a cache, bring the data back with "
+                    "`azimuth restore FILE`; this warning ends then, or after an hour");
+}
+
+}  // namespace azimuth
