@@ -15,7 +15,7 @@ std::optional<Finding> started_empty(const history::Report& report, std::int64_t
   if (last == report.records.rend() || last->kind == history::Kind::kRestore ||
       std::abs(now_unix_ms - last->unix_ms) >= kShownForMs)
     return std::nullopt;
-  return warning_of(kStartedEmpty, last->to,
+  return warning_of("started_empty", last->to,
                     "all keys were lost: " + last->to + " started empty as the primary",
                     "`azimuth history` says when; unless this is a cache, bring the data back with "
                     "`azimuth restore FILE`; this warning ends then, or after an hour");

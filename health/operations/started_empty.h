@@ -9,8 +9,6 @@
 
 namespace azimuth {
 
-inline constexpr const char* kStartedEmpty = "started_empty";
-
 // Returns a warning for an hour after a primary has started empty, unless a restore has followed.
 // It ends by itself, because nothing needs to be repaired in a cache.
 std::optional<Finding> started_empty(const history::Report& report, std::int64_t now_unix_ms);

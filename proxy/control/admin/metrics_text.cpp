@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "conf/split_epoch.h"
-#include "health/operations/started_empty.h"
 #include "proxy/control/admin/figures.h"
 #include "proxy/control/admin/status.h"
 
@@ -408,7 +407,7 @@ void append_group_facts(Text& text, const NodeReport& node) {
   text.single("azimuth_started_empty",
               "Whether a primary has started empty in the last hour, although the cluster had "
               "keys. A restore resets it.",
-              std::ranges::count(node.findings, kStartedEmpty, &Finding::name) != 0);
+              std::ranges::count(node.findings, "started_empty", &Finding::name) != 0);
 }
 
 void append_certificates(Text& text, const NodeReport& node) {
