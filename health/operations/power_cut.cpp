@@ -133,7 +133,7 @@ std::optional<Disk> disk_of(const NodeRecord& node) {
   return node.keeps_nothing ? std::optional(Disk::kNothing) : std::nullopt;
 }
 
-Finding fine(std::string text) {
+Finding ok_outlook(std::string text) {
   return {Finding::Level::kOk, "power_cut", "cluster", std::move(text)};
 }
 
@@ -147,12 +147,12 @@ std::string waits_because(const Setup& setup, const std::string& reason) {
 Finding of_no_wait(const Setup& setup) {
   std::string text = "after a power cut with one member missing, the cluster would go on by itself";
   if (!awaited(but(setup, &Setup::force_after, std::nullopt)).empty())
-    return fine(text + ", but only because cluster.force_after_ms accepts any loss");
+    return ok_outlook(text + ", but only because cluster.force_after_ms accepts any loss");
   if (awaited(but(setup, &Setup::has_old_snapshots, true)).empty())
-    return fine(setup.is_diskless() ? text + ", without data" : text);
+    return ok_outlook(setup.is_diskless() ? text + ", without data" : text);
   text += fmt::format(", unless the snapshots lack over {} MiB of writes", kStaleLagBytes / kMiB);
   if (setup.quorum_epoch != 0) text += ", or were saved before the last change of primary";
-  return fine(text);
+  return ok_outlook(text);
 }
 
 // Explains a wait that only `quorum` writes or `strong` reads cause.
@@ -160,11 +160,11 @@ Finding of_quorum_wait(const Setup& setup, bool is_needed) {
   const char* const files =
       setup.is_diskless() ? "no member saves its data" : "not every member has appendfsync always";
   if (is_needed) {
-    return fine(waits_because(
+    return ok_outlook(waits_because(
         setup, fmt::format("clients use `quorum` writes or `strong` reads, and {}", files)));
   }
   if (setup.quorum_epoch != kEpoch) {
-    return fine(waits_because(
+    return ok_outlook(waits_because(
         setup, fmt::format("it may have had a `quorum` write or a `strong` read, and {}", files)));
   }
   std::string step =
@@ -185,20 +185,20 @@ Finding of_quorum_wait(const Setup& setup, bool is_needed) {
 Finding predict(const Setup& setup, bool is_needed) {
   if (awaited(setup).empty()) return of_no_wait(setup);
   if (setup.electorate.voters.size() == setup.electorate.majority())
-    return fine(waits_because(setup, "the other voters are no majority"));
+    return ok_outlook(waits_because(setup, "the other voters are no majority"));
   const Setup unforced = but(setup, &Setup::force_after, std::nullopt);
   const Setup async = but(unforced, &Setup::quorum_epoch, 0);
   if (!awaited(async).empty()) {
     const Ids unsaved = setup.with(Disk::kNothing);
     const bool is_placed = awaited(but(async, &Setup::has_checkpoints, true)).empty();
-    return fine(waits_because(setup, is_placed || unsaved.empty()
-                                         ? "the primary cannot store its position in Redis"
-                                         : "no data is saved at " + listed(unsaved)));
+    return ok_outlook(waits_because(setup, is_placed || unsaved.empty()
+                                               ? "the primary cannot store its position in Redis"
+                                               : "no data is saved at " + listed(unsaved)));
   }
   if (!awaited(but(setup, &Setup::quorum_epoch, 0)).empty()) {
-    return fine(waits_because(setup, setup.force_after == Duration{}
-                                         ? "cluster.force_after_ms is 0"
-                                         : "cluster.force_after_ms elects no empty Redis"));
+    return ok_outlook(waits_because(setup, setup.force_after == Duration{}
+                                               ? "cluster.force_after_ms is 0"
+                                               : "cluster.force_after_ms elects no empty Redis"));
   }
   return of_quorum_wait(setup, is_needed);
 }
@@ -230,7 +230,7 @@ std::optional<Finding> power_cut_finding(const GroupState& own,
   }
   if (setup.disks.size() + unknown.size() < 2) return std::nullopt;
   if (!unknown.empty()) {
-    return power_cut::fine(
+    return power_cut::ok_outlook(
         "it is not known whether the cluster would wait for you after a power cut: " +
         listed(unknown) + (unknown.size() == 1 ? " is" : " are") +
         " unreachable, not in sync, or of an older release");
