@@ -292,13 +292,24 @@ Stake stake_of_absent(const Contest& c) {
   return lacks_much ? Stake::kMuchData : Stake::kUnsaved;
 }
 
+// Whether a voter that kept running has heard of over kStaleLag of writes that the data lacks. That
+// shows only under writes, because pings move an idle leader's offset past its last checkpoint too.
+bool lacks_heard_writes(const Contest& c, const Entrant& one) {
+  constexpr std::uint64_t kIdleBytesMax = kKiB;
+  return c.writes.recent_bytes > kIdleBytesMax && behind(c, one.at_least) > c.writes.recent_bytes;
+}
+
 // Whether the last leader is back with a file that has all writes but those of its last moments.
 // Every write went through that leader, so no absent member holds much more. A snapshot that is not
 // complete may be of any age. So may an AOF that was cut or put back, which only a record can show.
 bool has_sound_leader(const Contest& c) {
+  // A checkpoint survives a FLUSHALL at a stopped member. So a file without keys needs a second one
+  // to show that the cluster had none.
+  const auto is_emptied = [](const Entrant& one) { return one.has_data() && one.keyless; };
   const auto is_sound = [&](const Entrant& one) {
     return has_own_epoch(c, one) && (one.from_aof || one.complete) && !is_short(one) &&
-           !is_stale(c, one);
+           !is_stale(c, one) && !lacks_heard_writes(c, one) &&
+           (!one.keyless || voters_where(c, is_emptied).size() > 1);
   };
   return !voters_where(c, is_sound).empty();
 }
