@@ -5,6 +5,7 @@
 #include <map>
 
 #include "tests/sim/absence_scenarios.h"
+#include "tests/sim/disk_scenarios.h"
 #include "tests/sim/scripted_client.h"
 
 namespace azimuth::sim {
@@ -27,6 +28,12 @@ void few_async_writes(Plan& plan, Random& random) {
 void few_writes_and_snapshots(Plan& plan, Random& random) {
   few_async_writes(plan, random);
   for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kRdb;
+}
+
+void async_only_and_a_witness(Plan& plan, Random& random) {
+  append_only(plan, random);
+  absence::give_shape(plan, absence::Shape::kTwoAndAWitness);
+  plan.has_quorum_writers = false;
 }
 
 // --- steps ---------------------------------------------------------------------------------------
@@ -188,6 +195,19 @@ void leader_is_back_with_an_old_copy(Stage& stage) {
   absence::let_all_return(stage);
 }
 
+// The witness runs on, and has heard that the leader's AOF had much more.
+void witness_knows_of_an_old_copy(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = absence::settled_cast(stage);
+  if (!cast) return;
+  const RedisDisk copy = world.server(cast->leader).disk();
+  stage.pass(seconds_of(10));
+  absence::cut_power(world, {cast->leader, cast->others[0]});
+  world.server(cast->leader).set_disk(copy);
+  absence::start_without(stage, {cast->others[0]});
+  expect_half_a_minute(stage);
+}
+
 // --- a replica returns ---------------------------------------------------------------------------
 
 // The stale judge objects if a replica wins that has missed over a minute of writes.
@@ -240,6 +260,7 @@ std::vector<Scenario> list() {
       {"leader_is_back_with_an_earlier_epoch", 5, few_async_writes,
        leader_is_back_with_an_earlier_epoch},
       {"leader_is_back_with_an_old_copy", 5, absence::always, leader_is_back_with_an_old_copy},
+      {"witness_knows_of_an_old_copy", 3, async_only_and_a_witness, witness_knows_of_an_old_copy},
       {"replica_was_long_away", 5, few_async_writes, replica_was_long_away},
       {"replica_with_snapshots_was_long_away", 5, few_writes_and_snapshots, replica_was_long_away},
       {"replica_of_an_idle_cluster_was_away", 5, few_async_writes,
