@@ -124,6 +124,19 @@ TEST_CASE("I5: a write is covered only once the checkpoint behind it is copied")
   CHECK(primary.machine.last_covering(written) == Position{3, written});
 }
 
+TEST_CASE("a checkpoint is confirmed once it is copied, and pings do not move it") {
+  Primary primary;
+  primary.pass({});
+  primary.stream(kWrite);
+  const Position written{3, primary.offset};
+  primary.pass(Checkpoints::kEvery);
+  primary.machine.covered(primary.offset - 1);
+  CHECK(primary.machine.confirmed() < written);
+  primary.stream(kPing);
+  primary.machine.covered(primary.offset);
+  CHECK(primary.machine.confirmed() == written);
+}
+
 TEST_CASE("bytes that the tap has missed count as writes") {
   Primary primary;
   primary.pass({});

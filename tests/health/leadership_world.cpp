@@ -373,6 +373,8 @@ void World::report_redis(const std::string& id) {
     if (redis.replid.starts_with("own")) facts.checkpoints = redis.checkpoints;
     if (writes_checkpoints && redis.done.kind == OrderKind::kLead)
       facts.last_checkpoint = {redis.done.epoch, facts.offset};
+    if (reports_writes) facts.last_write = redis.last_write;
+    if (reports_writes && writes_checkpoints) facts.confirmed_checkpoint = redis.confirmed;
     if (redis.done.kind == redis.order.kind && redis.done.epoch == redis.order.epoch) {
       facts.done = redis.done.kind;
       facts.done_epoch = redis.done.epoch;
@@ -436,6 +438,9 @@ void World::check_writes() {
     if (1 + static_cast<std::size_t>(counted) < view.quorum_copies || !view.allows_quorum)
       return false;
     acknowledged_.insert(word);
+    FakeRedis& redis = nodes_.at(at.by).redis;
+    const auto index = std::ranges::find(redis.words, word) - redis.words.begin();
+    redis.confirmed = std::max(redis.confirmed, {at.epoch, static_cast<std::uint64_t>(index + 1)});
     return true;
   });
   const std::string led = leader();
@@ -523,7 +528,9 @@ bool World::run_until_settled(std::int64_t ms) {
 bool World::write(const std::string& word) {
   const std::string led = leader();
   if (led.empty() || nodes_.at(led).view().handing_over) return false;
-  nodes_.at(led).redis.words.push_back(word);
+  FakeRedis& redis = nodes_.at(led).redis;
+  redis.words.push_back(word);
+  redis.last_write = {nodes_.at(led).view().epoch, redis.offset_before + redis.words.size()};
   written_at_[word] = now_;
   if (!uses_quorum) return true;
   written_[word] = {led, nodes_.at(led).view().epoch};

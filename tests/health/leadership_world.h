@@ -39,6 +39,7 @@ struct FakeRedis {
   bool diverged = false, priority_zero = false;
   ServerRelease release;
   std::vector<Checkpoint> checkpoints;  // that it has loaded
+  Position last_write, confirmed;       // as a primary
 };
 
 struct Node {
@@ -135,6 +136,7 @@ class World {
   bool syncs_each_write = false, keeps_nothing = false;  // as in LocalRedis
   bool uses_quorum = true;  // false: no write is ever acknowledged by a quorum
   bool writes_checkpoints = false;
+  bool reports_writes = false;  // a primary reports its `last_write` and `confirmed_checkpoint`
   std::set<std::string> unreached;                  // nobody can replicate from them
   std::set<std::string> impaired;
   std::optional<Words> backup;  // a leader with exactly these words need not have earlier writes

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "conf/limits.h"
+#include "proxy/group/data_dir/stale_mark.h"
 #include "proxy/group/data_dir/state_file.h"
 #include "proxy/group/network/seeds.h"
 #include "proxy/group/topology_of.h"
@@ -145,6 +146,35 @@ TEST_CASE("a data_dir has one azimuth at a time, also after one was killed") {
   const auto second = StateFile::open(directory.path());
   REQUIRE_FALSE(second.ok());
   CHECK(second.error().message.find("in use by another azimuth") != std::string::npos);
+}
+
+TEST_CASE("what a node knows about stale data survives a restart, within its cluster") {
+  TempDirectory directory;
+  const auto opened = open_file(directory.path());
+  const StateFile& files = *opened;
+  const StaleRecord record{{3, 90}, {{"b2", {3, 70}, 61'000}, {"c3", {2, 5}, 0}}};
+
+  SECTION("an unchanged record is not saved") {
+    StaleMark(files, 7).follow(Instant{1}, 7, {}, {});
+    CHECK(files.read(saved::kStaleBelow).empty());
+  }
+  SECTION("a change within five seconds is saved only at a stop") {
+    const bool stops = GENERATE(false, true);
+    {
+      StaleMark mark(files, 7);
+      mark.follow(Instant{1}, 7, {2, 40}, record);
+      if (stops) mark.hurry();
+      mark.follow(Instant{2}, 7, {2, 40}, {});
+    }
+    CHECK(StaleMark(files, 7).record() == (stops ? StaleRecord{} : record));
+    CHECK(StaleMark(files, 8).record() == StaleRecord{});
+    CHECK(files.read(saved::kStaleBelow).starts_with("7 2 40\n"));  // release 0.6.0 reads this
+  }
+  SECTION("the file of release 0.6.0 is read") {
+    REQUIRE(files.replace(saved::kStaleBelow, "7 2 40\n").ok());
+    CHECK(StaleMark(files, 7).below() == Position{2, 40});
+    CHECK(StaleMark(files, 7).record() == StaleRecord{});
+  }
 }
 
 TEST_CASE("a directory that cannot be written is told with what to do") {
