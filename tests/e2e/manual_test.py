@@ -1,5 +1,5 @@
 """Tests that the manual's tutorial and main procedures run as written and print the output shown."""
-# load: 45 s, 20 % of a core
+# load: 60 s, 20 % of a core
 import os
 import re
 import shutil
@@ -105,13 +105,15 @@ class Rescue:
             return list(client.pipeline(*(each.split() for each in commands)))
 
     def at_redis(self, command: str, member: str = "a") -> str:
-        return self.reader.machines[member].run("redis-cli", "-s", "/var/lib/azimuth/redis/redis.sock", *command.split(),
-                                                REDISCLI_AUTH=self.password).strip()
+        words = f"redis-cli -s /var/lib/azimuth/redis/redis.sock {command}".split()
+        return self.reader.machines[member].run(*words, REDISCLI_AUTH=self.password).strip()
 
     def copy(self, *mistake: str) -> None:
         """Sends the commands in `mistake`, and then copies and unpacks a's files."""
         self.send(*mistake)
         wait_until(lambda: self.at_redis("GET order:1") == "(nil)", PATIENCE_SECONDS, "the mistake is at a")
+        wait_until(lambda: not re.search("aof_buffer_length:[1-9]", self.at_redis("INFO")), PATIENCE_SECONDS,
+                   "Redis has written the mistake to its AOF")
         shutil.rmtree(self.home / "rescue", ignore_errors=True)
         self.reader.follow("backup.md", "Copy the files")
         # With the real sudo, the reader's own shell creates the file.

@@ -72,6 +72,8 @@ class Shell:
 def undo_flushall(release: Release, shell: Shell) -> None:
     with release.client() as client:
         assert client.pipeline(["SET", "order:1", "paid"], ["FLUSHALL"], ["SET", "later", 1]) == ["OK"] * 3
+    search = ("exec", "orders-0", "--container=redis", "--", "grep", "-rl", "FLUSHALL", "/data/appendonlydir")
+    wait_patiently(lambda: "incr.aof" in release.ns.kubectl(*search, check=False), "the mistake is in the AOF")
     # The reader has the cluster's version of Redis, and a terminal.
     shell.prologue += [f"PATH={shell.box.tools['redis']}/bin:$PATH", 'redis-cli() { command redis-cli --no-raw "$@"; }']
     hold, copy, *restore = steps_of("backup.md", "With the chart")
