@@ -51,7 +51,7 @@ TEST_CASE("I5: voters that have all restarted hear a distant reader out, and the
   }
 }
 
-TEST_CASE("I5: voters that have lost data wait a minute for a reader, also after a restart") {
+TEST_CASE("I5: voters that have lost data wait 30 s for a reader, also after a restart") {
   World world;
   three_and_a_reader(world);
   SECTION("it is heard, and never answers") {
@@ -66,7 +66,7 @@ TEST_CASE("I5: voters that have lost data wait a minute for a reader, also after
     for (const std::string& id : kVoters) world.start(id);
   }
   restart_redises(world, kVoters, {"x"});
-  world.run(58'000);
+  world.run(28'000);
   CHECK(world.leader().empty());
   CHECK_THAT(world.machine("a1").view().why.text(),
              Catch::Contains("d4, without a vote, may hold more"));

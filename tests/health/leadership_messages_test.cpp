@@ -24,7 +24,7 @@ const std::map<std::size_t, std::set<std::size_t>> kAppended{
     {1, {13, 12, 8, 6, 5, 3, 2, 1}},
     {4, {15, 13, 12, 11, 10, 9, 8, 5, 3, 1}},
     {5, {3, 2, 1}},
-    {6, {46, 45, 44, 43, 40, 39, 38, 32, 18, 12, 11, 10, 8}},
+    {6, {47, 46, 45, 44, 41, 40, 39, 33, 19, 13, 12, 11, 9, 1}},
     {8, {6, 5, 4, 3, 2, 1}},
     {10, {1}},
     {11, {2}},
@@ -60,7 +60,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.boot = 8;
   promise.round = 2;
   promise.writes = renew.writes;
-  promise.disk = {true, false, true, true};
+  promise.disk = {true, false, true, true, true};
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3,     4,    5,    true, false, 6,    true, true, false, 7,     8, 9,     10,

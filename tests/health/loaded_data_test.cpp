@@ -111,6 +111,20 @@ TEST_CASE_METHOD(Member, "loaded data: without an id, nothing shows whether Redi
   CHECK(data().written);
 }
 
+TEST_CASE_METHOD(Member, "loaded data: only a Redis that has loaded its AOF reports one") {
+  redis.forgets_offset = true;
+  bool expected = false;
+  SECTION("an AOF") { expected = true; }
+  SECTION("an AOF of Redis 6") { redis.release.major = 6, expected = redis.has_appended = true; }
+  SECTION("a snapshot of Redis 6") { redis.release.major = 6; }
+  SECTION("a snapshot, after which the AOF was switched on") {
+    load_snapshot("r5", 400);
+    redis.has_appended = true;
+  }
+  SECTION("an AOF that is still loading") { redis.loading = true; }
+  CHECK(promise().disk.from_aof == expected);
+}
+
 TEST_CASE_METHOD(Member, "loaded data: a log with commands tells deleted keys from lost ones") {
   redis.empty = redis.forgets_offset = true;
   CHECK(data().source == Source::kNothing);
