@@ -236,7 +236,7 @@ if(build STREQUAL "release")
   target_link_libraries(disks PRIVATE azimuth_health test_flags)
   target_compile_options(disks PRIVATE -O1)
   azimuth_build_entry(disks 640)
-  azimuth_entry(disks LABELS checks NEEDS disks IDLE SECONDS 20 COMMAND $<TARGET_FILE:disks>)
+  azimuth_entry(disks LABELS checks NEEDS disks IDLE SECONDS 35 COMMAND $<TARGET_FILE:disks>)
 endif()
 
 # --- The model of the protocol, which needs no build ---

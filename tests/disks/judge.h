@@ -59,15 +59,18 @@ inline bool shows_offset(const Process& redis) {
   return !replid.empty() && (redis.facts.replid == replid || redis.facts.replid2 == replid);
 }
 
-// Whether `member` has led last and stopped in order, and is back with less. Neither a checkpoint
-// nor an offset shows that.
-inline bool has_trusted_file(const Story& story, const Member& member) {
+// Whether `member` has led last and stopped in order, and neither a checkpoint nor an offset shows
+// what its file holds.
+inline bool is_trusted(const Story& story, const Member& member) {
   const Process& redis = member.redis;
   const bool is_log = redis.is_from_aof || story.redis_major == 6;
   const bool has_data = redis.data.point.path != 0 || redis.data.has_direct_write;
   return story.checkpoints_from == kNoLimit && member.has_led_last && member.has_stopped &&
-         is_log && has_data && !shows_offset(redis) &&
-         (member.had.writes & ~redis.data.writes()) != 0;
+         is_log && has_data && !shows_offset(redis);
+}
+
+inline bool has_trusted_file(const Story& story, const Member& member) {
+  return is_trusted(story, member) && (member.had.writes & ~member.redis.data.writes()) != 0;
 }
 
 // --- the winner ----------------------------------------------------------------------------------

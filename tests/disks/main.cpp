@@ -9,6 +9,7 @@
 
 #include "health/leadership/choice.h"
 #include "tests/disks/judge.h"
+#include "tests/disks/waits.h"
 
 namespace azimuth::disks {
 namespace {
@@ -39,7 +40,8 @@ constexpr std::size_t kNobody = kMembers;
 // Counts the verdicts, and keeps an example of each.
 class Tally {
  public:
-  std::uint64_t elections = 0, waits = 0, losers = 0;
+  std::array<std::uint64_t, 4> ballots = {};  // by Wait
+  std::uint64_t losers = 0;
 
   void add(const Verdict* verdict, const auto& describe) {
     if (verdict == nullptr) return;
@@ -62,7 +64,8 @@ class Tally {
                  seen.example);
       passed = false;
     }
-    fmt::print("{} elections, {} waits for an operator, {} losers\n", elections, waits, losers);
+    fmt::print("{} elections at once, {} after 30 s, {} waits for an operator, {} losers\n",
+               ballots[0], ballots[1], ballots[2], losers);
     return passed;
   }
 
@@ -124,6 +127,7 @@ class Enumeration {
   struct Group {
     std::size_t promise = 0;  // its place in `promises_`
     Copies copies;
+    Standing standing;
     std::vector<Fate> fates;
     std::set<std::pair<const Group*, bool>> beaten = {};  // each loser, and whether it took force
 
@@ -133,8 +137,8 @@ class Enumeration {
 
   struct Outcome {
     bool is_known = false;
-    bool waits = false;            // only an operator can end the wait
-    std::size_t winner = kNobody;  // if it waits, the member that the operator is advised to force
+    Wait wait = Wait::kNone;
+    std::size_t winner = kNobody;  // or else the member that an operator is advised to force
   };
 
   void list_fates(std::size_t member) {
@@ -144,37 +148,51 @@ class Enumeration {
       tally_.add(judge_start(one), [&] { return describe({&one}); });
       place_of(distinct, one, is_alike);
     }
-    std::map<std::tuple<std::size_t, Writes, Copies>, std::vector<Fate>> grouped;
+    std::map<std::tuple<std::size_t, Writes, Copies, Standing>, std::vector<Fate>> grouped;
     for (const Member& one : distinct) {
       const Promise promise = Node(one.saved, one.redis).promise();
       const std::size_t place = place_of(promises_.at(member), promise, std::equal_to());
-      grouped[{place, one.had.path, copies_at(story_, one)}].push_back({one});
+      grouped[{place, one.had.path, copies_at(story_, one), standing_of(story_, one)}].push_back(
+          {one});
     }
     for (const auto& [key, alike] : grouped)
-      groups_.at(member).push_back({std::get<0>(key), std::get<2>(key), alike});
+      groups_.at(member).push_back({std::get<0>(key), std::get<2>(key), std::get<3>(key), alike});
     outcomes_.resize(outcomes_.size() * (promises_.at(member).size() + 1));
   }
 
   void judge(const Case& members, std::size_t absent) {
     const auto& [a, b, c] = members;
     const Outcome& outcome = outcome_of(members, absent);
-    ++(outcome.waits ? tally_.waits : tally_.elections);
+    judge_wait(members, absent, outcome.wait);
     if (outcome.winner == kNobody) return;
     Group& winner = *members.at(outcome.winner);
+    const bool is_forced = outcome.wait == Wait::kForOperator;
     const auto ending = [&] {
       return "\n  " + (absent == kNobody ? "" : kNames.at(absent) + " is absent; ") +
-             kNames.at(outcome.winner) + (outcome.waits ? " is forced" : " wins");
+             kNames.at(outcome.winner) + (is_forced ? " is forced" : " wins");
     };
-    tally_.add(judge_winner(a->copies, b->copies, c->copies, winner.copies, outcome.waits), [&] {
+    tally_.add(judge_winner(a->copies, b->copies, c->copies, winner.copies, is_forced), [&] {
       return describe({&members[0]->any(), &members[1]->any(), &members[2]->any()}) + ending();
     });
     // An absent member returns later, and is then a loser like the others.
     for (Group* loser : members) {
-      if (loser == &winner || !winner.beaten.emplace(loser, outcome.waits).second) continue;
+      if (loser == &winner || !winner.beaten.emplace(loser, is_forced).second) continue;
       for (Fate& won : winner.fates) {
         for (Fate& lost : loser->fates) judge_pair(won, lost, ending);
       }
     }
+  }
+
+  void judge_wait(const Case& members, std::size_t absent, Wait wait) {
+    ++tally_.ballots.at(static_cast<std::size_t>(wait));
+    std::array<Standing, kMembers> present;
+    std::size_t count = 0;
+    for (std::size_t i = 0; i < kMembers; ++i)
+      if (i != absent) present[count++] = members[i]->standing;
+    tally_.add(WaitJudge(story_, {present.data(), count}).judge(wait), [&] {
+      return describe({&members[0]->any(), &members[1]->any(), &members[2]->any()}) +
+             (absent == kNobody ? "" : "\n  " + kNames.at(absent) + " is absent");
+    });
   }
 
   void judge_pair(Fate& winner, Fate& loser, const auto& ending) {
@@ -197,20 +215,21 @@ class Enumeration {
     return outcome;
   }
 
-  // Holds the ballot that follows after all waits that end by themselves.
   Outcome elect(const Case& members, std::size_t absent) const {
     Promises promises;
     for (std::size_t i = 0; i < kMembers; ++i)
       if (i != absent) promises[kNames.at(i)] = promises_.at(i).at(members.at(i)->promise);
     const GroupState& coordinator = story_.roles.at(absent == 0 ? 1 : 0).state;
-    const Choice choice = choose({.electorate = coordinator.electorate,
-                                  .entrants = list_entrants(coordinator.electorate, promises),
-                                  .forks = coordinator.forks,
-                                  .accepted = Stake::kUnsaved});
+    const auto [choice, waited] = test::hold_ballots([&](Stake accepted) {
+      return choose({.electorate = coordinator.electorate,
+                     .entrants = list_entrants(coordinator.electorate, promises),
+                     .forks = coordinator.forks,
+                     .accepted = accepted});
+    });
     const bool waits = choice.winner.empty();
     const std::vector<std::string>& advised = choice.why.candidates;
     const std::string& name = waits && !advised.empty() ? advised.front() : choice.winner;
-    return {true, waits,
+    return {true, waited,
             static_cast<std::size_t>(std::ranges::find(kNames, name) - kNames.begin())};
   }
 

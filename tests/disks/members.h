@@ -21,6 +21,7 @@ struct Member {
   // The writes in a file that Redis has not loaded, and will overwrite.
   Writes ignored = 0;
   bool aof_was_on = false;
+  bool has_synced = false;  // its Redis had `appendfsync always`
 };
 
 class Fates {
@@ -86,6 +87,7 @@ class Fates {
     }
 
     Member synced = with_aof;
+    synced.has_synced = true;
     const Point& first = story_.points.front();
     synced.saved.state.members.synced_from =
         first.checkpoint ? first.checkpoint->position : Position{first.epoch, first.offset};

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <optional>
 #include <random>
 #include <tuple>
 
@@ -14,9 +15,12 @@
 #include "tests/catch.h"
 #include "tests/health/ballot_answers.h"
 #include "tests/health/effort.h"
+#include "tests/health/timed_ballots.h"
 
 namespace azimuth::choice_states_test {
 namespace {
+
+using test::Wait;
 
 constexpr std::uint64_t kEpoch = 5;
 // The highest replication offset that a member reports in this model. Its real offset can be one
@@ -148,6 +152,20 @@ std::vector<Voter> states_of(const Story& story, bool leader) {
   return voters;
 }
 
+// What one voter alone has heard from the leader.
+struct Staleness {
+  // Data that ends before `below` lacks many bytes, or a `quorum` write. With kMinute it lacks over
+  // a minute of writes, but only at the voter `missing`.
+  enum class Lack : std::uint8_t { kBytes, kQuorumWrite, kMinute };
+  Lack lack = Lack::kBytes;
+  int below = kNone;
+  std::size_t knower = 0, missing = 0;
+
+  int below_at(std::size_t voter) const {
+    return lack != Lack::kMinute || voter == missing ? below : kNone;
+  }
+};
+
 // The voters' reports, and a summary of all the states that produce them.
 struct Sight {
   Story story;
@@ -159,8 +177,11 @@ struct Sight {
     bool acknowledged = false;  // a `quorum` write
     bool kept = false;          // a `quorum` write that some voter still holds
     bool wanted = false;        // a write that is worth waiting for
+    // Its lowest offset among the states in which an absent voter holds more, if there are any.
+    std::optional<int> beside_absent = {};
   };
   std::array<Lacks, kNames.size()> lacks = {};
+  Staleness stale = {};
 
   bool has(Kind kind) const { return std::ranges::count(voters, kind, &Shown::kind) > 0; }
 };
@@ -168,13 +189,14 @@ struct Sight {
 void add_state(Sight& sight, const std::vector<Data>& state) {
   const auto members = std::ranges::count_if(sight.voters, &Shown::is_member);
   const auto copies = std::min(members, std::ssize(state) / 2 + 1);
-  int acknowledged = kNone, anywhere = kNone, there = kNone;
+  int acknowledged = kNone, anywhere = kNone, there = kNone, absent = kNone;
   for (std::size_t i = 0; i < state.size(); ++i) {
     const auto had_it = [&](const Data& other) { return other.had >= state[i].had; };
     if (std::ranges::count_if(state, had_it) >= copies && sight.story.record != Record::kOnlyAsync)
       acknowledged = std::max(acknowledged, state[i].had);
     anywhere = std::max(anywhere, state[i].has);
-    if (sight.voters[i].answers()) there = std::max(there, state[i].has);
+    int& most = sight.voters[i].answers() ? there : absent;
+    most = std::max(most, state[i].has);
   }
   const int kept = std::min(acknowledged, anywhere);
   // An election may lose the primary's `async` writes only if some Redis has kept running.
@@ -186,6 +208,8 @@ void add_state(Sight& sight, const std::vector<Data>& state) {
     lacks.acknowledged |= state[i].has < acknowledged;
     lacks.kept |= state[i].has < kept;
     lacks.wanted |= state[i].has < wanted;
+    if (state[i].has < absent)
+      lacks.beside_absent = std::min(lacks.beside_absent.value_or(absent), state[i].has);
   }
 }
 
@@ -248,9 +272,26 @@ Promise promise_of(const Story& story, const Shown& shown, bool leader) {
   if (story.record == Record::kOlderRelease) return promise;
   promise.writes.quorum_epoch = story.record == Record::kQuorum ? kEpoch : 0;
   promise.disk = {.complete = shown.complete, .holds_nothing = shown.kind == Kind::kRedisEnded};
+  promise.disk.from_aof = shown.kind == Kind::kAof;
   if (shown.kind == Kind::kSnapshot && !shown.complete && !story.ends_with_checkpoints())
     promise.rested = false;
   return promise;
+}
+
+void add_record(Promise& promise, const Staleness& stale) {
+  switch (stale.lack) {
+    case Staleness::Lack::kBytes:
+      promise.writes.stale_below = at(stale.below);
+      break;
+    case Staleness::Lack::kQuorumWrite:
+      promise.stale.confirmed = at(stale.below);
+      break;
+    case Staleness::Lack::kMinute:
+      // The other entry is no reason to wait, since it spans only a minute.
+      promise.stale.missed = {{kNames.at(stale.missing), at(stale.below), 60'001},
+                              {kNames.at(stale.missing == 1 ? 2 : 1), at(kShownMax), 60'000}};
+      break;
+  }
 }
 
 test::Report report_of(const Shown& shown) {
@@ -292,6 +333,8 @@ class Ballot {
       if (i != 0 && record != kNone && sight.voters[0].promises())
         promises_["a1"].behind.push_back({name, at(record)});
     }
+    if (sight.stale.below != kNone)
+      add_record(promises_.at(kNames.at(sight.stale.knower)), sight.stale);
   }
 
   Choice decide() const { return decide(promises_, {}, {}); }
@@ -351,6 +394,20 @@ bool is_known_loss(const Sight& sight) {
          sight.voters[0].kind == Kind::kSnapshot && sight.has(Kind::kAof);
 }
 
+// Whether the last leader answers with an AOF or a complete file of its own epoch, which no record
+// shows to be short.
+bool is_leader_back(const Sight& sight) {
+  const Shown& a1 = sight.voters[0];
+  if (sight.story.record == Record::kOlderRelease || sight.story.ending == Ending::kPromotion)
+    return false;
+  // After the last checkpoint of all, an AOF may hold any amount.
+  const auto shows_more = [&](const Shown& one) {
+    return one.counted_to > a1.known && sight.story.ends_with_checkpoints();
+  };
+  return (a1.kind == Kind::kAof || a1.complete) && a1.known != kNone &&
+         a1.known >= sight.stale.below_at(0) && std::ranges::none_of(sight.voters, shows_more);
+}
+
 const char* judge_winner(const Sight& sight, const Reader& reader, const Choice& choice) {
   // An ordinary failover may lose what only the reader holds.
   if (is_surpassed(sight, choice.whole ? Shown{} : reader.shown, choice.winner))
@@ -363,8 +420,12 @@ const char* judge_winner(const Sight& sight, const Reader& reader, const Choice&
   const Sight::Lacks& lacks = sight.lacks.at(index_of(choice.winner));
   if (choice.whole && (lacks.acknowledged || !sight.has(Kind::kIntact)))
     return "this is no ordinary failover";
-  if (!choice.whole && !reader.shown.answers() && sight.story.ending != Ending::kOrderly)
+  if (!choice.whole && !reader.shown.answers() && sight.story.ending != Ending::kOrderly &&
+      !is_leader_back(sight))
     return "the reader was not awaited";
+  const int needed = sight.stale.below_at(index_of(choice.winner));
+  if (lacks.beside_absent.value_or(needed) < needed)
+    return "stale data wins while a voter is absent";
   if (!lacks.kept || is_known_loss(sight)) return nullptr;
   return "a quorum write is erased";
 }
@@ -406,6 +467,9 @@ const char* judge_endless_wait(const Sight& sight) {
   };
   if (std::ranges::any_of(sight.voters, has_unseen_record)) return nullptr;
   const bool all_are_there = !sight.has(Kind::kAway) && !sight.has(Kind::kRedisDown);
+  const int most = std::ranges::max(sight.voters, {}, &Shown::known).known;
+  for (std::size_t i = 0; i < sight.voters.size() && !all_are_there; ++i)
+    if (sight.voters[i].known == most && most < sight.stale.below_at(i)) return nullptr;
   for (std::size_t i = 0; i < sight.voters.size(); ++i) {
     const Shown& one = sight.voters[i];
     if (one.answers() && (one.known != kNone || all_are_there) && !sight.lacks.at(i).kept)
@@ -426,6 +490,21 @@ const char* judge_wait(const Sight& sight) {
   return nullptr;
 }
 
+// Judges a wait that ends by itself, or an election that waits for nobody.
+const char* judge_length(const Sight& sight, const Choice& choice, Wait wait) {
+  if (wait == Wait::kOtherLength) return "the wait does not last 30 s";
+  if (wait == Wait::kNone) {
+    const bool may_lose = sight.lacks.at(index_of(choice.winner)).beside_absent.has_value();
+    const bool is_hasty = may_lose && !choice.whole && !is_leader_back(sight);
+    return is_hasty ? "an absent voter is not awaited, though the last leader is not back"
+                    : nullptr;
+  }
+  if (is_leader_back(sight) || sight.voters[0].kind == Kind::kIntact)
+    return "it waits, though the last leader is back";
+  const bool all_are_there = !sight.has(Kind::kAway) && !sight.has(Kind::kRedisDown);
+  return all_are_there ? "it waits, though no member is absent" : nullptr;
+}
+
 std::string text_of(const Shown& shown) {
   constexpr std::array kKinds{"witness", "absent witness", "away", "replaced", "ended",
                               "down",    "intact",         "lost", "snapshot", "AOF"};
@@ -442,13 +521,20 @@ std::string text_of(const Sight& sight, const Reader& reader) {
       fmt::format("ending {}, checkpoints {}, record {}: ", static_cast<int>(sight.story.ending),
                   static_cast<int>(sight.story.checkpoints), static_cast<int>(sight.story.record));
   for (const Shown& one : sight.voters) text += text_of(one) + " | ";
+  if (const Staleness& stale = sight.stale; stale.below != kNone) {
+    text += fmt::format("{} knows of lack {} below {} at {} | ", kNames.at(stale.knower),
+                        static_cast<int>(stale.lack), stale.below, kNames.at(stale.missing));
+  }
   return text +
          fmt::format("reader {}, heard {}", text_of(reader.shown), static_cast<int>(reader.heard));
 }
 
+const Reader kNoReader{{Kind::kLost}};  // to the judges, an empty reader is as good as none
+
 struct Trial {
   Stake accepted = Stake::kNothing;
   std::size_t elected = 0, invited = 0, waiting = 0, advised = 0;
+  std::map<Wait, std::size_t> lengths = {};
 
   void judge(const Sight& sight, const Reader& reader, const Choice& choice) {
     const bool waits = choice.winner.empty();
@@ -461,9 +547,27 @@ struct Trial {
     if (fault == nullptr) return;
     FAIL(fault << ": " << text_of(sight, reader) << ": " << choice.winner << choice.why.text());
   }
-};
 
-const Reader kNoReader{{Kind::kLost}};  // to the judges, an empty reader is as good as none
+  // Judges the election as time passes, without a reader.
+  void judge_in_time(const Sight& sight) {
+    const auto [choice, wait] =
+        test::hold_ballots([&](Stake by_now) { return Ballot(sight, by_now).decide(); });
+    ++lengths[wait];
+    judge(sight, kNoReader, choice);
+    if (wait == Wait::kForOperator) return;
+    if (const char* const fault = judge_length(sight, choice, wait))
+      FAIL(fault << ": " << text_of(sight, kNoReader) << ": " << choice.winner);
+  }
+
+  // The same, after any one voter that promises has heard which data is stale.
+  void judge_with_stale_record(Sight sight, std::mt19937& random) {
+    const std::size_t voters = sight.voters.size();
+    sight.stale = {static_cast<Staleness::Lack>(random() % 3),
+                   static_cast<int>(random() % kShownMax) + 1, random() % voters,
+                   1 + random() % (voters - 1)};
+    if (sight.voters[sight.stale.knower].promises()) judge_in_time(sight);
+  }
+};
 
 void for_all_sights_of_three(Record record, const auto& visit) {
   for (const Story& story : all_stories(record)) {
@@ -501,19 +605,21 @@ TEST_CASE("I5: the winner, the advice and the wait are right in all states of th
   CHECK(trial.advised > 10'000);
 }
 
-TEST_CASE("I5: three voters wait for an operator only if going on could lose a promised write") {
+TEST_CASE("I5: three voters wait for nobody, for 30 s or for an operator, as the rules say") {
   const Record record = GENERATE(Record::kQuorum, Record::kOnlyAsync);
   const std::vector<Reader> readers = all_readers();
   std::mt19937 random(4);
   Trial trial{Stake::kUnsaved};
   for_all_sights_of_three(record, [&](const Sight& sight) {
-    const Ballot ballot(sight, trial.accepted);
-    trial.judge(sight, kNoReader, ballot.decide());
+    trial.judge_in_time(sight);
+    trial.judge_with_stale_record(sight, random);
     const Reader& reader = readers[random() % readers.size()];
-    if (random() % 10 < cases(10)) trial.judge(sight, reader, ballot.decide(reader));
+    if (random() % 10 < cases(10))
+      trial.judge(sight, reader, Ballot(sight, trial.accepted).decide(reader));
   });
-  CHECK(trial.elected > 100'000);
-  CHECK(trial.waiting > 10'000);
+  CHECK(trial.lengths[Wait::kNone] > 100'000);
+  CHECK(trial.lengths[Wait::kHalfAMinute] > 1000);
+  CHECK(trial.lengths[Wait::kForOperator] > 10'000);
 }
 
 TEST_CASE("I5: the winner, the advice and the wait are right in a sample of five voters") {
@@ -530,8 +636,13 @@ TEST_CASE("I5: the winner, the advice and the wait are right in a sample of five
       if (!sight.is_possible) continue;
       const Ballot ballot(sight, trial.accepted);
       const Reader& reader = *draw(readers);
-      trial.judge(sight, kNoReader, ballot.decide());
       trial.judge(sight, reader, ballot.decide(reader));
+      if (record == Record::kOlderRelease) {
+        trial.judge(sight, kNoReader, ballot.decide());
+      } else {
+        trial.judge_in_time(sight);
+        trial.judge_with_stale_record(sight, random);
+      }
     }
   }
   CHECK(trial.elected > 1000);
