@@ -25,7 +25,6 @@ AzimuthProcess::AzimuthProcess(Simulation& simulation, std::size_t machine, Node
                                Standstill& standstill, const Settings& settings)
     : program_(simulation.tcp, machine, clock, standstill),
       settings_(std::make_shared<const Settings>(settings)) {
-  if (settings.peer && !settings.peer->plaintext) simulation.tcp.tls_port = kPeerPort;
   program_.on_spin = [&simulation, machine] {
     simulation.fail(machine, "restless", "a loop turns and turns, and never sleeps");
   };

@@ -17,6 +17,7 @@
 #include <cstring>
 #include <map>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "tests/sim/ceilings.h"
@@ -116,14 +117,15 @@ std::uint64_t run_one(const RunOptions& options, Totals& totals) {
 
 int run_all(const std::vector<RunOptions>& runs) {
   Totals totals;
-  std::map<std::pair<Mode, bool>, unsigned> repeated;
+  std::map<std::tuple<Mode, bool, bool>, unsigned> repeated;
   for (const RunOptions& options : runs) {
     const std::uint64_t fingerprint = run_one(options, totals);
     // The first runs of each mode once more: what differs is drawn from outside of the seed.
     RunOptions again = options;
     again.verbose = false;
-    const unsigned repeats = options.stateful ? 1 : kRepeatedRuns;
-    if (++repeated[{options.mode, options.stateful}] > repeats ||
+    const bool encrypted = options.mode == Mode::kCluster && encrypts_links(options.seed);
+    const unsigned repeats = options.stateful || encrypted ? 1 : kRepeatedRuns;
+    if (++repeated[{options.mode, options.stateful, encrypted}] > repeats ||
         run(again).fingerprint == fingerprint)
       continue;
     RunResult differs;

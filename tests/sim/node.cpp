@@ -45,7 +45,7 @@ Settings node_settings(World& world, std::size_t index, const NodeSetup& setup) 
   // Encryption and compression cost more than all else, so few runs have them.
   PeerSettings& peer = settings.peer.emplace();
   peer.address = peer.advertise = tcp_endpoint(ip_of_machine(index), kPeerPort);
-  peer.plaintext = plan.seed % 7 != 0;
+  peer.plaintext = !encrypts_links(plan.seed);
   peer.compression = plan.seed % 9 == 0 ? Compression::kAuto : Compression::kOff;
   return settings;
 }

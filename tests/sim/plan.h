@@ -92,4 +92,7 @@ Plan draw_plan(std::uint64_t seed, unsigned nodes);
 Plan draw_plan(std::uint64_t seed, const Scenario& scenario);
 std::string describe(const Plan& plan);
 
+// Whether the nodes of this seed's cluster use TLS between them.
+constexpr bool encrypts_links(std::uint64_t seed) { return seed % 7 == 0; }
+
 }  // namespace azimuth::sim

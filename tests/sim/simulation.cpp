@@ -3,6 +3,7 @@
 #include <cstdio>
 
 #include "proxy/base/log.h"
+#include "tests/sim/os/openssl_random.h"
 #include "tests/sim/os/program.h"
 
 namespace azimuth::sim {
@@ -16,6 +17,7 @@ Simulation::Simulation(std::uint64_t seed, std::size_t machines, bool verbose)
       shares_floors(seed % 4 != 3),
       verbose_(verbose) {
   under_way = this;
+  seed_openssl(seed);
 }
 
 Simulation::~Simulation() = default;

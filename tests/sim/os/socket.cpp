@@ -91,8 +91,7 @@ ssize_t Socket::write(std::string_view bytes) {
   std::size_t size = std::min(bytes.size(), room());
   if (size == 0) return -EAGAIN;
   if (size > tcp_.whole_bytes && random.chance(choppiness_ / 4)) size = 1 + random.below(size);
-  const bool encrypted = local_.port == tcp_.tls_port || remote_.port == tcp_.tls_port;
-  encrypted ? tcp_.scheduler.mix(size) : tcp_.scheduler.note(bytes.substr(0, size));
+  tcp_.scheduler.note(bytes.substr(0, size));
 
   const std::shared_ptr<Socket> reader = peer_.lock();
   if (!reader || reader->state_ == State::kClosed) {

@@ -4,7 +4,6 @@
 
 #include <map>
 #include <memory>
-#include <optional>
 #include <vector>
 
 #include "tests/sim/network.h"
@@ -62,9 +61,6 @@ class Tcp {
   // Sockets make short writes at random, even if the window has room. Writes of up to this many
   // bytes are exempt from that.
   std::size_t whole_bytes = 0;
-  // The fingerprint gets only the sizes of writes on connections to this port, because OpenSSL's
-  // random numbers do not come from the seed.
-  std::optional<std::uint16_t> tls_port;
 
  private:
   std::map<Address, Accept> listeners_;
