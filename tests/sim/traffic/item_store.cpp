@@ -61,7 +61,11 @@ std::size_t ItemStore::publish(std::size_t machine, std::size_t channel, WriteId
 
 void ItemStore::deliver(std::size_t machine, WriteId message) {
   for (RedisSession* each : sessions) {
-    if (each->machine() == machine) each->deliver(channels_.at(message), message);
+    if (each->machine() != machine) continue;
+    const std::size_t channel = channels_.at(message);
+    if (each->listens_to(channel) && simulation_.is_followed_replica(machine))
+      std::ranges::find(messages_[channel], message, &Version::write)->heard_at_replica = true;
+    each->deliver(channel, message);
   }
 }
 

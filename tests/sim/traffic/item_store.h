@@ -29,6 +29,8 @@ class ItemStore {
     bool one_sided = false;
     // True for a message that was published at a replica in follow mode. No other server gets it.
     bool at_replica = false;
+    // True for a message that a subscriber has got from a replica in follow mode.
+    bool heard_at_replica = false;
   };
 
   explicit ItemStore(Simulation& simulation) : simulation_(simulation) {}

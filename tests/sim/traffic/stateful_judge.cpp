@@ -319,25 +319,35 @@ void StatefulJudge::take_message(const resp::Value& frame) {
   } else {
     const std::vector<ItemStore::Version>& all = simulation_.items.messages(*state_.channel);
     const auto found = std::ranges::find(all, id, &ItemStore::Version::write);
+    // Azimuth learns of a demotion only afterwards. The missed message stays due, so the run fails
+    // if the subscriber hears a primary again, or is told that it has unsubscribed.
+    awaits_disconnect_ = found->heard_at_replica && first_missed(found->since) != 0;
+    if (awaits_disconnect_) return;
     check_heard(found->since);
     next_message_ = static_cast<std::size_t>(found - all.begin()) + 1;
   }
 }
 
-// Checks that the subscriber has received every message that was published before `until`.
-void StatefulJudge::check_heard(Time until) {
-  if ((hears_errors_ && !promises_.hears_all) || !state_.channel) return;
+// Returns the first message from before `until` that the subscriber is owed, or 0 if there is none.
+WriteId StatefulJudge::first_missed(Time until) {
+  if ((hears_errors_ && !promises_.hears_all) || !state_.channel) return 0;
   const std::vector<ItemStore::Version>& all = simulation_.items.messages(*state_.channel);
   // A PUBLISH that azimuth has given up may still run at the former primary, after its demotion.
   const auto may_be_missed = [this](const ItemStore::Version& message) {
     return message.one_sided || (message.at_replica && !simulation_.ledger.is_acked(message.write));
   };
   while (next_message_ < all.size() && may_be_missed(all[next_message_])) ++next_message_;
-  if (next_message_ >= all.size() || all[next_message_].since >= until) return;
+  if (next_message_ >= all.size() || all[next_message_].since >= until) return 0;
+  return all[next_message_].write;
+}
+
+// Checks that the subscriber has received every message that was published before `until`.
+void StatefulJudge::check_heard(Time until) {
+  const WriteId missed = first_missed(until);
+  if (missed == 0) return;
   simulation_.fail(machine_, "I16",
                    "session " + std::to_string(promises_.session) +
-                       " stays subscribed, and misses message " +
-                       std::to_string(all[next_message_].write));
+                       " stays subscribed, and misses message " + std::to_string(missed));
 }
 
 }  // namespace azimuth::sim

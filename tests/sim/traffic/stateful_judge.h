@@ -12,6 +12,7 @@
 // - A tracked key that has changed is invalidated.
 // - XREAD gets new entries, without a gap.
 // - A subscriber misses no message, unless it set AZIMUTH ERRORS on and lacks Promises::hears_all.
+//   A demoted server may still send it later ones, but it must then be disconnected.
 // - With Promises::stays, no error reveals that the primary has moved.
 #pragma once
 
@@ -46,6 +47,8 @@ class StatefulJudge {
       : simulation_(simulation), machine_(machine), promises_(promises) {}
 
   const State& state() const { return state_; }
+  // The subscriber has missed a message at a demoted server, and is not served until it reconnects.
+  bool awaits_disconnect() const { return awaits_disconnect_; }
   void on_request(const Request& request, bool alone);
   // Handles a pub/sub message or an invalidation. Returns false for any other frame.
   bool on_push(const resp::Value& frame);
@@ -66,6 +69,7 @@ class StatefulJudge {
   void take_message(const resp::Value& frame);
   void take_ack(const Step& step);
   void refuse(const Request& request);
+  WriteId first_missed(Time until);
   void check_heard(Time until);
   void check_watch(WriteId write);
   void check_cache(const Request& request);
@@ -84,6 +88,7 @@ class StatefulJudge {
   // The index in ItemStore::messages() of the next message that the subscriber must get. Right
   // after SUBSCRIBE, a message with a lower index may arrive first, which is fine.
   std::size_t next_message_ = 0;
+  bool awaits_disconnect_ = false;
   bool hears_errors_ = false;
   bool has_loaded_ = false;  // whether this connection has loaded kSetScript
   std::vector<Request> queued_;

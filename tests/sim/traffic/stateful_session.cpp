@@ -304,7 +304,7 @@ bool StatefulSession::take_push(const resp::Value& frame) {
   if (!judge_->on_push(frame)) return false;
   if (frame.elements[0].text != "message") return true;
   has_heard_ = true;
-  served_at_ = simulation_.scheduler.now();
+  if (!judge_->awaits_disconnect()) served_at_ = simulation_.scheduler.now();
   return true;
 }
 
