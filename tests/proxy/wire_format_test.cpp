@@ -132,10 +132,12 @@ std::vector<GroupMessage> group_messages(Values v) {
     all.push_back(std::move(message));
     v = fresh;
   };
-  const auto renew = [&v] {
+  const StaleRecord stale{{3, 4}, {{"ab", {5, 6}, 7}}};
+  const auto renew = [&] {
     return Renew{v.n(), v.n(), v.n(), v.n(), v.flag(), v.n(), v.electorate(),
                  {{v.n(), v.text(), v.n()}}, v.n(), v.n(), v.text(), v.n(), v.flag(), v.position(),
-                 {{v.n(), v.n(), v.n()}}, v.position(), v.n(), {v.n(), v.position(), v.n()}};
+                 {{v.n(), v.n(), v.n()}}, v.position(), v.n(), {v.n(), v.position(), v.n()},
+                 stale};
   };
   add(renew());
   add(SplitRenew{renew()});
@@ -154,7 +156,7 @@ std::vector<GroupMessage> group_messages(Values v) {
               {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten},
               v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
               v.flag(), v.n(), v.n(), v.position(), {v.n(), v.position(), v.n()},
-              {v.flag(), v.flag(), v.flag(), v.flag()}});
+              {v.flag(), v.flag(), v.flag(), v.flag(), true}, stale});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
   add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n(), v.n(), v.n()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
