@@ -27,8 +27,8 @@ class ChangedFiles {
   void on_redis(const GroupState& state, const LocalRedis& redis, const InfoFields& info);
   // Call if the files themselves have shown a change.
   void on_changed() { changed_ = true; }
-  // Call when the node stops in order.
-  void on_stop();
+  // Call when the node stops in order. `info` may be later than `redis`.
+  void on_stop(const LocalRedis& redis, const InfoFields& info);
 
   bool changed() const { return changed_; }
   // Returns the text to keep on disk. It is empty while the node watches unchanged data, because it
@@ -41,14 +41,15 @@ class ChangedFiles {
   // What one Redis process was seen to hold.
   struct Seen {
     std::string run_id;
-    std::string intact_run_id;  // as in GroupState, at that time
-    std::uint64_t keys = 0;     // an upper bound
-    std::uint64_t offset = 0;
+    std::string intact_run_id = {};  // as in GroupState, at that time
+    std::uint64_t keys = 0;          // an upper bound
+    Position position = {};       // the offset of that INFO, and the latest epoch that it can be of
     std::uint64_t aof_bytes = 0;  // 0 without an AOF, or if the file may shrink by itself
-    Position checkpoint;          // the latest that is known to be in the data
+    Position checkpoint = {};     // the latest that is known to be in the data
     bool stopped = false;         // the node has stopped in order while this process ran
   };
 
+  void read_info(const LocalRedis& redis, const InfoFields& info);
   bool differs(const GroupState& state, const LocalRedis& redis, const InfoFields& info) const;
 
   Seen seen_;

@@ -367,6 +367,8 @@ void RedisPilot::leave(Instant now) {
     send_setting(now, Question::kCommand, change.name, std::move(change.value));
   }
   if (knows_memory() && is_supported()) ask_replica_limit(now, Question::kLimit);
+  // The last INFO will show whether somebody has changed the files (health/merge/changed_files.h).
+  if (facts_.persists) send(now, {"INFO"}, {Question::kInfo, {}, {}, orders_});
   // The last checkpoint will show whether this replica's AOF has all that it has acknowledged.
   if (!facts_.master && facts_.forgets_offset && !connection_.checkpoints.waits()) {
     for (auto& words : connection_.checkpoints.ask(known_.info, 1))

@@ -7,10 +7,12 @@ from its files shows how recent they are. It is stored in one of two forms: as a
 # full: release --server redis-6.0
 # full: release --server redis-8.8
 # full: release --server valkey-9
+import pathlib
 from typing import Any
 
 from disks import (AOF, UNBUFFERED_AOF, Ledger, advised, boot, checkpoint_of, copy_of, cut_power, force, members_file,
                    put_back, shut_down, wait_checkpointed, with_quorum)
+from kept import in_snapshot
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -32,7 +34,7 @@ def lose_the_end_of_the_primary(cluster: Cluster, *writes: list[str]) -> Cluster
     with_quorum(a, *writes)
     cut_power(cluster.nodes)
     put_back(older, a.redis.dir)
-    boot(cluster.nodes)
+    boot(cluster.nodes[::-1])  # The primary comes last, because a synced file of its own ends the wait for others.
     return cluster.wait_whole()
 
 
@@ -158,6 +160,23 @@ def an_orderly_stop_needs_no_checkpoints(stage: Stage) -> None:
         shut_down([c, a])
         boot(cluster.nodes)
         ledger.check(cluster.wait_whole())
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def i5_without_checkpoints_a_shortened_file_is_not_trusted_after_an_orderly_stop(stage: Stage) -> None:
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+        ledger = write_without_checkpoints(cluster)
+        a, b, c = cluster.nodes
+        b.redis.kill()
+        shut_down([c, a])
+        file, = pathlib.Path(a.redis.dir).glob("appendonlydir/*.incr.aof")
+        file.write_bytes(file.read_bytes().split(ledger.keys[10])[0])
+        boot(cluster.nodes)
+        wait_until(lambda: cluster.agreed() or "unknown age" in str(a.status()) and advised(a), 30, "a decision")
+        held(not cluster.agreed(), "a shortened file has won")
+        force(a, a)
+        assert in_snapshot(c, f"EXISTS {ledger.keys[-1].decode()}") == 1
 
 
 if __name__ == "__main__":

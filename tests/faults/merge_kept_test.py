@@ -14,6 +14,7 @@ import subprocess
 
 from disks import (OLD_RDB, boot, copy_of, cut_power, owning_cluster, put_back, save, shut_down, wait_checkpointed,
                    with_quorum)
+from kept import finding, in_snapshot, others, snapshots
 from splits import (MergingCluster, Split, ask, at_redis, losers_of, merge_of, next_checkpoint, restore, wait_merge,
                     wait_settled)
 
@@ -24,28 +25,11 @@ from harness import RedisServer, Stage, needs, only_azimuth, wait_until
 AOF = ("--appendonly", "yes")
 
 
-def snapshots(node: ClusterNode) -> list[pathlib.Path]:
-    return list(pathlib.Path(node.data_dir).glob("merge-*.rdb"))
-
-
-def finding(node: ClusterNode, name: str) -> dict[str, str]:
-    return next((each for each in (node.status() or {}).get("findings", []) if each["name"] == name), {})
-
-
 def assert_nothing_kept(cluster: Cluster) -> None:
     wait_settled(cluster)
     for node in cluster.members():
         alarms = [name for name in ("merge_failed", "split_found", "writes_kept") if node.events(name)]
         assert not (alarms or snapshots(node) or losers_of(node)), node.log()[-3000:]
-
-
-def in_snapshot(node: ClusterNode, command: str) -> object:
-    """Loads the snapshot that the node reports as kept into a temporary Redis, and returns that server's reply to
-    `command`."""
-    redis = RedisServer(start=False)
-    shutil.copy(wait_until(lambda: finding(node, "data_kept"), 60, "a snapshot")["subject"], f"{redis.dir}/dump.rdb")
-    with redis.start(), redis.connect() as client:
-        return client.cmd(*command.split())
 
 
 def wait_copied(primary: ClusterNode, *nodes: ClusterNode) -> None:
@@ -56,10 +40,6 @@ def wait_copied(primary: ClusterNode, *nodes: ClusterNode) -> None:
 def wait_noted(node: ClusterNode, name: str, replid: str) -> None:
     file = pathlib.Path(node.data_dir, name)
     wait_until(lambda: file.exists() and replid in file.read_text(), 60, name)
-
-
-def others(cluster: Cluster, node: ClusterNode) -> list[ClusterNode]:
-    return [each for each in cluster.members() if each is not node]
 
 
 def elect(node: ClusterNode) -> None:

@@ -33,17 +33,20 @@ struct Member {
   }
 
   void set_checkpoint(std::uint64_t at) { redis.checkpoints = {{0, {5, at}, "r5", at}}; }
+  InfoFields info() const {
+    return InfoFields(fmt::format(
+        "run_id:{}\r\naof_current_size:{}\r\nmaster_repl_offset:{}\r\n{}db0:keys={},expires=0\r\n",
+        redis.run_id, aof_bytes, redis.offset, more_info, keys));
+  }
   bool poll(std::string_view more = {}) {
+    more_info = more;
     redis.asked.at = redis.asked.at + milliseconds(100);
-    const std::string info =
-        fmt::format("run_id:{}\r\naof_current_size:{}\r\n{}db0:keys={},expires=0\r\n", redis.run_id,
-                    aof_bytes, more, keys);
-    files.on_redis(state, redis, InfoFields(info));
+    files.on_redis(state, redis, info());
     return redis.files_changed = files.changed();
   }
   void kill_node() { files = merge::ChangedFiles(files.record()); }
   void stop_node() {
-    files.on_stop();
+    files.on_stop(redis, info());
     kill_node();
   }
   void restart_redis() {
@@ -67,6 +70,7 @@ struct Member {
   GroupState state;
   LocalRedis redis;
   std::uint64_t keys = 10, aof_bytes = 5000;
+  std::string more_info;
   merge::ChangedFiles files{""};
 };
 
@@ -82,6 +86,24 @@ TEST_CASE_METHOD(Member, "changed files: a shorter AOF is kept, whether or not t
   CHECK(split.id().starts_with(merge::kChangedPrefix));
   redis.empty = true;
   CHECK_FALSE(unshared());
+}
+
+TEST_CASE_METHOD(Member, "changed files: the writes since the last poll count at a stop") {
+  aof_bytes += 100;
+  stop_node();
+  restart_redis();
+  aof_bytes -= 18;
+  CHECK(poll());
+}
+
+TEST_CASE_METHOD(Member, "changed files: a deep cut shows after a start without a sync") {
+  restart_redis();
+  REQUIRE_FALSE(poll());
+  stop_node();
+  restart_redis();
+  aof_bytes = 500;
+  set_checkpoint(100);
+  CHECK(poll());
 }
 
 TEST_CASE_METHOD(Member, "changed files: keys that are back show through later writes") {
@@ -121,6 +143,11 @@ TEST_CASE_METHOD(Member, "changed files: ordinary restarts keep nothing") {
     restart_redis();
     aof_bytes = 300;
   }
+  SECTION("a rewrite between the last poll and a crash") {
+    restart_redis();
+    aof_bytes = 2500;
+    set_checkpoint(950);
+  }
   SECTION("a rewrite in the same process, while the node was stopped") {
     stop_node();
     aof_bytes = 300;
@@ -155,7 +182,7 @@ TEST_CASE_METHOD(Member, "changed files: ordinary restarts keep nothing") {
     aof_bytes = 300;
   }
   SECTION("a damaged record") {
-    files.on_stop();
+    files.on_stop(redis, info());
     files = merge::ChangedFiles(files.record().substr(0, 40));
     restart_redis();
     aof_bytes = 300;

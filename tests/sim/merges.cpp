@@ -65,6 +65,7 @@ void Merges::save(std::size_t machine, const merge::FormerPrimary& loser,
 
 void Merges::keep_snapshot(std::size_t machine, const merge::FormerPrimary& loser) {
   file_all(read_loser(machine, loser));
+  world_.trace(machine, "keeps the snapshot " + loser.split.id());
 }
 
 std::vector<std::filesystem::path> Merges::pending(std::size_t machine) const {

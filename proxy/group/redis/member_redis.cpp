@@ -104,7 +104,7 @@ void MemberRedis::store_seen() {
 }
 
 void MemberRedis::close() {
-  files_.on_stop();
+  files_.on_stop(reported_, control_->pilot().last_info());
   store_seen();
   control_->close();
 }
