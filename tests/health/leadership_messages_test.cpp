@@ -20,15 +20,15 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {18, 17, 15, 14, 13, 7, 5, 4}},
+    {0, {27, 26, 24, 23, 22, 16, 14, 13, 9}},
     {1, {13, 12, 8, 6, 5, 3, 2, 1}},
     {4, {15, 13, 12, 11, 10, 9, 8, 5, 3, 1}},
     {5, {3, 2, 1}},
-    {6, {47, 46, 45, 44, 41, 40, 39, 33, 19, 13, 12, 11, 9, 1}},
+    {6, {56, 55, 54, 53, 50, 49, 48, 42, 28, 22, 21, 20, 18, 10, 9}},
     {8, {6, 5, 4, 3, 2, 1}},
     {10, {1}},
     {11, {2}},
-    {15, {18, 17, 15, 14, 13, 7, 5, 4}},
+    {15, {27, 26, 24, 23, 22, 16, 14, 13, 9}},
     {19, {1}},
     {21, {1}}};
 
@@ -44,6 +44,7 @@ std::vector<GroupMessage> one_of_each() {
   renew.checkpoints_from = {2, 58};
   renew.lossless_from = 2;
   renew.writes = {2, {2, 9}, 30};
+  renew.stale = {{2, 8}, {{"b2", {2, 7}, 60}}};
   Promise promise;
   promise.epoch = 9;
   promise.known = promise.alive = true;
@@ -60,6 +61,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.boot = 8;
   promise.round = 2;
   promise.writes = renew.writes;
+  promise.stale = renew.stale;
   promise.disk = {true, false, true, true, true};
   promise.electorate = largest_electorate();
   return {renew,
