@@ -166,7 +166,6 @@ bool lacks(const Start& start, const Term& term, const WriteMark& write) {
 Back writes_missing(const Succession& change, const std::vector<Succession>& all,
                     const FactSet& facts) {
   Back back;
-  std::int64_t first_ms = kUnixMsMax, last_ms = 0;
   std::uint64_t beyond_file = 0;
   Position kept{UINT64_MAX, UINT64_MAX};
   for (const Term* term = &change.before;;) {
@@ -180,8 +179,8 @@ Back writes_missing(const Succession& change, const std::vector<Succession>& all
       back.bytes += last - std::min(writes.front().offset, last);
       if (change.start.lineage == term->lineage)
         beyond_file = std::max(beyond_file, last - change.start.at.offset);
-      first_ms = std::min(first_ms, writes.front().unix_ms);
-      last_ms = std::max(last_ms, writes.back().unix_ms);
+      const std::int64_t span_ms = writes.back().at_ms - writes.front().at_ms;
+      back.ms += static_cast<std::uint64_t>(std::max<std::int64_t>(span_ms, 0));
     }
     const auto began = std::ranges::find(all, term->key(), &Succession::key);
     if (began == all.end() || began->before.epoch >= term->epoch ||
@@ -191,7 +190,6 @@ Back writes_missing(const Succession& change, const std::vector<Succession>& all
     term = &began->before;
   }
   back.bytes = std::max(back.bytes, beyond_file);
-  back.ms = static_cast<std::uint64_t>(std::max<std::int64_t>(last_ms - first_ms, 0));
   return back;
 }
 

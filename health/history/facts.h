@@ -179,14 +179,15 @@ void fields(auto& codec, MaybeConst<Unresolved> auto& m) {
 struct WriteMark {
   std::uint64_t offset = 0;  // of the write's first byte; data that ends before it lacks the write
   std::optional<std::uint64_t> checkpoint = {};  // the offset that an earlier checkpoint names
-  std::int64_t unix_ms = 0;
+  // Since the term's first mark, on a steady clock that stands still while the node is down.
+  std::int64_t at_ms = 0;
 
   friend bool operator==(const WriteMark&, const WriteMark&) = default;
 };
 inline constexpr std::size_t kWriteMarksMax = 12;  // so many fit into a fact
 
 void fields(auto& codec, MaybeConst<WriteMark> auto& m) {
-  codec(m.offset), codec.number(m.unix_ms, kUnixMsMax);
+  codec(m.offset), codec.number(m.at_ms, kUnixMsMax);
   if (codec.has(m.checkpoint)) codec(*m.checkpoint);
 }
 

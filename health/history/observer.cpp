@@ -132,10 +132,10 @@ void Observer::on_round(const Sight& sight) {
   }
 }
 
-void Observer::on_stream(std::string_view replid, std::uint64_t offset, std::string_view bytes,
-                         std::int64_t unix_ms) {
+void Observer::on_stream(Instant now, std::string_view replid, std::uint64_t offset,
+                         std::string_view bytes) {
   if (held_.term.epoch != 0 && replid.starts_with(held_.term.lineage))
-    writes_.on_stream(offset, bytes, unix_ms);
+    writes_.on_stream(now, offset, bytes);
 }
 
 // --- changes of primary --------------------------------------------------------------------------

@@ -40,8 +40,8 @@ class Observer {
   // Call after each change of what `sight` shows.
   void on_round(const Sight& sight);
   // Takes the next `bytes` of the local Redis's replication stream, which end at `offset`.
-  void on_stream(std::string_view replid, std::uint64_t offset, std::string_view bytes,
-                 std::int64_t unix_ms);
+  void on_stream(Instant now, std::string_view replid, std::uint64_t offset,
+                 std::string_view bytes);
 
  private:
   void watch_resignation(const Sight& sight);

@@ -30,13 +30,12 @@ bool is_write_of_client(const merge::Words& words) {
 WriteWatch::WriteWatch(Position begin, std::vector<WriteMark> earlier)
     : begin_(begin), marks_(std::move(earlier)) {}
 
-void WriteWatch::on_stream(std::uint64_t offset, std::string_view bytes, std::int64_t unix_ms) {
+void WriteWatch::on_stream(Instant now, std::uint64_t offset, std::string_view bytes) {
   std::optional<WriteMark> latest;
   for (int read = 0; read < kCommandsReadMax; ++read) {
     const std::size_t size = merge::parse_command(bytes, words_);
     if (size == merge::kMalformed || (size == 0 && words_.size() < 2)) break;
-    if (is_write_of_client(words_))
-      latest = WriteMark{offset - bytes.size() + 1, checkpoint_, unix_ms};
+    if (is_write_of_client(words_)) latest = WriteMark{offset - bytes.size() + 1, checkpoint_};
     if (size == 0) break;
     if (const auto stored = merge::stored_by(words_);
         stored && stored->position.epoch == begin_.epoch)
@@ -44,18 +43,19 @@ void WriteWatch::on_stream(std::uint64_t offset, std::string_view bytes, std::in
     bytes.remove_prefix(size);
   }
   // The stream may still bring the end of the term before.
-  if (latest && latest->offset > begin_.offset) add(*latest);
+  if (latest && latest->offset > begin_.offset) add(now, *latest);
 }
 
-void WriteWatch::add(WriteMark mark) {
-  if (!marks_.empty()) mark.unix_ms = std::max(mark.unix_ms, marks_.back().unix_ms);
+void WriteWatch::add(Instant now, WriteMark mark) {
+  const Duration passed = now - std::exchange(added_at_, now).value_or(now);
+  if (!marks_.empty()) mark.at_ms = std::min(marks_.back().at_ms + passed.ms, kUnixMsMax);
   const std::size_t count = marks_.size();
-  if (count > 1 && mark.unix_ms - marks_[count - 2].unix_ms < kWriteMarksApartMs) marks_.pop_back();
+  if (count > 1 && mark.at_ms - marks_[count - 2].at_ms < kWriteMarksApartMs) marks_.pop_back();
   marks_.push_back(mark);
   if (marks_.size() <= kWriteMarksMax) return;
   // Without mark `i`, the age of a file can be understated by this factor.
   const auto error_without = [&](std::size_t i) {
-    const auto age = [&](std::size_t of) { return mark.unix_ms - marks_[of].unix_ms; };
+    const auto age = [&](std::size_t of) { return mark.at_ms - marks_[of].at_ms; };
     return static_cast<double>(age(i - 1) + kWriteMarksApartMs) /
            static_cast<double>(age(i + 1) + kWriteMarksApartMs);
   };

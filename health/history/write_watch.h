@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "conf/instant.h"
 #include "health/history/facts.h"
 #include "health/merge/command.h"
 
@@ -21,17 +22,18 @@ class WriteWatch {
   explicit WriteWatch(Position begin = {}, std::vector<WriteMark> earlier = {});
 
   // Takes the stream's next `bytes`, which end at `offset`.
-  void on_stream(std::uint64_t offset, std::string_view bytes, std::int64_t unix_ms);
+  void on_stream(Instant now, std::uint64_t offset, std::string_view bytes);
   // Oldest first, and at most kWriteMarksMax. The recent ones are closer together.
   const std::vector<WriteMark>& marks() const { return marks_; }
 
  private:
-  void add(WriteMark mark);
+  void add(Instant now, WriteMark mark);
 
   Position begin_;
   std::optional<std::uint64_t> checkpoint_;  // as in WriteMark, for the next write
   std::vector<WriteMark> marks_;
-  merge::Words words_;  // kept only for its memory
+  std::optional<Instant> added_at_;  // when this object last added a mark
+  merge::Words words_;               // kept only for its memory
 };
 
 }  // namespace azimuth::history

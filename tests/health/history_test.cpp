@@ -301,7 +301,7 @@ TEST_CASE_METHOD(Crash, "history: an idle primary passes on only the writes that
 TEST_CASE("history: only a client's write leaves a mark") {
   WriteWatch watch({4, 100});
   const std::string write = merge::encode({"SET", "k", std::string(100, 'v')});
-  watch.on_stream(write.size(), write, 0);  // of the term before
+  watch.on_stream({}, write.size(), write);  // of the term before
   const std::string checkpoint = to_text(Checkpoint{1, {4, 100}, "id", 100});
   for (const merge::Command& command :
        {merge::Command{"ping"}, merge::Command{"PUBLISH", "c", "m"}, merge::Command{"DEL", "k"},
@@ -309,13 +309,21 @@ TEST_CASE("history: only a client's write leaves a mark") {
         load_checkpoint_library(checkpoint), set_checkpoint_key(checkpoint)}) {
     const std::string bytes = merge::encode(command);
     for (std::size_t cut = 0; cut <= bytes.size(); ++cut) {
-      watch.on_stream(1000, bytes.substr(0, cut), 0);
-      watch.on_stream(1000, bytes.substr(cut), 0);
+      watch.on_stream({}, 1000, bytes.substr(0, cut));
+      watch.on_stream({}, 1000, bytes.substr(cut));
     }
   }
   CHECK(watch.marks().empty());
-  watch.on_stream(2049, write.substr(0, 50), 7);
-  CHECK(watch.marks() == std::vector<WriteMark>{{2000, 100, 7}});
+  watch.on_stream({7}, 2049, write.substr(0, 50));
+  CHECK(watch.marks() == std::vector<WriteMark>{{2000, 100, 0}});
+}
+
+TEST_CASE("history: a node's restart adds no time between two writes") {
+  WriteWatch watch({4, 0}, {{100, {}, 0}, {200, {}, 5000}});
+  const std::string write = merge::encode({"INCR", "n"});
+  watch.on_stream({36'000'000}, 300, write);
+  watch.on_stream({36'002'000}, 400, write);
+  CHECK(watch.marks().back().at_ms == 7000);
 }
 
 TEST_CASE("history: a day of writes fits into a fact, and dates files of any age") {
@@ -325,13 +333,13 @@ TEST_CASE("history: a day of writes fits into a fact, and dates files of any age
   const std::string bytes = merge::encode(set_checkpoint_key(to_text({1, {4, kFirst}, "id", 0}))) +
                             merge::encode({"INCR", "n"});
   for (std::int64_t ms = 0; ms <= kDayMs; ms += 3000)
-    watch.on_stream(kFirst + static_cast<std::uint64_t>(ms), bytes, kUnixMsMax - kDayMs + ms);
+    watch.on_stream({ms}, kFirst + static_cast<std::uint64_t>(ms), bytes);
   const Term term{UINT64_MAX, std::string(kLineageBytes, 'a'), std::string(kNameBytesMax, 'a')};
   CHECK(to_wire(Held{term, true, watch.marks()}).size() <= kFactBodyBytesMax);
   for (std::int64_t age_ms = 60'000; age_ms < kDayMs; age_ms *= 2) {
     CAPTURE(age_ms);
     CHECK(std::ranges::any_of(watch.marks(), [&](const WriteMark& each) {
-      return kUnixMsMax - each.unix_ms <= age_ms && kUnixMsMax - each.unix_ms >= age_ms / 10;
+      return kDayMs - each.at_ms <= age_ms && kDayMs - each.at_ms >= age_ms / 10;
     }));
   }
 }

@@ -132,6 +132,8 @@ void OutcomeJudge::expect_went_back(const TrueTerm& term, const history::Record&
   const TrueTerm* const before = term_before(term, record.from);
   if (before == nullptr) return is_false("has no predecessor");
   if (!term.restarted) return is_false("began with a Redis that had kept running");
+  if (std::cmp_greater(record.back.ms, world_.scheduler.now() / ms(1)))
+    return is_false("cannot lack writes of so long a time");
   const bool is_empty = record.back.to == history::Back::To::kEmpty;
   if (is_empty != term.began_with.present.none())
     return is_false(is_empty ? "began with keys" : "began without keys");

@@ -60,7 +60,7 @@ void HistoryKeeper::on_round(const history::Observer::Sight& sight) {
 
 void HistoryKeeper::on_stream(std::string_view replid, std::uint64_t offset,
                               std::string_view bytes) {
-  observer_.on_stream(replid, offset, bytes, history_unix_ms(clock_now()));
+  observer_.on_stream(clock_now(), replid, offset, bytes);
 }
 
 void HistoryKeeper::on_datagram(Instant now, const Envelope& envelope) {
