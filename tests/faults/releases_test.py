@@ -506,6 +506,47 @@ def i5_a_crash_of_all_in_the_middle_of_the_upgrade_picks_no_wrong_winner(stage: 
 
 
 @only_azimuth
+def the_wait_for_an_absent_replica_follows_the_last_leader_beside_the_earlier_release(stage: Stage) -> None:
+    """Only a1 runs the current release. After each power cut, c1 comes last."""
+    previous = release_from_0_6(stage)
+    with cluster_of(stage, redis=AOF) as cluster:
+        a, b, c = cluster.nodes
+        b.binary = c.binary = previous
+        for node in cluster.nodes:
+            node.start()
+
+        def returns_without_c(leader: ClusterNode) -> None:
+            cluster.write(cluster.lead_by(leader.id), "leader", leader.id)
+            wait_appending(cluster.nodes)
+            wait_checkpointed(cluster.nodes, leader)
+            cut_power(cluster.nodes)
+            boot([a, b])
+
+        def waits_for_c(outlook: str) -> None:
+            wait_until(lambda: cluster.agreed() or outlook in why(a) + why(b), 30, f"a wait: {outlook}")
+            held(not cluster.agreed(), f"a primary was elected without {c.id}")
+            boot([c])
+            wait_settled(cluster)
+
+        returns_without_c(a)
+        # The limit is shorter than the wait that must not happen.
+        with cluster.wait_primary(seconds=20).client() as client:
+            assert client.cmd("GET", "leader") == b"a1"  # A `strong` read would count as a `quorum` write.
+        boot([c])
+        wait_settled(cluster)
+
+        if version_of(previous) < (0, 7):  # It does not say that its data came from an AOF.
+            returns_without_c(b)
+            waits_for_c("the wait ends in")
+
+        ledger = Ledger()
+        ledger.write(cluster.lead_by(a.id))
+        returns_without_c(a)
+        waits_for_c("the wait has no limit")
+        ledger.check(a, b, c)
+
+
+@only_azimuth
 def i5_checkpoints_from_before_a_leader_of_the_earlier_release_decide_nothing(stage: Stage) -> None:
     """The earlier release writes no checkpoints (replication positions stored in the data), so all members' files end
     with the same stale one. An election that trusted it would see a tie and pick the last leader, which has lost
