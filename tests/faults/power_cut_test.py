@@ -145,7 +145,7 @@ def survives_in_a_mix(stage, *persistences, saved_last=False):
             if persistences[0]:
                 save(primary)
             assert client.cmd("SET", "key", "newer" if saved_last else "last") == "OK"
-            wait_checkpointed([node for node in replicas if AOF[0] in node.redis.options], primary)
+            wait_checkpointed([node for node in cluster.nodes if AOF[0] in node.redis.options], primary)
             if saved_last:
                 for node in replicas:
                     node.redis.freeze()

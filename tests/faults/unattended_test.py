@@ -1,15 +1,15 @@
 """Tests that a cluster comes back without an operator, and that it waits for one only if much is at stake.
 
-Without an absent voter, an election goes on after ten seconds if the others' files hold every `quorum` write, and after
-a minute if there was no such write. Otherwise it waits without limit.
+If an absent voter may alone hold a `quorum` write, an election waits without limit. Otherwise it goes on at once if the
+last leader is back with a sound file, and after 30 s if not.
 
-Several clusters sit through each of these waits side by side. The test of the minute includes a crash during an
+Several clusters sit through these waits side by side. The test of the promised writes includes a crash during an
 upgrade, and runs only with `--previous`.
 """
 # load: 90 s, 30 % of a core
 # checks: release
-# checks: release --previous last --only a_minute
-# full: release --previous 1b61eae7 --only a_minute
+# checks: release --previous last --only promised_write
+# full: release --previous 1b61eae7 --only promised_write
 import argparse
 import contextlib
 import os
@@ -32,6 +32,7 @@ ALWAYS = (*AOF, "--appendfsync", "always")
 PRIMARY, REPLICA = "a1", "c1"
 LIMITED, UNLIMITED = "the wait ends in about", "the wait has no limit"
 MIB = 1 << 20
+PATIENCE_S = 90  # for an election that follows the wait of 30 s
 # A story brings its own cluster to a wait, yields once, and then checks how the wait has ended.
 Story = Generator[None, None, None]
 
@@ -229,7 +230,39 @@ def a_replica_that_lacks_30_mib_is_elected(stage: Stage) -> None:
         serves(cluster, ledger)
 
 
-# --- ten seconds ---------------------------------------------------------------------------------
+def goes_on_without_the_replica(cluster: Cluster, ledger: Ledger) -> None:
+    """Boots all members but REPLICA, and checks that they go on before the timer of their wait comes near its end."""
+    boot(all_but(cluster, REPLICA))
+    serves(cluster, ledger, PATIENCE_S)
+    held(f"{LIMITED} 5 s" not in "".join(logged(cluster, "ballot_failed")), f"{REPLICA} was awaited")
+
+
+@only_azimuth
+def a_primary_that_is_back_with_synced_quorum_writes_awaits_nobody(stage: Stage) -> None:
+    ledger = Ledger()
+    with running(stage, ALWAYS, ledger) as cluster:
+        wait_until(lambda: "synced_from" in members_file(cluster.by_id(PRIMARY)), what="a synced disk")
+        cut_power(cluster.nodes)
+        goes_on_without_the_replica(cluster, ledger)
+        becomes_whole(cluster, ledger)
+
+
+@only_azimuth
+def a_primary_that_is_back_with_its_aof_awaits_nobody(stage: Stage) -> None:
+    """The last write has reached only the disk of the replica that stays away."""
+    ledger = AsyncLedger()
+    with running(stage, AOF, ledger) as cluster:
+        primary = cluster.by_id(PRIMARY)
+        with unsynced_at(cluster, all_but(cluster, REPLICA)):
+            cluster.write(primary, "last", 1)
+            wait_checkpointed(cluster.nodes, primary)
+        goes_on_without_the_replica(cluster, ledger)
+        assert f"without {REPLICA}" in "".join(logged(cluster, "elect_without"))
+        becomes_whole(cluster, ledger)
+        check_merged_or_kept(cluster.by_id(REPLICA), "last")
+
+
+# --- 30 s, with complete files -------------------------------------------------------------------
 
 
 def synced_disks(stage: Stage, away: str) -> Story:
@@ -240,7 +273,7 @@ def synced_disks(stage: Stage, away: str) -> Story:
         boot(all_but(cluster, away))
         says(all_but(cluster, away), f"waiting for {away}", LIMITED, "only async writes")
         yield
-        serves(cluster, ledger)
+        serves(cluster, ledger, PATIENCE_S)
         assert f"without {away}" in "".join(logged(cluster, "elect_without"))
         becomes_whole(cluster, ledger)
 
@@ -251,7 +284,7 @@ def orderly_stop(stage: Stage, persistence: Sequence[str], away: str) -> Story:
         shut_down(cluster.nodes[::-1])
         boot(all_but(cluster, away))
         yield
-        serves(cluster, ledger)
+        serves(cluster, ledger, PATIENCE_S)
         becomes_whole(cluster, ledger)
 
 
@@ -262,6 +295,7 @@ def synced_disks_and_a_lost_data_dir(stage: Stage) -> Story:
         erase(cluster.by_id(PRIMARY).data_dir)
         boot(cluster.nodes)
         yield
+        cluster.wait_primary(seconds=PATIENCE_S)
         becomes_whole(cluster, ledger)
 
 
@@ -304,15 +338,16 @@ def still_loading(stage: Stage) -> Story:
 @needs((7, 0))
 def complete_files_go_on_unless_a_member_loads_or_a_setting_forbids_it(stage: Stage) -> None:
     side_by_side([told_to_wait_for_ever(stage), still_loading(stage)],
-                 [synced_disks(stage, REPLICA), synced_disks(stage, PRIMARY), synced_disks_and_a_lost_data_dir(stage)])
+                 [synced_disks(stage, PRIMARY), synced_disks_and_a_lost_data_dir(stage),
+                  orderly_stop(stage, OLD_RDB, PRIMARY), orderly_stop(stage, AOF, PRIMARY)])
 
 
 @only_azimuth
 def a_majority_goes_on_after_an_orderly_stop(stage: Stage) -> None:
-    side_by_side([], [orderly_stop(stage, files, away) for away in (PRIMARY, REPLICA) for files in (OLD_RDB, AOF)])
+    side_by_side([], [orderly_stop(stage, files, REPLICA) for files in (OLD_RDB, AOF)])
 
 
-# --- a minute, or no limit -----------------------------------------------------------------------
+# --- 30 s, or no limit ---------------------------------------------------------------------------
 
 
 def check_merged_or_kept(returned: ClusterNode, key: str) -> None:
@@ -420,7 +455,7 @@ def half_upgraded(stage: Stage, previous: str, upgraded: Sequence[str]) -> Story
 def earlier_release(stage: Stage) -> str:
     previous = stage.options.previous
     if not previous:
-        raise Skipped("it takes two minutes, and needs an earlier release: --previous last")
+        raise Skipped("it takes over a minute, and needs an earlier release: --previous last")
     built = subprocess.run([pathlib.Path(__file__).parents[1] / "earlier_release.sh", previous], capture_output=True,
                            text=True)
     if built.returncode == harness.SKIP:
@@ -430,13 +465,13 @@ def earlier_release(stage: Stage) -> str:
 
 
 @only_azimuth
-def i3_a_majority_goes_on_after_a_minute_unless_a_promised_write_is_at_stake(stage: Stage) -> None:
+def i3_a_majority_goes_on_unless_a_promised_write_is_at_stake(stage: Stage) -> None:
     previous = earlier_release(stage)
     side_by_side([first_promise(stage, "AZIMUTH DURABILITY quorum", "SET last 1"),
                   first_promise(stage, "SET last 1", "AZIMUTH CONSISTENCY strong", "GET last"),
                   half_upgraded(stage, previous, ["b1", "c1"]), half_upgraded(stage, previous, [PRIMARY]),
                   sole_holder_lost_its_data_dir(stage)],
-                 [only_async_writes(stage, PRIMARY), only_async_writes(stage, REPLICA), cache(stage)])
+                 [only_async_writes(stage, PRIMARY), cache(stage)])
 
 
 def previous_option(parser: argparse.ArgumentParser) -> None:
