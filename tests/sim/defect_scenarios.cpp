@@ -392,6 +392,111 @@ void replica_restarts_unnoticed(Stage& stage) {
   });
 }
 
+// --- slow readers at replicas --------------------------------------------------------------------
+
+// A client that asks a replica for many large values and then for key 0, and reads nothing until
+// finish(). The simulated Redis runs a request only when most earlier replies have left.
+class SlowReader {
+ public:
+  SlowReader(Simulation& simulation, std::size_t machine, ScriptedClient& writer)
+      : simulation_(simulation),
+        client_(simulation, machine, ScriptedClient::Greeting::kNone),
+        large_(very_large_write(simulation)) {
+    writer.ask({large_.set()});
+    simulation.pass(ms(200));
+    read_at_replica(simulation, client_);
+    simulation.pass(ms(50));
+  }
+
+  void ask() {
+    std::vector pipeline(kLargeReads, ScriptedWrite::get(kLargeKey));
+    pipeline.push_back(ScriptedWrite::get());
+    const std::uint64_t before = simulation_.history.replica_reads();
+    client_.send(pipeline);
+    simulation_.pass(ms(500));
+    const std::uint64_t begun = simulation_.history.replica_reads() - before;
+    expect_staged(simulation_, begun != 0 && begun < kLargeReads, "the reads stop at a replica");
+  }
+
+  // Fails the run unless all replies come in order, and the last one shows `expected`.
+  void finish(const ScriptedWrite& expected) {
+    std::string all;
+    for (std::size_t i = 0; i < kLargeReads; ++i) all += resp::bulk(value_of(large_.id));
+    const std::string replies = client_.receive(seconds_of(30));
+    if (!replies.starts_with(all)) {
+      simulation_.fail(0, "I7", "a slow reader does not get its replies");
+    } else if (const std::string last = replies.substr(all.size()); !expected.is_shown_in(last)) {
+      simulation_.fail(0, "I4", "a slow reader's last read shows " + last);
+    }
+  }
+
+ private:
+  static constexpr std::size_t kLargeReads = 60;
+
+  Simulation& simulation_;
+  ScriptedClient client_;
+  const ScriptedWrite large_;
+};
+
+// The reader's replica is promoted, takes a write that no other server gets, and is replaced. It
+// goes on serving. The last read must not show that write, of whose loss the reader is never told.
+void slow_reader_meets_two_failovers(FrontWorld& world) {
+  ReplicaSet& servers = world.shards[0];
+  const std::size_t first = servers.primary(), replica = servers.machines()[1];
+  world.server(servers.machines()[2]).kill();
+  warm_up(world);
+  ScriptedClient writer(world, 0);
+  const ScriptedWrite kept(world);
+  writer.ask({kept.set()});
+  SlowReader reader(world, 0, writer);
+  reader.ask();
+  world.fail_over(0, replica);
+  servers.rejoin(first);
+  world.pass(seconds_of(2));
+  write_ahead_of_replicas(world, writer);
+  world.fail_over(0, first);
+  world.pass(seconds_of(2));
+  reader.finish(kept);
+}
+
+// The replica finishes the pipeline, because no primary could.
+void slow_reader_outlasts_primary(FrontWorld& world) {
+  warm_up(world);
+  ScriptedClient writer(world, 0);
+  const ScriptedWrite write(world);
+  writer.ask({write.set()});
+  SlowReader reader(world, 0, writer);
+  // Azimuth reads the pipeline as one batch. A second gate would close without the primary.
+  world.pause_proxy(0, world.scheduler.now() + ms(10));
+  reader.ask();
+  world.server(world.shards[0].primary()).kill();
+  world.pass(seconds_of(3));
+  reader.finish(write);
+}
+
+// The rest of each pipeline moves to the new primary, from a member's own replica and from the
+// replica that a sidecar reads.
+void slow_readers_meet_switchover(Stage& stage) {
+  play_alone(stage, [&](const Stage::Cast&) {
+    World& world = stage.world;
+    for (const bool at_sidecar : {false, true}) {
+      const auto cast = stage.cast();
+      if (!cast) return;
+      ScriptedClient writer(world, cast->leader);
+      const ScriptedWrite write(world);
+      writer.ask({write.set()});
+      SlowReader reader(world, at_sidecar ? cast->others.back() : cast->others[0], writer);
+      reader.ask();
+      // The sidecar would read no replica if the first member, in its zone, became the primary.
+      const std::size_t successor = cast->others[at_sidecar ? world.random.below(2) : 1];
+      world.node(cast->leader).switch_over(world.name_of(successor));
+      expect_staged(world, stage.other_leads(cast->leader), "the primary moves");
+      stage.pass(ms(500));
+      reader.finish(write);
+    }
+  });
+}
+
 // --- switchovers and elections -------------------------------------------------------------------
 
 // The successor lacks an acknowledged write for longer than a switchover waits for it.
@@ -538,6 +643,9 @@ std::vector<Scenario> defect_scenarios() {
       {"read_at_primary_comes_first", 4, three_and_a_sidecar, read_at_primary_comes_first},
       {"stranger_reads_beside_laggard", 4, three_and_a_sidecar, stranger_reads_beside_laggard},
       {"bystander_awaits_lost_write", 4, three_and_a_sidecar, bystander_awaits_lost_write},
+      in_front("slow_reader_meets_two_failovers", kFollowing, slow_reader_meets_two_failovers),
+      in_front("slow_reader_outlasts_primary", kFollowing, slow_reader_outlasts_primary),
+      {"slow_readers_meet_switchover", 4, three_and_a_sidecar, slow_readers_meet_switchover},
       {"successor_lags", 4, three_and_a_sidecar, successor_lags},
       {"successor_publishes_first", 4, three_and_a_sidecar, successor_publishes_first},
       {"one_disk_is_full_at_an_election", 4, three_and_a_sidecar, one_disk_is_full_at_an_election},

@@ -288,6 +288,12 @@ bool ReplicaUpstream::needs_gate() {
 }
 
 const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
+  // The gate has opened in an earlier epoch. The server may have been promoted, or have taken
+  // another primary's data, before it ran the next read (I4).
+  if (retired() && !in_reply() && place_.epoch != backend_.topology().epoch) [[unlikely]] {
+    lost("the primary has moved", true);
+    return end;
+  }
   if (queue_.begin() >= ungated_end_ || in_reply() ||
       positions_.asker_series() == ungated_series_) {
     return Upstream::consume_next(block, p, end);
@@ -325,7 +331,8 @@ bool ReplicaUpstream::load_missing_script() {
 }
 
 void ReplicaUpstream::leave() {
-  Client* const front = ready() && in_reply() ? worker_.client(queue_.front().client) : nullptr;
+  const bool begun = ready() && (in_reply() || (paused() && !queue_.empty()));
+  Client* const front = begun ? worker_.client(queue_.front().client) : nullptr;
   if (front == nullptr) return lost("another one is read", true);
   if (!retired()) retire();
   move_others(*front);

@@ -50,7 +50,7 @@ class ReplicaUpstream final : public Upstream {
   // Gives up a replica that is silent, and connects again when that is due.
   void tend();
   // Call when another replica has been chosen in this one's place. A reply that has begun is
-  // finished first.
+  // finished first. Its client, or a slow reader, gets its later replies here until the epoch ends.
   void leave();
 
   void flush() override;
