@@ -174,6 +174,35 @@ void subscriber_stays_at_deposed_primary(FrontWorld& world) {
     world.fail(0, "I16", "a subscriber stays connected, and has missed the new primary's message");
 }
 
+// The primary is demoted and keeps its connections. It lacks the new primary's message, but passes
+// on a later one before azimuth has polled it. Both subscribers must be disconnected, although one
+// of them unsubscribes at once.
+void subscribers_stay_at_demoted_primary(FrontWorld& world) {
+  world.tcp.whole_bytes = 512;
+  world.network.weather = {.delay = us(50), .jitter = us(20)};
+  world.pass(seconds_of(1));
+  ScriptedClient stays(world, 0, ScriptedClient::Greeting::kNone);
+  ScriptedClient leaves(world, 0, ScriptedClient::Greeting::kNone);
+  for (ScriptedClient* each : {&stays, &leaves}) each->ask({{"SUBSCRIBE", results_channel()}});
+  ReplicaSet& servers = world.shards[0];
+  const std::size_t former = servers.primary(), next = servers.any_replica();
+  servers.delay_stream(former, world.scheduler.now() + seconds_of(10));
+  world.fail_over(0, next);
+  servers.rejoin(former);
+  publish_at(world, next);
+  const std::string later = publish_at(world, former);
+  leaves.send({{"UNSUBSCRIBE", results_channel()}});
+  expect_staged(world, stays.hears(later), "the demoted server's message arrives");
+  for (ScriptedClient* each : {&stays, &leaves}) {
+    const auto is_gone = [&] {
+      each->receive(0);
+      return each->is_disconnected();
+    };
+    if (!world.wait_for(seconds_of(5), is_gone))
+      world.fail(0, "I16", "a client stays connected, and has missed the new primary's message");
+  }
+}
+
 // --- a server that dies during UNSUBSCRIBE -------------------------------------------------------
 
 // A message is still on its way when the client unsubscribes, and is then lost with its server. The
@@ -236,6 +265,8 @@ std::vector<Scenario> subscriber_scenarios() {
       in_front("waiters_over_shards", Mode::kShards, waiters_in_front),
       in_front("subscriber_stays_at_deposed_primary", Mode::kFollowing,
                subscriber_stays_at_deposed_primary),
+      in_front("subscribers_stay_at_demoted_primary", Mode::kFollowing,
+               subscribers_stay_at_demoted_primary),
       in_front("shard_dies_in_unsubscribe", Mode::kShards, shard_dies_in_unsubscribe),
       in_front("login_fails_behind_a_push", Mode::kSingle, login_fails_behind_a_push),
   };

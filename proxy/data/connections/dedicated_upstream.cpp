@@ -9,6 +9,7 @@
 #include "proxy/data/worker.h"
 #include "proxy/redis/refused_multi.h"
 #include "session/pubsub.h"
+#include "session/replication_info.h"
 
 namespace azimuth {
 namespace {
@@ -548,6 +549,13 @@ void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, b
   // data.
   const bool subscribes = confirms && last && !queue_.empty() && is_subscribe(queue_.front());
   if (subscribes && !defective(Defect::kConfirmationIgnored)) positions_.on_confirmation();
+  // A followed primary that has been demoted may lack messages. Its subscribers are disconnected
+  // when azimuth finds the new primary, which would miss one that has unsubscribed by then (I16).
+  if (confirms && last && !subscribes && client != nullptr && queue_.followed() &&
+      needs_every_message() && !backend_.losses().hears_errors(*client) &&
+      info_value(positions_.stamps().of_confirmation(), "role") == "slave") {
+    return backend_.losses().end(*client);
+  }
   if (client != nullptr) worker_.clients().deliver(*client, block, bytes);
   amid_push_ = client != nullptr && !last;
   if (!last) return;
