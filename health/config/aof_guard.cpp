@@ -14,9 +14,11 @@ constexpr std::string_view kNotLoaded =
     "Azimuth keeps the file until you turn appendonly on at that Redis itself, or send CONFIG SET "
     "appendonly no to any node";
 constexpr std::string_view kNotLoadedShown =
-    " has started without its append-only file, which may hold writes that the cluster lacks: copy "
-    "that Redis's `dir`, where `redis-server --appendonly yes` can show them. Then send CONFIG SET "
-    "appendonly yes straight to that Redis, or CONFIG SET appendonly no to any node";
+    " has started without its append-only file, which may hold writes that the cluster lacks: run "
+    "`redis-server --appendonly yes` in a copy of that Redis's `dir` to see them. Once you have "
+    "the "
+    "copy, send CONFIG SET appendonly yes straight to that Redis, or CONFIG SET appendonly no to "
+    "any node";
 constexpr std::string_view kNotKept = " has no configuration file, so a restart undoes ";
 
 // The guard's state is an entry of Memory, under a name that no release applies or reads. The entry

@@ -326,7 +326,10 @@ bool LocalConfig::restart_changes_aof() const {
 void LocalConfig::guard_aof() {
   const bool held = aof_.holds();
   aof_.update(appends(), epoch_, in_sync_ == run_id_);
-  if (held && !aof_.holds()) on_item(append_only());
+  if (!held || aof_.holds()) return;
+  // Applying the same value again would make a client's CONFIG SET that is under way uncertain.
+  const bool has_it = appends() && record_.text_of(append_only()) == "yes";
+  has_it ? adopt(append_only()) : on_item(append_only());
 }
 
 bool LocalConfig::may_apply(const Name& name) const {

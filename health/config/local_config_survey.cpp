@@ -202,8 +202,7 @@ void LocalConfig::finish_survey(Instant now) {
 void LocalConfig::begin_process() {
   refused_.clear();
   restored_.clear();
-  // A parked Redis has loaded the snapshot of its last stop, which has all writes of its AOF.
-  if (!appends() && !parked_) aof_.on_started_without();
+  if (!appends()) aof_.on_started_without();
   aof_untold_ = !appends() && aof_.holds();
   const std::set<std::string> added = take_added_();
   for (const auto& [name, item] : record_.items())

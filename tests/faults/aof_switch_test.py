@@ -1,12 +1,13 @@
 """Tests that azimuth never turns an append-only file (AOF) on over one that Redis has not loaded, and that the advice
 of `status` and `doctor` about the AOF works."""
-# load: 34 s, 25 % of a core
+# load: 40 s, 25 % of a core
 import json
 import pathlib
 import shutil
+import signal
 import subprocess
 
-from disks import AOF, OLD_RDB, Ledger, boot, cut_power, owning_cluster, save, wait_appending, wait_written
+from disks import AOF, OLD_RDB, Ledger, boot, cut_power, owning_cluster, save, shut_down, wait_appending, wait_written
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -61,9 +62,10 @@ def after_a_crash_of_all_the_aofs_stay_and_can_be_restored(stage: Stage) -> None
         primary = cluster.wait_whole()
         one, other = replicas_of(cluster, primary)
         wait_reported(one, "differences", NOT_LOADED, *before)
-        assert NOT_LOADED in command_line(one, "status").stdout
+        shown = command_line(one, "status").stdout
+        assert NOT_LOADED in shown and "azimuth restore" not in shown, shown
         found = doctor(stage, one)
-        assert found["aof_not_loaded"]["level"] == "problem" and "azimuth restore" in found["aof_not_loaded"]["advice"]
+        assert found["aof_not_loaded"]["level"] == "problem" and "in a copy" in found["aof_not_loaded"]["advice"]
         assert found["crash_loss"]["advice"].startswith("first copy"), found
 
         # Neither a restart of azimuth nor a second restart of Redis ends the protection.
@@ -83,14 +85,72 @@ def after_a_crash_of_all_the_aofs_stay_and_can_be_restored(stage: Stage) -> None
         ledger.check(primary)
 
         # A client's command runs at the primary, but neither that command nor `align` reaches the other files.
-        change(primary, "CONFIG SET appendonly yes")
+        reply = change(primary, "CONFIG SET appendonly yes")
+        assert all(f"{node.id} skipped appendonly" in reply for node in replicas_of(cluster, primary)), reply
         wait_until(lambda: "has not loaded its AOF" in command_line(primary, "align").stdout, 30, "align's report")
         wait_applied(cluster, "12")
         for node in replicas_of(cluster, primary):
             assert aof_files(node.redis.dir) == before[node.id]
         assert "CONFIG SET at any node" not in reported(primary, "differences")
-        change(primary, "CONFIG SET appendonly no")
+        assert change(primary, "CONFIG SET appendonly no") == "OK"
         wait_alike(cluster)
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def an_orderly_restart_keeps_the_aof_unless_redis_has_not_saved(stage: Stage) -> None:
+    with Cluster(stage, redis=OLD_RDB) as cluster:
+        primary, ledger = cluster.wait_whole(), Ledger()
+        change(primary, "CONFIG SET appendonly yes")
+
+        def write_to_aofs() -> ClusterNode:
+            leader = cluster.wait_whole()
+            wait_appending(cluster.nodes)
+            wait_until(lambda: NOT_LOADED not in reported(leader, "differences"), what="no file is held back")
+            ledger.check(leader)
+            ledger.write(leader)
+            return leader
+
+        ledger.write(primary)
+        primary = write_to_aofs()
+        shut_down([primary])
+        boot([primary])
+        primary = write_to_aofs()
+        primary.redis.kill(signal.SIGTERM)
+        cluster.wait_primary(but=primary)
+        primary.redis.restart()
+        primary = write_to_aofs()
+        shut_down([*replicas_of(cluster, primary), primary])
+        boot(cluster.nodes)
+        primary = write_to_aofs()
+
+        # Only azimuth stops in order, so the last writes are in no snapshot.
+        wait_until(lambda: not any(map(ledger.lacking_at, cluster.nodes)), what="the last writes")
+        wait_written(cluster.nodes)
+        for node in (*replicas_of(cluster, primary), primary):
+            node.end()
+            node.redis.kill()
+        before = {node.id: aof_files(node.redis.dir) for node in cluster.nodes}
+        primary.redis.options += ("--replicaof", "127.0.0.1", "0")  # as azimuth starts a Redis that has saved
+        boot(cluster.nodes)
+        wait_reported(cluster.wait_whole(), "differences", NOT_LOADED, *before)
+        wait_applied(cluster, "11")
+        assert {node.id: aof_files(node.redis.dir) for node in cluster.nodes} == before
+
+
+@only_azimuth
+@needs(redis=(7, 0))  # Redis 6 has no folder for its AOF.
+def a_setting_that_a_member_refuses_gets_no_plain_ok(stage: Stage) -> None:
+    with Cluster(stage, redis=OLD_RDB) as cluster:
+        one, other = replicas_of(cluster, cluster.wait_whole())
+        in_the_way = pathlib.Path(one.redis.dir, "appendonlydir")
+        in_the_way.touch()
+        reply = change(other, "CONFIG SET appendonly yes hz 11")
+        assert reply == f"OK, but {one.id} skipped appendonly; see azimuth status", reply
+        assert change(other, "CONFIG SET hz 12") == "OK"
+        in_the_way.unlink()
+        assert change(other, "CONFIG SET appendonly yes") == "OK"
+        wait_appending(cluster.nodes)
 
 
 @only_azimuth
@@ -108,8 +168,11 @@ def a_replica_gets_its_aof_back_if_the_primary_has_all_its_writes(stage: Stage) 
         cluster.check_lease()
         wait_until(lambda: setting_at(replica, "appendonly") == "yes", what="the AOF")
 
-        # The primary's own file may hold writes that no replica has received.
-        restart_redis(cluster, primary)
+        # After a power cut, the primary's own file may hold writes that no replica has received.
+        cut_power([primary])
+        cluster.wait_primary(but=primary)
+        boot([primary])
+        cluster.wait_whole()
         wait_reported(primary, "differences", f"the Redis of {primary.id} {NOT_LOADED}")
         assert setting_at(primary, "appendonly") == "no"
         direct(primary, "CONFIG SET appendonly yes")

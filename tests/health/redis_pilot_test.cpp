@@ -872,6 +872,27 @@ std::int64_t seconds_borne(Story& s, bool says_busy) {
 
 }  // namespace
 
+TEST_CASE("a Redis that is busy at the node's start is borne as long as a primary") {
+  const bool says_busy = GENERATE(false, true);
+  Story s;
+  s.pilot.set_silence(std::nullopt);
+  s.silent = !says_busy;
+  if (says_busy) s.redis.errors["INFO"] = "BUSY Redis is busy running a script";
+  s.pass(50);
+  CHECK_FALSE(s.pilot.facts().busy_at_start);
+  s.pass(29000);
+  REQUIRE(s.pilot.facts().busy_at_start);
+  SECTION("it stays busy") { s.pass(1100); }
+  SECTION("it closes the connection") { s.lose(); }
+  SECTION("it answers") {
+    s.silent = false;
+    s.redis.errors.clear();
+    s.settle();
+  }
+  s.pass(500);
+  CHECK_FALSE(s.pilot.facts().busy_at_start);
+}
+
 TEST_CASE("by default a busy primary is borne for 30 s, and longer after each stall") {
   const bool says_busy = GENERATE(false, true);
   Story s;
