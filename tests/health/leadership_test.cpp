@@ -264,7 +264,7 @@ TEST_CASE("a restarted leader whose Redis is not ready delays no failover") {
   world.kill("a1");
   test::FakeRedis& redis = world.node("a1").redis;
   SECTION("it is dead") { world.kill_redis("a1"); }
-  SECTION("it is busy") { redis.alive = false; }
+  SECTION("it accepts no connection") { redis.alive = false; }
   SECTION("it loads") {
     world.start_redis("a1");
     redis.loading = redis.copying = true;
