@@ -370,7 +370,12 @@ void RedisPilot::leave(Instant now) {
   // The last INFO will show whether somebody has changed the files (health/merge/changed_files.h).
   if (facts_.persists) send(now, {"INFO"}, {Question::kInfo, {}, {}, orders_});
   // The last checkpoint will show whether this replica's AOF has all that it has acknowledged.
-  if (!facts_.master && facts_.forgets_offset && !connection_.checkpoints.waits()) {
+  // The same goes for a primary that has written nothing since its promotion: its AOF has no
+  // checkpoint of the new epoch, and its snapshot may have an id that no fork table lists.
+  const bool is_unwritten = std::cmp_equal(facts_.second_offset, facts_.offset + 1);
+  const bool needs_checkpoint =
+      facts_.master ? is_unwritten && facts_.persists : facts_.forgets_offset;
+  if (needs_checkpoint && !connection_.checkpoints.waits()) {
     for (auto& words : connection_.checkpoints.ask(known_.info, 1))
       send(now, std::move(words), {Question::kLastCheckpoint});
   }
