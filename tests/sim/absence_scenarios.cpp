@@ -11,10 +11,10 @@
 namespace azimuth::sim {
 namespace absence {
 
-// An election waits ten seconds or a minute for absent voters. These limits add time to start and
-// to elect.
-constexpr Time kShortWaitEnds = seconds_of(25), kLongWaitEnds = seconds_of(75);
-constexpr Time kAlmostAMinute = seconds_of(58);
+// An election waits for absent voters not at all, for 30 s, or without a limit. The first two of
+// these times add some seconds to start and to elect.
+constexpr Time kNoWaitEnds = seconds_of(8), kWaitEnds = seconds_of(45);
+constexpr Time kAlmostTheWait = seconds_of(28), kLongAfterTheWait = seconds_of(75);
 
 // --- plans ---------------------------------------------------------------------------------------
 
@@ -38,6 +38,12 @@ void everysec(Plan& plan, Random& random) {
 void always(Plan& plan, Random& random) {
   always_synced(plan, random);
   give_shape(plan, static_cast<Shape>(plan.seed % 3));
+}
+
+void everysec_or_snapshots(Plan& plan, Random& random) {
+  everysec(plan, random);
+  if (plan.seed % 2 == 0) return;
+  for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kRdb;
 }
 
 void async_only(Plan& plan, Random& random) {
@@ -146,9 +152,10 @@ bool write_with_quorum(World& world, std::size_t machine, Time within) {
 
 // --- scenarios -----------------------------------------------------------------------------------
 
-// A cluster without `quorum` writes waits for a minute. The absent members return around the end of
-// that minute, when a winner has just been chosen, or after it has taken writes.
-void goes_on_after_a_minute(Stage& stage) {
+// A cluster without `quorum` writes waits for 30 s, unless its leader is back with an AOF. The
+// absent members return around the end of the wait, when a winner has just been chosen, or after it
+// has taken writes.
+void goes_on_by_itself(Stage& stage, bool has_aofs) {
   World& world = stage.world;
   const auto cast = settled_cast(stage);
   if (!cast) return;
@@ -156,7 +163,8 @@ void goes_on_after_a_minute(Stage& stage) {
   const Machines absent = draw_absent(world, *cast);
   cut_all_power(world, *cast);
   start_without(stage, absent);
-  expect_to_wait(stage, kAlmostAMinute);
+  const bool waits = !has_aofs || absent.contains(cast->leader);
+  if (waits) expect_to_wait(stage, kAlmostTheWait);
   // A machine that already runs can take part as soon as it is connected.
   for (const std::size_t machine : absent) {
     stage.isolate(machine);
@@ -167,7 +175,7 @@ void goes_on_after_a_minute(Stage& stage) {
       if (world.epoch_at(machine) > epoch) return true;
     return false;
   };
-  const Time rest = kLongWaitEnds - kAlmostAMinute;
+  const Time rest = waits ? kWaitEnds - kAlmostTheWait : kNoWaitEnds;
   switch (world.random.below(3)) {
     case 0:
       stage.wait_for(world.random.between(0, seconds_of(6)), has_winner, us(200));
@@ -180,6 +188,9 @@ void goes_on_after_a_minute(Stage& stage) {
   }
   let_all_return(stage);
 }
+
+void async_cluster_goes_on(Stage& stage) { goes_on_by_itself(stage, true); }
+void cache_goes_on(Stage& stage) { goes_on_by_itself(stage, false); }
 
 // The power fails just before or after the cluster's first `quorum` write is acknowledged, while
 // some voters may still be saving that there is one. Usually only the leader keeps the write. It
@@ -211,9 +222,9 @@ void first_quorum_write_is_the_last(Stage& stage) {
   start_without(stage, {cast->leader});
   // If the write was not acknowledged, the others may either wait or go on.
   if (world.checker.quorum_acked() > 0) {
-    expect_to_wait(stage, kLongWaitEnds);
+    expect_to_wait(stage, kLongAfterTheWait);
   } else {
-    elects_within(stage, kLongWaitEnds);
+    elects_within(stage, kWaitEnds);
   }
   let_all_return(stage);
 }
@@ -227,8 +238,9 @@ void synced_files_are_enough(Stage& stage) {
   world.delay_stream(world.random.pick(cast->others), seconds_of(1));
   stage.pass(world.random.between(0, ms(400)));
   cut_all_power(world, *cast);
-  start_without(stage, draw_absent(world, *cast));
-  expect_to_go_on(stage, kShortWaitEnds);
+  const Machines absent = draw_absent(world, *cast);
+  start_without(stage, absent);
+  expect_to_go_on(stage, absent.contains(cast->leader) ? kWaitEnds : kNoWaitEnds);
   let_all_return(stage);
 }
 
@@ -239,7 +251,7 @@ void unsynced_files_are_not_enough(Stage& stage) {
   cut_all_power(stage.world, *cast);
   lose_unsynced(stage.world, cast->others);
   start_without(stage, {cast->leader});
-  expect_to_wait(stage, kLongWaitEnds);
+  expect_to_wait(stage, kLongAfterTheWait);
   let_all_return(stage);
 }
 
@@ -251,8 +263,28 @@ void stopped_files_are_enough(Stage& stage) {
   for (const std::size_t machine : cast->others) world.node(machine).prepare_to_stop();
   stage.pass(ms(20));
   stage.faults.end_all(Faults::End::kInOrder, seconds_of(200));
+  const Machines absent = draw_absent(world, *cast);
+  start_without(stage, absent);
+  expect_to_go_on(stage, absent.contains(cast->leader) ? kWaitEnds : kNoWaitEnds);
+  let_all_return(stage);
+}
+
+// All machines are told to stop at nearly the same time. The leader still hands over, and its
+// successor stops at some point between its election and its first write.
+void successor_stops_too(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = settled_cast(stage);
+  if (!cast) return;
+  const std::uint64_t epoch = world.epoch_at(cast->leader);
+  const auto has_won = [&](std::size_t machine) { return world.epoch_at(machine) > epoch; };
+  world.node(cast->leader).prepare_to_stop();
+  const auto has_winner = [&] { return std::ranges::any_of(cast->others, has_won); };
+  expect_staged(world, stage.wait_for(seconds_of(5), has_winner, us(50)), "a successor wins");
+  stage.pass(world.random.between(0, ms(4)));  // a promotion takes about 3 ms
+  for (std::size_t machine = 0; machine < world.size(); ++machine) world.node(machine).depart();
+  stage.faults.end_all(Faults::End::kInOrder, seconds_of(200));
   start_without(stage, draw_absent(world, *cast));
-  expect_to_go_on(stage, kShortWaitEnds);
+  expect_to_go_on(stage, kWaitEnds);
   let_all_return(stage);
 }
 
@@ -271,7 +303,7 @@ void checkpoints_end_before_the_cut(Stage& stage) {
   write_with_quorum(world, cast->leader, seconds_of(2));
   cut_all_power(world, *cast);
   start_without(stage, {cast->leader});
-  elects_within(stage, kShortWaitEnds);
+  elects_within(stage, kWaitEnds);
   stage.set_writing(true);
 }
 
@@ -288,7 +320,7 @@ void import_and_lose_the_leader(Stage& stage, const Stage::Cast& cast) {
   world.server(cast.leader).save();
   cut_all_power(world, cast);
   start_without(stage, {cast.leader});
-  expect_to_wait(stage, kLongWaitEnds);
+  expect_to_wait(stage, kLongAfterTheWait);
   let_all_return(stage);
 }
 
@@ -317,18 +349,19 @@ void one_returns_unable_to_save(Stage& stage) {
   world.start(cast->others[0]);
   world.node(cast->others[0]).disk().room = Disk::Room::kNone;
   start_without(stage, {});
-  expect_to_go_on(stage, kLongWaitEnds);
+  expect_to_go_on(stage, kNoWaitEnds);
   let_all_return(stage);
 }
 
 std::vector<Scenario> list() {
   return {
-      {"async_cluster_goes_on", 5, async_only, goes_on_after_a_minute},
-      {"cache_goes_on", 5, async_only_without_disks, goes_on_after_a_minute},
+      {"async_cluster_goes_on", 5, async_only, async_cluster_goes_on},
+      {"cache_goes_on", 5, async_only_without_disks, cache_goes_on},
       {"first_quorum_write_is_the_last", 5, async_only, first_quorum_write_is_the_last},
       {"synced_files_are_enough", 5, always, synced_files_are_enough},
       {"unsynced_files_are_not_enough", 5, everysec, unsynced_files_are_not_enough},
       {"stopped_files_are_enough", 5, everysec, stopped_files_are_enough},
+      {"successor_stops_too", 5, everysec_or_snapshots, successor_stops_too},
       {"checkpoints_end_before_the_cut", 5, always, checkpoints_end_before_the_cut},
       {"stale_one_is_left_with_the_witness", 3, async_only_and_a_witness,
        stale_one_is_left_with_the_witness},
