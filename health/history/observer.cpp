@@ -215,6 +215,7 @@ void Observer::watch_data(const Sight& sight) {
     held_ = fact_at<Held>(exchange_.facts(), led_.key()).value_or(Held{});
     held_.term = led_;
     has_keys_ = held_.has_keys;
+    counted_offset_ = 0;
     writes_ = WriteWatch({fork->epoch, fork->begin}, held_.writes);
     held_pause_ = kHeldPauseLeast;
     keys_counted_ = state_held_at_ = kLongAgo;
@@ -223,8 +224,12 @@ void Observer::watch_data(const Sight& sight) {
   const LocalRedis& redis = sight.redis;
   if (leads && sight.info != nullptr && redis.alive && !redis.loading &&
       std::exchange(keys_counted_, redis.asked.at) != redis.asked.at &&
-      lineage_of(sight.info->text("master_replid")) == held_.term.lineage)
+      lineage_of(sight.info->text("master_replid")) == held_.term.lineage) {
     has_keys_ = has_keys_of_clients(*sight.info, redis);
+    counted_offset_ = sight.info->number("master_repl_offset");
+  }
+  // Redis may die before the next poll has shown what a flush has left.
+  if (writes_.flushed_at() > counted_offset_) has_keys_ = false;
   // That the keys are gone is stated at once, or a crash would get the blame.
   const bool is_due = !leads || (held_.has_keys && !has_keys_) || sight.now >= state_held_at_;
   if (is_due && (has_keys_ != held_.has_keys || writes_.marks() != held_.writes)) {

@@ -72,6 +72,7 @@ class Observer {
   // The data of this node's term: what was stated last, what is known now, and when to state that.
   Held held_;
   bool has_keys_ = false;
+  std::uint64_t counted_offset_ = 0;  // Redis's offset when its keys were counted
   WriteWatch writes_;
   Instant keys_counted_{}, state_held_at_{};
   Duration held_pause_{};

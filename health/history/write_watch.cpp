@@ -37,6 +37,8 @@ void WriteWatch::on_stream(Instant now, std::uint64_t offset, std::string_view b
     if (size == merge::kMalformed || (size == 0 && words_.size() < 2)) break;
     if (is_write_of_client(words_)) latest = WriteMark{offset - bytes.size() + 1, checkpoint_};
     if (size == 0) break;
+    if (equal_ignoring_case(words_[0], "flushall") || equal_ignoring_case(words_[0], "flushdb"))
+      flushed_at_ = offset - bytes.size() + 1;
     if (const auto stored = merge::stored_by(words_);
         stored && stored->position.epoch == begin_.epoch)
       checkpoint_ = stored->position.offset;

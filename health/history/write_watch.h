@@ -25,12 +25,15 @@ class WriteWatch {
   void on_stream(Instant now, std::uint64_t offset, std::string_view bytes);
   // Oldest first, and at most kWriteMarksMax. The recent ones are closer together.
   const std::vector<WriteMark>& marks() const { return marks_; }
+  // The offset of the last FLUSHALL or FLUSHDB, as in WriteMark; 0 if there was none.
+  std::uint64_t flushed_at() const { return flushed_at_; }
 
  private:
   void add(Instant now, WriteMark mark);
 
   Position begin_;
   std::optional<std::uint64_t> checkpoint_;  // as in WriteMark, for the next write
+  std::uint64_t flushed_at_ = 0;
   std::vector<WriteMark> marks_;
   std::optional<Instant> added_at_;  // when this object last added a mark
   merge::Words words_;               // kept only for its memory

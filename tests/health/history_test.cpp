@@ -298,6 +298,31 @@ TEST_CASE_METHOD(Crash, "history: an idle primary passes on only the writes that
   CHECK(last().back == (offset == 500 ? Back{} : Back{Back::To::kOlderFile, 100, 0}));
 }
 
+TEST_CASE_METHOD(Failover, "history: keys that were flushed since the last poll are not lost") {
+  GroupState saved;
+  saved.node = saved.leader = "a", saved.promised = saved.accepted = 4;
+  saved.forks = {{4, of_a.lineage, 0}};
+  const ConsensusState core({}, saved, {});
+  GroupView view;
+  view.epoch = 4, view.leader = "a", view.replid = of_a.lineage;
+  view.leading = view.leader_ready = true;
+  LocalRedis redis;
+  redis.alive = true;
+  const std::string text = "master_replid:" + of_a.lineage +
+                           "\r\nmaster_repl_offset:100\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n";
+  const InfoFields info(text);
+  const Observer::Sight sight{{}, 0, core, view, saved, redis, true, {}, false, {}, &info};
+  Observer observer(exchange, saved);
+  observer.on_round(sight);
+  const bool is_flushed = GENERATE(false, true);
+  observer.on_stream({}, of_a.lineage, 200, merge::encode({is_flushed ? "FLUSHALL" : "PING"}));
+  observer.on_round(sight);
+  began.holds.reset();
+  began.start = {.from = Start::From::kNothing, .keyless = true};
+  state(began);
+  CHECK(says("started empty") == !is_flushed);
+}
+
 TEST_CASE("history: only a client's write leaves a mark") {
   WriteWatch watch({4, 100});
   const std::string write = merge::encode({"SET", "k", std::string(100, 'v')});
