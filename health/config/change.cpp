@@ -190,14 +190,6 @@ bool may_weaken_persistence(const Name& name, const Value& value) {
          !is_among(kSafest, name.text + ' ' + value.value_or(""));
 }
 
-std::string unshared_setting(std::span<const std::string_view> args) {
-  for (std::size_t i = 2; i + 1 < args.size(); i += 2) {
-    std::string name = setting_name(args[i]);
-    if (!is_shared_setting(name) && name != "requirepass") return name;
-  }
-  return {};
-}
-
 std::string why_managed(std::span<const std::string_view> args) {
   for (std::size_t i = 2; i + 1 < args.size(); i += 2) {
     const std::string name = setting_name(args[i]);

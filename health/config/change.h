@@ -43,8 +43,6 @@ struct Change {
 // Returns what a command changes, or nothing if it affects only the primary's Redis. `command` is
 // the command's real name in lower case, such as "acl|setuser", and `args` is the whole command.
 std::optional<Change> change_of(std::string_view command, std::span<const std::string_view> args);
-// Returns the first setting in the CONFIG SET command `args` that members do not share, or "".
-std::string unshared_setting(std::span<const std::string_view> args);
 // Returns why a cluster refuses the CONFIG SET command `args`, or "" if the command is allowed.
 // Clients may not change the settings that azimuth itself controls.
 std::string why_managed(std::span<const std::string_view> args);

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "conf/letters.h"
-#include "conf/quoted.h"
 #include "health/config/local_config.h"
 #include "health/config/messages.h"
 #include "health/config/redis_conf.h"
@@ -96,18 +95,11 @@ Step refuse_change(Worker& worker, Client& client, const Request& request, const
   return ask_redis(worker, client, &row, encode_request(question), then);
 }
 
-// Adds to Redis's OK which members lack a CONFIG SET. The reply is no error, because the primary
-// has the setting, and an application that sets it at its start must still start.
+// Adds to Redis's OK which members have skipped a CONFIG SET. The reply is no error, because the
+// primary has the setting, and an application that sets it at its start must still start.
 std::string qualified(const std::string& reply, const std::string& skipped) {
   if (skipped.empty() || !reply.starts_with("+OK")) return reply;
   return reply.substr(0, reply.size() - 2) + ", but " + skipped + "\r\n";
-}
-
-// Says that `setting` has reached no other member; "" if there is no such setting or member.
-std::string only_at_primary(Worker& worker, const std::string& setting) {
-  const bool has_others =
-      worker.settings().cluster && worker.backend().topology().members.size() > 1;
-  return has_others && !setting.empty() ? "only the primary has got " + printable(setting) : "";
 }
 
 // Asks the leader to spread a change that the primary has made, and calls `tell` with the client's
@@ -438,16 +430,7 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   }
   if (!why.empty()) return refuse_change(worker, client, request, row, why);
   std::optional<config::Change> change = config::change_of(row.name, args);
-  const bool sets = is(row, CommandId::kConfigSet);
-  const std::string unshared = only_at_primary(worker, sets ? config::unshared_setting(args) : "");
-  const auto run_alone = [&](const std::string& skipped) -> std::optional<Step> {
-    if (skipped.empty() || client.transaction.open()) return std::nullopt;
-    return ask_redis(worker, client, &row, request.bytes,
-                     [&worker, &client, skipped](const std::string& reply) {
-                       answer(worker, client, qualified(reply, skipped));
-                     });
-  };
-  if (!change) return run_alone(unshared);
+  if (!change) return std::nullopt;
   if (to_wire(*change).size() > config::kChangeBytesMax) {
     return refuse_change(worker, client, request, row,
                          "one command may name up to 60 KiB of users and rules");
@@ -480,8 +463,7 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
     return prepare(worker, client, request, std::move(*change));
   }
   const ChangeVerdict& verdict = prepared->verdict;
-  if (verdict.kind == ChangeVerdict::Kind::kAlone)
-    return run_alone(only_at_primary(worker, sets && !verdict.why.empty() ? "requirepass" : ""));
+  if (verdict.kind == ChangeVerdict::Kind::kAlone) return std::nullopt;
   if (client.transaction.open()) return poison(client, row.id);
   if (verdict.kind == ChangeVerdict::Kind::kRefused) {
     return refuse_change(worker, client, request, row, verdict.why);
@@ -492,8 +474,8 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
         !fits_batch(*batch, row, *change, request.bytes.size())) {
       return run_change(
           worker, client, request, row,
-          [=, &worker, made = *change](const std::string& reply, const Continuation& tell) {
-            commit(worker, made, verdict, qualified(reply, unshared), tell);
+          [&worker, made = *change, verdict](const std::string& reply, const Continuation& tell) {
+            commit(worker, made, verdict, reply, tell);
           });
     }
     client.extra().batch = std::move(batch);
