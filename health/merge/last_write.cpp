@@ -1,5 +1,7 @@
 #include "health/merge/last_write.h"
 
+#include <algorithm>
+#include <cstdint>
 #include <utility>
 
 #include "conf/letters.h"
@@ -12,9 +14,25 @@ namespace {
 // A command that arrives in pieces counts as a write beyond this size, so that it is not copied.
 constexpr std::size_t kPartialCommandBytesMax = 4 * kKiB;
 
+bool is_message(const Words& words) {
+  return equal_ignoring_case(words[0], "publish") || equal_ignoring_case(words[0], "spublish");
+}
+
 bool leaves_data_alone(const Words& words) {
   const auto is = [&](std::string_view name) { return equal_ignoring_case(words[0], name); };
-  return is("ping") || is("replconf") || is("publish") || is("spublish") || is_bookkeeping(words);
+  return is("ping") || is("replconf") || is_message(words) || is_bookkeeping(words);
+}
+
+// `bytes` are the beginning of a command, and `words` those that are complete. Returns how many
+// bytes are still to come if it publishes a message of known length, and otherwise 0.
+std::size_t rest_of_message(std::string_view bytes, const Words& words) {
+  if (words.size() != 2 || !is_message(words)) return 0;
+  bytes.remove_prefix(static_cast<std::size_t>(words[1].data() - bytes.data()) + words[1].size() +
+                      2);
+  const std::size_t head = bytes.find("\r\n");
+  std::uint32_t length = 0;
+  if (head == std::string_view::npos || !read_number(bytes.substr(1, head - 1), length)) return 0;
+  return head + 2 + length + 2 - bytes.size();
 }
 
 }  // namespace
@@ -24,11 +42,17 @@ void LastWrite::on_stream(Position at, std::string_view bytes) {
   const bool follows = at == Position{seen_.epoch, seen_.offset + bytes.size()};
   seen_ = at;
   if (follows && !joined.empty()) bytes = joined.append(bytes);
+  const std::size_t skipped = follows ? std::min(skipped_, bytes.size()) : 0;
+  skipped_ = follows ? skipped_ - skipped : 0;
+  if (skipped_ != 0) return;
+  bytes.remove_prefix(skipped);
   std::size_t size = parse_command(bytes, words_);
   while (size != 0 && size != kMalformed && leaves_data_alone(words_)) {
     bytes.remove_prefix(size);
     size = parse_command(bytes, words_);
   }
+  if (size == 0) skipped_ = rest_of_message(bytes, words_);
+  if (skipped_ != 0) return;
   if (size == 0 && bytes.size() <= kPartialCommandBytesMax) {
     partial_ = bytes;
   } else {

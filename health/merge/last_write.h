@@ -5,6 +5,7 @@
 // and so does an expiry, which looks like a client's deletion. Pure.
 #pragma once
 
+#include <cstddef>
 #include <string>
 #include <string_view>
 
@@ -22,8 +23,9 @@ class LastWrite {
 
  private:
   Position end_, seen_;
-  std::string partial_;  // the beginning of a command, up to `seen_`
-  Words words_;          // kept only for its memory
+  std::string partial_;      // the beginning of a command, up to `seen_`
+  std::size_t skipped_ = 0;  // how many bytes after `seen_` still belong to a published message
+  Words words_;              // kept only for its memory
 };
 
 }  // namespace azimuth::merge

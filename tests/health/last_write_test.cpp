@@ -22,6 +22,7 @@ TEST_CASE("only a client's write moves the last write, however the stream is cut
     for (const merge::Command& command : {merge::Command{"ping"},
                                           {"SELECT", "15"},
                                           {"PUBLISH", "news", "hello"},
+                                          {"SPUBLISH", "films", std::string(150'000, '*')},
                                           {"REPLCONF", "GETACK", "*"},
                                           set_checkpoint_key(text),
                                           load_checkpoint_library(text)})
