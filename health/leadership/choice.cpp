@@ -198,6 +198,7 @@ void weigh(Contest& c) {
     // A voter that has missed the last leader may remember writes that were given up since.
     if (one.promise->accepted == c.last_epoch) {
       c.stale.confirmed = std::max(c.stale.confirmed, one.promise->stale.confirmed);
+      c.stale.aged = std::max(c.stale.aged, one.promise->stale.aged);
       std::ranges::copy(one.promise->stale.missed, std::back_inserter(c.stale.missed));
     }
     if (c.rested != nullptr || !has_rested(c, one)) continue;
@@ -292,13 +293,6 @@ Stake stake_of_absent(const Contest& c) {
   return lacks_much ? Stake::kMuchData : Stake::kUnsaved;
 }
 
-// Whether a voter that kept running has heard of over kStaleLag of writes that the data lacks. That
-// shows only under writes, because pings move an idle leader's offset past its last checkpoint too.
-bool lacks_heard_writes(const Contest& c, const Entrant& one) {
-  constexpr std::uint64_t kIdleBytesMax = kKiB;
-  return c.writes.recent_bytes > kIdleBytesMax && behind(c, one.at_least) > c.writes.recent_bytes;
-}
-
 // Whether the last leader is back with a file that has all writes but those of its last moments.
 // Every write went through that leader, so no absent member holds much more. A snapshot that is not
 // complete may be of any age. So may an AOF that was cut or put back, which only a record can show.
@@ -308,7 +302,7 @@ bool has_sound_leader(const Contest& c) {
   const auto is_emptied = [](const Entrant& one) { return one.has_data() && one.keyless; };
   const auto is_sound = [&](const Entrant& one) {
     return has_own_epoch(c, one) && (one.from_aof || one.complete) && !is_short(one) &&
-           !is_stale(c, one) && !lacks_heard_writes(c, one) &&
+           !is_stale(c, one) && one.at_least >= c.stale.aged &&
            (!one.keyless || voters_where(c, is_emptied).size() > 1);
   };
   return !voters_where(c, is_sound).empty();

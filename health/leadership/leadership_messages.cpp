@@ -57,7 +57,7 @@ void fields(auto& codec, MaybeConst<MissedWrites> auto& m) {
 }
 
 void fields(auto& codec, MaybeConst<StaleRecord> auto& m) {
-  codec(m.confirmed), codec.list(m.missed, kVotersMax, codec);
+  codec(m.confirmed), codec.list(m.missed, kVotersMax, codec), codec(m.aged);
 }
 
 void fields(auto& codec, MaybeConst<DiskReport> auto& m) {

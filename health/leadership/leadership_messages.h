@@ -49,6 +49,9 @@ struct MissedWrites {
 struct StaleRecord {
   Position confirmed = {};  // the last checkpoint that has confirmed a `quorum` write, or {}
   std::vector<MissedWrites> missed = {};  // at most one for each voter
+  // The leader's last checkpoint as of kStaleLag ago, or {}. A file without it is not stale, but
+  // lacks more than a crash takes from an AOF. It is not saved, since it changes with every write.
+  Position aged = {};
 
   friend bool operator==(const StaleRecord&, const StaleRecord&) = default;
 };

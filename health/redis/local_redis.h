@@ -153,9 +153,9 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   // cover every acknowledged `quorum` write, and kNoLimit if the primary writes no checkpoints.
   // RedisPilot does not set this field.
   Position last_checkpoint;
-  // On a primary, the last checkpoint that a quorum holds, and the end of the last write of a
-  // client. Each is {} until there is one. RedisPilot does not set these fields.
-  Position confirmed_checkpoint, last_write;
+  // On a primary, the last checkpoint that Redis has stored, the last that a quorum holds, and the
+  // end of a client's last write. Each is {} until there is one. RedisPilot does not set them.
+  Position stored_checkpoint, confirmed_checkpoint, last_write;
   // Redis has an append-only file (AOF), but no write reaches the file until a rewrite has ended.
   // This happens after a full copy, and after the AOF is switched on.
   bool aof_pending = false;

@@ -246,6 +246,7 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
 LocalRedis Group::facts_to_share(Instant now) {
   LocalRedis facts = redis_.current_facts();
   facts.last_checkpoint = checkpoints_.last();
+  facts.stored_checkpoint = checkpoints_.stored();
   facts.confirmed_checkpoint = checkpoints_.confirmed();
   facts.last_write = checkpoints_.last_write();
   facts.files_changed = redis_.watch_files(leadership_.state(), facts);

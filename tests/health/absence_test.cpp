@@ -119,8 +119,7 @@ TEST_CASE_METHOD(Outage, "a last leader whose file may lack much does not end th
   }
   SECTION("an AOF that lacks over five seconds of what a voter has heard") {
     rewrite = [&](GroupMessage& message) {
-      if (auto* promise = std::get_if<Promise>(&message))
-        promise->leader_at = {own, 3000}, promise->writes.recent_bytes = 2000;
+      if (auto* promise = std::get_if<Promise>(&message)) promise->stale.aged = {own, 1000};
     };
   }
   SECTION("an AOF under release 0.6.0") {

@@ -44,7 +44,7 @@ std::vector<GroupMessage> one_of_each() {
   renew.checkpoints_from = {2, 58};
   renew.lossless_from = 2;
   renew.writes = {2, {2, 9}, 30};
-  renew.stale = {{2, 8}, {{"b2", {2, 7}, 60}}};
+  renew.stale = {{2, 8}, {{"b2", {2, 7}, 60}}, {2, 5}};
   Promise promise;
   promise.epoch = 9;
   promise.known = promise.alive = true;

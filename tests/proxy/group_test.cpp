@@ -155,7 +155,7 @@ TEST_CASE("what a node knows about stale data survives a restart, within its clu
   const StaleRecord record{{3, 90}, {{"b2", {3, 70}, 61'000}, {"c3", {2, 5}, 0}}};
 
   SECTION("an unchanged record is not saved") {
-    StaleMark(files, 7).follow(Instant{1}, 7, {}, {});
+    StaleMark(files, 7).follow(Instant{1}, 7, {}, {.aged = {3, 80}});
     CHECK(files.read(saved::kStaleBelow).empty());
   }
   SECTION("a change within five seconds is saved only at a stop") {

@@ -132,7 +132,7 @@ std::vector<GroupMessage> group_messages(Values v) {
     all.push_back(std::move(message));
     v = fresh;
   };
-  const StaleRecord stale{{3, 4}, {{"ab", {5, 6}, 7}}};
+  const StaleRecord stale{{3, 4}, {{"ab", {5, 6}, 7}}, {8, 9}};
   const auto renew = [&] {
     return Renew{v.n(), v.n(), v.n(), v.n(), v.flag(), v.n(), v.electorate(),
                  {{v.n(), v.text(), v.n()}}, v.n(), v.n(), v.text(), v.n(), v.flag(), v.position(),

@@ -195,14 +195,18 @@ void leader_is_back_with_an_old_copy(Stage& stage) {
   absence::let_all_return(stage);
 }
 
-// The witness runs on, and has heard that the leader's AOF had much more.
+// The witness runs on, and has heard that the leader's AOF had much more. That holds however long
+// the cluster has been idle since.
 void witness_knows_of_an_old_copy(Stage& stage) {
   World& world = stage.world;
   const auto cast = absence::settled_cast(stage);
   if (!cast) return;
   const RedisDisk copy = world.server(cast->leader).disk();
   stage.pass(seconds_of(10));
+  stage.set_writing(false);
+  stage.pass(seconds_of(world.random.chance(0.5) ? 0 : 20));
   absence::cut_power(world, {cast->leader, cast->others[0]});
+  stage.set_writing(true);
   world.server(cast->leader).set_disk(copy);
   absence::start_without(stage, {cast->others[0]});
   expect_half_a_minute(stage);

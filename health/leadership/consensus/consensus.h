@@ -349,6 +349,7 @@ class Consensus : private ConsensusState {
 
   void watch_quorum_use(Instant now);
   void note_leader_offset(std::uint64_t offset, std::uint64_t recent_bytes);
+  void note_stored_checkpoint(Instant now);
   void inherit_stale_record();
   void watch_confirmed_writes(Instant now);
   void watch_missed_writes(Instant now);

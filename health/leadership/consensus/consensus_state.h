@@ -131,6 +131,7 @@ struct ConsensusState {
     bool allows_quorum = false;  // as in GroupView
     Instant checkpoints_ceased = kLongAgo;
     OffsetTrail offsets;  // of the last kStaleLag
+    OffsetTrail stored;   // LocalRedis::stored_checkpoint, over the same time
     OffsetTrail writes;   // the changes of LocalRedis::last_write, over kStaleSpan
   };
 

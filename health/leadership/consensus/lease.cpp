@@ -204,6 +204,7 @@ void Consensus::send_rounds(Instant now) {
     if (lead->ready) {
       lead->offsets.add(now, redis.offset, kStaleLag);
       note_leader_offset(redis.offset, writes_so_far(now).recent_bytes);
+      note_stored_checkpoint(now);
     }
     lead->round = now;
     lead->next_round = now + lead->pace.renew;

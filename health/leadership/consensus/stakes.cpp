@@ -85,6 +85,12 @@ void Consensus::note_leader_offset(std::uint64_t offset, std::uint64_t recent_by
       position_of(state.forks, fork->replid, offset - lag, {}, -1).value_or(Position{}));
 }
 
+void Consensus::note_stored_checkpoint(Instant now) {
+  if (redis.stored_checkpoint.epoch != lead->epoch || in_split()) return;
+  lead->stored.add(now, redis.stored_checkpoint.offset, kStaleLag);
+  stale_record_.aged = {lead->epoch, lead->stored.at({now.ms - kStaleLag.ms})};
+}
+
 // A winner that lacks a confirmed write was elected by force, by a restore, or because every member
 // had lost that write. No later election can get it back by waiting.
 void Consensus::inherit_stale_record() {

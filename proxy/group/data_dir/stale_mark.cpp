@@ -36,9 +36,10 @@ void StaleMark::follow(Instant now, std::uint32_t founding, Position below,
                        const StaleRecord& record) {
   file_.poll();
   const bool has_moved = below >= Position{below_.epoch, below_.offset + kStaleMarkStepBytes};
-  if (now < next_save_ || (!has_moved && record == record_)) return;
+  const bool is_saved = record.confirmed == record_.confirmed && record.missed == record_.missed;
+  if (now < next_save_ || (!has_moved && is_saved)) return;
   below_ = below;
-  record_ = record;
+  record_ = {record.confirmed, record.missed};
   next_save_ = now + kStaleMarkPause;
   std::string text = fmt::format("{} {} {}\n{} {}\n", founding, below.epoch, below.offset,
                                  record.confirmed.epoch, record.confirmed.offset);

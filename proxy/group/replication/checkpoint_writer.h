@@ -58,7 +58,9 @@ class CheckpointWriter {
   // cover every acknowledged `quorum` write, and kNoLimit if this primary writes no checkpoints.
   // The result stays when the lease ends.
   Position last() const;
-  // As in Checkpoints; {} unless this node is a ready primary.
+  // The last checkpoint that Redis has stored, and the last that a quorum holds. Both are {} unless
+  // this node is a ready primary.
+  Position stored() const { return machine_ ? machine_->last_covering(0) : Position{}; }
   Position confirmed() const { return machine_ ? machine_->confirmed() : Position{}; }
   // As in LastWrite, for the stream that on_stream() has seen, even without checkpoints.
   Position last_write() const { return last_write_.end(); }
