@@ -29,7 +29,7 @@ ChangedFiles::ChangedFiles(std::string_view saved) : changed_(saved == kChangedT
   if (saved.empty() || parse_command(saved, words) != saved.size()) return;
   RecordReader read(words);
   read(seen_.run_id, seen_.intact_run_id, seen_.keys, seen_.position, seen_.aof_bytes,
-       seen_.checkpoint, seen_.stopped);
+       seen_.checkpoint);
   is_saved_ = read.ok();
   if (!is_saved_) seen_ = {};
 }
@@ -39,7 +39,7 @@ std::string ChangedFiles::record() const {
   if (!is_saved_) return {};
   RecordWriter write;
   write(seen_.run_id, seen_.intact_run_id, seen_.keys, seen_.position, seen_.aof_bytes,
-        seen_.checkpoint, seen_.stopped);
+        seen_.checkpoint);
   return encode(write.record);
 }
 
@@ -64,7 +64,7 @@ void ChangedFiles::on_redis(const GroupState& state, const LocalRedis& redis,
   const Position written = redis.last_checkpoint != kNoLimit ? redis.last_checkpoint : Position{};
   seen_.checkpoint = std::max({seen_.checkpoint, read, written});
   is_alive_ = true;
-  is_saved_ = seen_.stopped = false;
+  is_saved_ = false;
 }
 
 void ChangedFiles::read_info(const LocalRedis& redis, const InfoFields& info) {
@@ -77,17 +77,22 @@ void ChangedFiles::read_info(const LocalRedis& redis, const InfoFields& info) {
 void ChangedFiles::on_stop(const LocalRedis& redis, const InfoFields& info) {
   if (is_alive_ && info.text("run_id") == seen_.run_id) read_info(redis, info);
   is_saved_ = !seen_.run_id.empty();
-  seen_.stopped = seen_.stopped || is_alive_;
+}
+
+bool ChangedFiles::has_seen_more_than(std::uint64_t bytes, const GroupState& state) const {
+  return seen_.aof_bytes > bytes && !is_outdated(state);
+}
+
+// An earlier release leaves the record alone, and may have run the member in the meantime.
+bool ChangedFiles::is_outdated(const GroupState& state) const {
+  return !state.intact_run_id.empty() && state.intact_run_id != seen_.intact_run_id;
 }
 
 // Whether the data of a new process shows a change that neither a crash nor a restart can cause.
 bool ChangedFiles::differs(const GroupState& state, const LocalRedis& redis,
                            const InfoFields& info) const {
-  // An earlier release leaves the record alone, and may have run the member in the meantime.
-  const bool is_outdated =
-      !state.intact_run_id.empty() && state.intact_run_id != seen_.intact_run_id;
   const LoadedData data = loaded_data(state, redis);
-  if (seen_.run_id.empty() || is_outdated || data.parked || redis.link_up) return false;
+  if (seen_.run_id.empty() || is_outdated(state) || data.parked || redis.link_up) return false;
 
   const bool has_offset = data.source == LoadedData::Source::kSnapshot;
   const Position checkpoint = data.checkpoint.position;
@@ -99,11 +104,15 @@ bool ChangedFiles::differs(const GroupState& state, const LocalRedis& redis,
   // later checkpoint, which no cut leaves.
   const bool is_later = checkpoint > std::max(seen_.position, seen_.checkpoint);
   if (is_later && aof_bytes < seen_.aof_bytes / 4 * 3) return false;
+  // A rewrite of an idle Redis leaves the same data in a smaller file, and so does an init script
+  // that makes the snapshot the AOF. Such a file has no commands, which Redis counts as changes.
+  const bool is_snapshot_alone = info.text("rdb_changes_since_last_save") == "0";
+  if (is_snapshot_alone && !is_older && new_keys == 0) return false;
   // Otherwise an AOF only grows, and each new key takes room in it.
   if (aof_bytes != 0 && seen_.aof_bytes != 0)
-    return aof_bytes < seen_.aof_bytes + new_keys * kKeyBytesMin || (seen_.stopped && is_older);
+    return aof_bytes < seen_.aof_bytes + new_keys * kKeyBytesMin || (is_saved_ && is_older);
   // A snapshot is also older if Redis did not save at its end. It counts only if keys are back.
-  return seen_.stopped && is_older && new_keys != 0;
+  return is_saved_ && is_older && new_keys != 0;
 }
 
 }  // namespace azimuth::merge

@@ -34,8 +34,8 @@ class ChangedFiles {
   // Returns the text to keep on disk. It is empty while the node watches unchanged data, because it
   // would be outdated by the time of a crash.
   std::string record() const;
-  // Whether the node has seen an AOF of more than `bytes`, or knows that the files were changed.
-  bool has_seen_more_than(std::uint64_t bytes) const { return changed_ || seen_.aof_bytes > bytes; }
+  // Whether the member's last Redis was seen to append to an AOF of more than `bytes`.
+  bool has_seen_more_than(std::uint64_t bytes, const GroupState& state) const;
 
  private:
   // What one Redis process was seen to hold.
@@ -46,16 +46,16 @@ class ChangedFiles {
     Position position = {};       // the offset of that INFO, and the latest epoch that it can be of
     std::uint64_t aof_bytes = 0;  // 0 without an AOF, or if the file may shrink by itself
     Position checkpoint = {};     // the latest that is known to be in the data
-    bool stopped = false;         // the node has stopped in order while this process ran
   };
 
   void read_info(const LocalRedis& redis, const InfoFields& info);
+  bool is_outdated(const GroupState& state) const;
   bool differs(const GroupState& state, const LocalRedis& redis, const InfoFields& info) const;
 
   Seen seen_;
   Instant asked_ = kNever;  // the time of the poll that `seen_` is from
   bool is_alive_ = false;   // the process of `seen_` has answered the last poll
-  bool is_saved_ = false;   // `seen_` belongs on disk
+  bool is_saved_ = false;   // the node has stopped in order since `seen_`, which belongs on disk
   bool changed_ = false;
 };
 

@@ -44,12 +44,15 @@ StartChoice choose_start_file(const StartFacts& facts) {
     const OldAof old = outdated && facts.aof_written_ns ? OldAof::kSetAside : OldAof::kStays;
     return {.file = StartFile::kSnapshotThenAof, .old_aof = old, .parked = parked};
   }
+  // The last Redis kept this AOF, so the snapshot has no more than what somebody has cut out of it.
+  // The snapshot is kept in case the cut was a power cut's, and must not win at the next start.
+  if (facts.is_aof_changed && facts.aof_written_ns)
+    return {.file = StartFile::kAof, .sets_snapshot_aside = true};
   // An AOF loses the snapshot's position, and a first AOF has no checkpoint. The node would then go
   // by merge.past, which lacks the hand-over of a primary that has just stopped. It would suspect a
   // split, and save all data on its own volume. Without that file it goes by group.state.
-  const bool is_redundant = had_aof && !facts.is_aof_changed;
   return {.file = StartFile::kSnapshotAsAof,
-          .old_aof = is_redundant || !facts.has_room ? OldAof::kDeleted : OldAof::kSetAside,
+          .old_aof = had_aof || !facts.has_room ? OldAof::kDeleted : OldAof::kSetAside,
           .forgets_past = !had_aof && facts.is_snapshot_in_history};
 }
 

@@ -61,8 +61,9 @@ enum class OldAof : std::uint8_t { kStays, kSetAside, kDeleted };
 struct StartChoice {
   StartFile file = StartFile::kAof;
   OldAof old_aof = OldAof::kStays;
-  bool parked = false;        // see health/redis/parked.h
-  bool forgets_past = false;  // the node's file merge.past must be removed
+  bool parked = false;               // see health/redis/parked.h
+  bool forgets_past = false;         // the node's file merge.past must be removed
+  bool sets_snapshot_aside = false;  // the snapshot is newer than the AOF that Redis loads
 
   friend bool operator==(const StartChoice&, const StartChoice&) = default;
 };

@@ -121,18 +121,42 @@ def a_repaired_file_that_wins_is_the_data(stage: Stage) -> None:
         assert not snapshots(winner)
 
 
+def prepare_aof(node: ClusterNode) -> str:
+    """Does what the chart's init container does after a pod that was quiet before its last snapshot."""
+    for file in pathlib.Path(node.redis.dir).rglob("appendonly.aof*"):
+        os.utime(file, (1000, 1000))
+    said = subprocess.run([node.binary, "prepare-aof", node.redis.dir, "--data-dir", node.data_dir],
+                          check=True, timeout=60, capture_output=True, text=True)
+    return said.stdout + said.stderr
+
+
+@only_azimuth
+def a_pod_loads_its_cut_aof_although_its_snapshot_is_newer(stage: Stage) -> None:
+    with Cluster(stage, redis=(*AOF, *OLD_RDB)) as cluster:
+        replica = others(cluster, flushed(cluster))[0]
+        save(replica)
+        shut_down([replica])
+        cut_before_flush(replica)
+        prepare_aof(replica)
+        assert pathlib.Path(replica.redis.dir, "outdated-aof/dump.rdb").exists()
+        prepare_aof(replica)
+        boot([replica])
+        assert keepers(cluster) == [replica]
+        follow_advice(replica)
+        assert with_quorum(cluster.wait_whole(), ["MGET", "precious", "later"]) == [[b"yes", None]]
+
+
 @only_azimuth
 @needs(redis=(7, 0))
 def the_aof_that_a_pod_makes_of_its_snapshot_is_no_change(stage: Stage) -> None:
     with Cluster(stage, redis=(*AOF, *OLD_RDB)) as cluster:
-        replica = others(cluster, flushed(cluster))[0]
-        shut_down([replica])
-        for file in pathlib.Path(replica.redis.dir).rglob("appendonly.aof*"):
-            os.utime(file, (1000, 1000))
-        said = subprocess.run([stage.binary, "prepare-aof", replica.redis.dir, "--data-dir", replica.data_dir],
-                              check=True, timeout=60, capture_output=True, text=True)
-        assert "starting the AOF from" in said.stdout + said.stderr
-        boot([replica])
+        replica, scripted = others(cluster, flushed(cluster))
+        shut_down([replica, scripted])
+        assert "starting the AOF from" in prepare_aof(replica)
+        # The script in the chart of 0.6.0 leaves the node's record alone.
+        shutil.rmtree(f"{scripted.redis.dir}/appendonlydir")
+        shutil.copy(f"{scripted.redis.dir}/dump.rdb", f"{scripted.redis.dir}/appendonly.aof")
+        boot([replica, scripted])
         assert not keepers(cluster)
 
 

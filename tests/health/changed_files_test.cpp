@@ -124,6 +124,25 @@ TEST_CASE_METHOD(Member, "changed files: an older but larger AOF shows after an 
   CHECK(poll() == stops);
 }
 
+TEST_CASE_METHOD(Member, "changed files: a smaller AOF of the same data is no change") {
+  if (GENERATE(false, true)) stop_node();
+  restart_redis();
+  aof_bytes = 300;
+  const bool has_commands = GENERATE(false, true), is_older = GENERATE(false, true);
+  if (is_older) set_checkpoint(100);
+  keys = GENERATE(9U, 10U, 11U);
+  CHECK(poll(fmt::format("rdb_changes_since_last_save:{}\r\n", has_commands ? 7 : 0)) ==
+        (has_commands || is_older || keys == 11));
+}
+
+TEST_CASE_METHOD(Member, "changed files: only a current record shows that an AOF was shortened") {
+  files.on_stop(redis, info());
+  CHECK(files.has_seen_more_than(4999, state));
+  CHECK_FALSE(files.has_seen_more_than(5000, state));
+  state.intact_run_id = "under the earlier release";
+  CHECK_FALSE(files.has_seen_more_than(4999, state));
+}
+
 TEST_CASE_METHOD(Member, "changed files: ordinary restarts keep nothing") {
   SECTION("the same file") {
     stop_node();
@@ -195,7 +214,12 @@ TEST_CASE_METHOD(Member, "changed files: an older snapshot counts if it has more
   aof_bytes = 0;
   poll();
   const bool stops = GENERATE(false, true), is_older = GENERATE(false, true);
+  if (GENERATE(false, true)) {  // Redis ends while its node still runs
+    redis.alive = false;
+    poll();
+  }
   if (stops) stop_node();
+  redis.alive = true;
   load_snapshot(is_older ? 100 : 900);
   keys = GENERATE(10U, 11U);
   CHECK(poll() == (stops && is_older && keys == 11));

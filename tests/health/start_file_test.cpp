@@ -113,7 +113,8 @@ TEST_CASE("start file: every combination of facts keeps the rules") {
   const std::vector<StartFacts> all = all_facts();
   for (const StartFacts& facts : all) {
     CAPTURE(&facts - all.data());
-    const auto [file, old_aof, parked, forgets_past] = choose_start_file(facts);
+    const auto [file, old_aof, parked, forgets_past, sets_snapshot_aside] =
+        choose_start_file(facts);
     const bool in_pod = facts.starter == Starter::kPod, had_aof = facts.last_aof == AofUse::kOn;
     const bool is_aof_later = facts.aof_written_ns > facts.snapshot_written_ns;
     const bool replaces_aof = file == kSnapshotThenAof || file == kSnapshotAsAof;
@@ -132,10 +133,16 @@ TEST_CASE("start file: every combination of facts keeps the rules") {
 
     // An AOF that the last Redis did not write, or not alone, is given up only for lack of room.
     if (!replaces_aof) REQUIRE(old_aof == kStays);
-    const bool is_redis_own = had_aof && !facts.is_aof_changed;
     if (file == kSnapshotAsAof)
-      REQUIRE(old_aof == (is_redis_own || !facts.has_room ? kDeleted : kSetAside));
+      REQUIRE(old_aof == (had_aof || !facts.has_room ? kDeleted : kSetAside));
     if (file == kSnapshotThenAof) REQUIRE(old_aof != kDeleted);
+
+    // A pod loads an AOF that somebody has shortened, and keeps the snapshot that would have won.
+    StartFacts unchanged = facts;
+    unchanged.is_aof_changed = false;
+    REQUIRE(sets_snapshot_aside == (facts.is_aof_changed && facts.aof_written_ns &&
+                                    choose_start_file(unchanged).file == kSnapshotAsAof));
+    if (sets_snapshot_aside) REQUIRE(file == kAof);
 
     REQUIRE(forgets_past == (file == kSnapshotAsAof && !had_aof && facts.is_snapshot_in_history));
   }

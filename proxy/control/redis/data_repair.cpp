@@ -199,11 +199,18 @@ Outcome remove_unfinished(const fs::path& folder) {
 }
 
 // A missing or damaged group.state gives no history. The node reports the damage when it starts.
-std::vector<Fork> saved_forks(const fs::path& data_dir) {
+GroupState saved_state(const fs::path& data_dir) {
   std::string text;
   if (data_dir.empty() || !read_start(data_dir / saved::kState.name, saved::kState.bytes_max, text))
     return {};
-  return decode_group_state(text).value_or({}).forks;
+  return decode_group_state(text).value_or(GroupState{});
+}
+
+merge::ChangedFiles last_seen(const fs::path& data_dir) {
+  std::string text;
+  if (!data_dir.empty())
+    read_start(data_dir / saved::kLastSeen.name, saved::kLastSeen.bytes_max, text);
+  return merge::ChangedFiles(text);
 }
 
 Result<StartFacts> pod_facts(const RedisConf& conf, const PodFiles& pod) {
@@ -225,10 +232,9 @@ Result<StartFacts> pod_facts(const RedisConf& conf, const PodFiles& pod) {
   if (head.empty()) facts.snapshot_written_ns.reset();  // an empty file must not replace an AOF
   const SnapshotHeader header = read_snapshot_header(head);
   facts.snapshot_began_s = header.began_s;
-  facts.is_snapshot_in_history = is_in_history(header, saved_forks(pod.data_dir));
-  if (std::string seen; !pod.data_dir.empty() && read_start(pod.data_dir / saved::kLastSeen.name,
-                                                            saved::kLastSeen.bytes_max, seen))
-    facts.is_aof_changed = merge::ChangedFiles(seen).has_seen_more_than(aof_files_bytes(conf));
+  const GroupState state = saved_state(pod.data_dir);
+  facts.is_snapshot_in_history = is_in_history(header, state.forks);
+  facts.is_aof_changed = last_seen(pod.data_dir).has_seen_more_than(aof_files_bytes(conf), state);
   // The volume must hold the copy, its growth as an AOF, and another snapshot.
   std::error_code error;
   const std::uintmax_t bytes = head.empty() ? 0 : fs::file_size(data.snapshot, error);
@@ -307,10 +313,15 @@ Result<StartFile> prepare_aof(const RedisConf& conf, const PodFiles& pod,
   const Result<StartFacts> facts = pod_facts(conf, pod);
   if (!facts.ok()) return facts.error();
   const StartChoice choice = choose_start_file(*facts);
+  if (choice.sets_snapshot_aside) {
+    report.emplace_back("starting from the AOF, which somebody has shortened");
+    if (Outcome moved = clear_away(data.snapshot, OldAof::kSetAside, report); !moved.ok())
+      return moved.error();
+  }
   if (choice.file == StartFile::kSnapshotAsAof) {
     report.push_back("starting the AOF from " + printable(data.snapshot.filename().string()));
     // The new AOF is smaller than the old one, which the node must not take for somebody's change.
-    if (!facts->is_aof_changed && !pod.data_dir.empty())
+    if (!facts->is_aof_changed && !pod.data_dir.empty() && !last_seen(pod.data_dir).changed())
       ::unlink((pod.data_dir / saved::kLastSeen.name).c_str());
     const Outcome replaced = replace_aof(conf, pod, choice, report);
     ::unlink((folder / kSnapshotCopyName).c_str());
