@@ -116,8 +116,8 @@ class RedisPilot {
   bool delays_fork() const { return wants_fork_delay_ && settings_.holds(kForkDelayName); }
   // Call if it is known how much memory Redis may use (memory_room.h).
   void set_usable_memory(std::uint64_t bytes) { usable_bytes_ = bytes; }
-  // Call if Redis was started with its AOF off (parked.h), and the AOF will be switched on after
-  // the load. The pilot then waits until the AOF is on before it lets Redis replicate.
+  // Call if Redis was started with its AOF off, and the AOF will be switched on after the load.
+  // Redis is `aof_pending` from its start, and replicates only with the AOF on if it is parked.
   void expect_aof() { expects_aof_ = true; }
   // These two methods preserve across restarts whether Redis has failed to apply a write. The owner
   // saves divergence(), and passes the saved text to set_divergence() before the first connection.
@@ -329,6 +329,7 @@ class RedisPilot {
   void watch_aof(LocalRedis& next);
   void watch_divergence(Instant now, LocalRedis& next);
   bool parked() const;
+  bool is_aof_due() const;
   bool awaits_aof() const;
   bool prepares_aof() const;
   void emit(std::string name, std::string text, LogLevel level = LogLevel::kInfo);

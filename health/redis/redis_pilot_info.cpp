@@ -39,12 +39,14 @@ bool RedisPilot::parked() const {
          known_.master_host + ":" + std::to_string(known_.master_port) == kParkedPrimary;
 }
 
-// Whether the AOF of a parked Redis (parked.h) is about to be switched on. Redis replicates from
-// nobody meanwhile, so the file misses no write.
-bool RedisPilot::awaits_aof() const {
-  return parked() && expects_aof_ && known_.info.number("aof_enabled") == 0 &&
+// Whether Redis was started from its snapshot, and its AOF is about to be switched on.
+bool RedisPilot::is_aof_due() const {
+  return expects_aof_ && known_.info.number("aof_enabled") == 0 &&
          (!process_.has_served || round_asked_ < unserved_at_ + kAofSwitchedOnWithin);
 }
+
+// A parked Redis (parked.h) follows nobody until its AOF is on, so the file misses no write.
+bool RedisPilot::awaits_aof() const { return parked() && is_aof_due(); }
 
 // Whether a parked Redis still waits for its first AOF rewrite. Until that rewrite ends, Redis
 // appends nothing to the AOF, so Redis may replicate but must not be elected. A failed rewrite ends
@@ -105,7 +107,7 @@ void RedisPilot::watch_aof(LocalRedis& next) {
                         known_.info.number("aof_rewrite_scheduled") != 0;
   const bool copied = !next.master && divergence_.has_copied(known_.info);
   process_.appends = enabled && !known_.loading && (!rewrites || (process_.appends && !copied));
-  next.aof_pending = (enabled && !process_.appends) || awaits_aof() || may_have_copied_unseen();
+  next.aof_pending = (enabled && !process_.appends) || is_aof_due() || may_have_copied_unseen();
   next.fsyncs_always = fsyncs_always_;
   next.syncs_each_write = (enabled || awaits_aof()) && fsyncs_always_ && !pauses_fsync_;
   // A new AOF is not 0 bytes long: it holds the snapshot of an empty data set. Only a larger file

@@ -1023,6 +1023,20 @@ TEST_CASE(
   }
 }
 
+TEST_CASE("I18: a primary whose first AOF is still to be switched on counts as no copy") {
+  Story s;
+  const bool is_due = GENERATE(false, true);
+  if (is_due) s.pilot.expect_aof();
+  s.redis.config["appendfsync"] = "always";
+  s.redis.extra_info = "aof_enabled:0\r\n";
+  s.pass(500);
+  REQUIRE(s.pilot.facts().alive);
+  CHECK(s.pilot.facts().counts_as_copy() == !is_due);
+  s.redis.extra_info = "aof_enabled:1\r\n";
+  s.pass(500);
+  CHECK(s.pilot.facts().counts_as_copy());
+}
+
 TEST_CASE("a rewrite before the pilot has connected fails only for the moment") {
   Story s;
   s.pilot.rewrite_config(s.now);
