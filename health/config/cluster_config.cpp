@@ -476,7 +476,8 @@ std::string ClusterConfig::who_skipped(const Job& job) const {
   for (const Name& name : change.names) {
     if (name.kind != Kind::kSetting && !change.requirepass) continue;
     const std::string what = name.kind == Kind::kUser ? "requirepass" : listed({name}, name.kind);
-    const auto add = [&](const std::string& who) { text += who + " skipped " + what + "; "; };
+    const std::string skipped = " skipped " + what + "; ";
+    const auto add = [&](const std::string& who) { text += who + skipped; };
     const Item* const item = record().find(name);
     if (item == nullptr || item->ordered < job.first_version) {
       if (std::ranges::any_of(sight_.peers, &Sight::Peer::member)) add("all but the primary");
