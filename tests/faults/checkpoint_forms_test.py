@@ -10,8 +10,8 @@ from its files shows how recent they are. It is stored in one of two forms: as a
 import pathlib
 from typing import Any
 
-from disks import (AOF, UNBUFFERED_AOF, Ledger, advised, boot, checkpoint_of, copy_of, cut_power, force, members_file,
-                   put_back, shut_down, wait_checkpointed, with_quorum)
+from disks import (AOF, AWAITS_ALL, UNBUFFERED_AOF, Ledger, advised, boot, checkpoint_of, copy_of, cut_power, force,
+                   members_file, put_back, shut_down, wait_checkpointed, with_quorum)
 from kept import in_snapshot
 
 import harness
@@ -34,13 +34,13 @@ def lose_the_end_of_the_primary(cluster: Cluster, *writes: list[str]) -> Cluster
     with_quorum(a, *writes)
     cut_power(cluster.nodes)
     put_back(older, a.redis.dir)
-    boot(cluster.nodes[::-1])  # The primary comes last, because a synced file of its own ends the wait for others.
+    boot(cluster.nodes)
     return cluster.wait_whole()
 
 
 @only_azimuth
 def i18_one_file_is_enough_for_the_very_last_write(stage: Stage) -> None:
-    with Cluster(stage, redis=(*AOF, "--appendfsync", "always")) as cluster:
+    with Cluster(stage, redis=(*AOF, "--appendfsync", "always"), text=AWAITS_ALL) as cluster:
         cluster.lead_by("a1")
         primary = lose_the_end_of_the_primary(cluster, ["FLUSHALL"], ["SET", "key", "value"])
         held(ask(primary, "KEYS", "*") == [b"key"], f"{primary.id} lacks the write")
@@ -59,7 +59,7 @@ def i5_deletions_stay_when_memory_is_full(stage: Stage) -> None:
 
 @only_azimuth
 def i18_the_key_leaves_an_applications_database_and_still_decides(stage: Stage) -> None:
-    with Cluster(stage, redis=(*AOF, "--appendfsync", "always")) as cluster:
+    with Cluster(stage, redis=(*AOF, "--appendfsync", "always"), text=AWAITS_ALL) as cluster:
         a = cluster.lead_by("a1")
         if isinstance(ask(a, "FUNCTION", "LIST"), list):
             assert ask(a, "ACL", "SETUSER", "default", "-function|list", "-function|load") == "OK"

@@ -29,6 +29,8 @@ AOF = ("--appendonly", "yes")
 UNBUFFERED_AOF = (*AOF, "--appendfsync", "no")
 # With these options, the RDB file dates from the last full resync, SAVE or orderly stop.
 OLD_RDB = ("--save", "3600 1")
+# For tests of how files are ranked. By default, the last primary's AOF ends the wait for a member that boots slowly.
+AWAITS_ALL = "force_after_ms = 0\n"
 # As the value of rdb-key-save-delay or key-load-delay, this makes Redis pause for ten minutes at each key. A SIGTERM
 # ends only the current pause.
 FOR_EVER_US = "600000000"

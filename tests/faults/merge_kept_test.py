@@ -12,8 +12,8 @@ import shutil
 import signal
 import subprocess
 
-from disks import (OLD_RDB, boot, copy_of, cut_power, owning_cluster, put_back, save, shut_down, wait_checkpointed,
-                   with_quorum)
+from disks import (AWAITS_ALL, OLD_RDB, boot, copy_of, cut_power, owning_cluster, put_back, save, shut_down,
+                   wait_checkpointed, with_quorum)
 from kept import finding, in_snapshot, others, snapshots
 from splits import (MergingCluster, Split, ask, at_redis, losers_of, merge_of, next_checkpoint, restore, wait_merge,
                     wait_settled)
@@ -249,7 +249,7 @@ def a_power_cut_and_a_restore_leave_nothing_even_at_a_member_that_was_away(stage
 
 @only_azimuth
 def a_primary_whose_file_lost_its_end_and_an_orderly_stop_leave_nothing(stage: Stage) -> None:
-    with Cluster(stage, redis=AOF) as cluster:
+    with Cluster(stage, redis=AOF, text=AWAITS_ALL) as cluster:
         primary = primary_with_aof(cluster)
         shorter = copy_of(primary.redis.dir)
         ask(primary, "RPUSH list d")
