@@ -114,6 +114,11 @@ enum class Defect : std::uint8_t {
   kReadLeaseFromGrant,      // the holder counts a lease from the answer's arrival
   kOnlyNewestReadLease,     // the leader remembers only a holder's newest lease
   kRemoteLeaseIgnored,      // a read at another member's replica needs no lease
+  // The history's claims.
+  kAsyncUseUntold,     // an `async` write leaves it on record that its epoch had none
+  kAnyElectionKeeps,   // every election is said to have kept all `quorum` writes
+  kDoubtTooShort,      // the doubtful time leaves out what a file may have lost
+  kForkRecordedShort,  // the record of a fork lacks the last command before it
 };
 
 #ifdef AZIMUTH_DEFECTS
