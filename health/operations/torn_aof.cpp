@@ -238,7 +238,7 @@ std::uint64_t aof_bytes_to_keep(std::uint64_t bytes, const ReadAt& read, bool dr
 
 // Each manifest line has key-value pairs in any order, quoted as in redis.conf, for example "file
 // NAME seq 1 type i".
-std::vector<std::string> appended_files_in(std::string_view manifest) {
+std::vector<std::string> aof_files_in(std::string_view manifest, std::string_view wanted) {
   std::vector<std::string> names;
   for (const Directive& line : parse_conf(manifest, "", false).value_or({})) {
     std::string name, type;
@@ -247,9 +247,13 @@ std::vector<std::string> appended_files_in(std::string_view manifest) {
       if (line[i] == "type") type = line[i + 1];
     }
     if (name.empty() || type.empty() || name.find('/') != name.npos) return {};
-    if (type == "i") names.push_back(name);
+    if (type == wanted) names.push_back(name);
   }
   return names;
+}
+
+std::vector<std::string> appended_files_in(std::string_view manifest) {
+  return aof_files_in(manifest, "i");
 }
 
 }  // namespace azimuth

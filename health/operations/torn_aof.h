@@ -26,8 +26,10 @@ using ReadAt = std::function<std::string(std::uint64_t offset, std::size_t bytes
 // is read. Otherwise the whole file is read.
 std::uint64_t aof_bytes_to_keep(std::uint64_t bytes, const ReadAt& read, bool drops_writes);
 
-// Parses the AOF manifest of Redis 7 or later, and returns the names of the incremental files, the
-// oldest first. Returns an empty list if the manifest is damaged.
+// Parses the AOF manifest of Redis 7 or later, and returns the names of the files of one type, the
+// oldest first. "b" is the base file. Returns an empty list if the manifest is damaged.
+std::vector<std::string> aof_files_in(std::string_view manifest, std::string_view wanted);
+// Does the same for the incremental files.
 std::vector<std::string> appended_files_in(std::string_view manifest);
 
 }  // namespace azimuth

@@ -1,13 +1,9 @@
 #include "proxy/merge/appended.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
 #include <string>
-#include <utility>
-#include <vector>
 
-#include "health/operations/torn_aof.h"
+#include "proxy/merge/aof_files.h"
 #include "proxy/merge/survey.h"
 
 namespace azimuth::merge {
@@ -19,55 +15,6 @@ constexpr std::uint64_t kFirstPortionBytes = 256 * kKiB;
 constexpr std::uint64_t kPortionGrowth = 4;
 constexpr std::uint64_t kAofPortionBytesMax = 256 * kMiB;
 constexpr std::uint64_t kBacklogPortionBytesMax = 64 * kMiB;
-
-// Reads several files as one. They stay open, because a rewrite may delete them at any time.
-class JoinedFiles {
- public:
-  // A file that cannot be opened leaves a gap, so the files before it are dropped too.
-  void append(const std::filesystem::path& path) {
-    std::ifstream file(path, std::ios::binary | std::ios::ate);
-    const std::streamoff size = file.tellg();
-    if (size < 0) return files_.clear();
-    files_.emplace_back(std::move(file), static_cast<std::uint64_t>(size));
-  }
-
-  // Returns the last `count` bytes, or as many as can be read.
-  std::string last(std::uint64_t count) {
-    std::string bytes;
-    for (auto each = files_.rbegin(); each != files_.rend() && bytes.size() < count; ++each) {
-      auto& [file, size] = *each;
-      const std::uint64_t more = std::min<std::uint64_t>(size, count - bytes.size());
-      bytes.insert(0, more, '\0');
-      file.seekg(static_cast<std::streamoff>(size - more));
-      if (!file.read(bytes.data(), static_cast<std::streamsize>(more))) return bytes.substr(more);
-    }
-    return bytes;
-  }
-
- private:
-  std::vector<std::pair<std::ifstream, std::uint64_t>> files_;
-};
-
-// Opens the files that hold the commands since the last finished rewrite. None can be opened if
-// Redis runs as another user or in another container.
-JoinedFiles open_appended(Redis& redis) {
-  const auto setting = [&](const char* name) {
-    const Reply reply = redis.reply_to({"CONFIG", "GET", name});
-    return reply.elements.size() == 2 ? reply.elements[1].text.value_or("") : "";
-  };
-  const std::filesystem::path dir = setting("dir");
-  const std::string folder = setting("appenddirname"), name = setting("appendfilename");
-  JoinedFiles files, manifest;
-  if (folder.empty()) {
-    // Redis 6 has a single file. Without a preamble, rewritten data would look like new writes.
-    if (setting("aof-use-rdb-preamble") == "yes") files.append(dir / name);
-    return files;
-  }
-  manifest.append(dir / folder / (name + ".manifest"));
-  for (const std::string& each : appended_files_in(manifest.last(kMiB)))
-    files.append(dir / folder / each);
-  return files;
-}
 
 // Returns a lower bound for the deletions that Redis itself has appended since its start. One HDEL
 // may stand for many fields, and the latest deletions may still be in Redis's buffer.
@@ -100,8 +47,11 @@ std::optional<std::string> appended_between(Redis& redis, const Info& before, co
   const std::uint64_t from = before.number("aof_current_size"), to = now.number("aof_current_size");
   const bool is_rewritten = now.number("aof_base_size") != before.number("aof_base_size");
   if (is_rewritten || to < from || now.number("aof_buffer_length") != 0) return std::nullopt;
+  if (to == from) return "";
+  AppendedFiles aof = open_appended(redis);
+  if (!aof.access.is_readable()) return std::nullopt;
   // The file may have grown since `now`.
-  return to == from ? "" : open_appended(redis).last(to - from + kFirstPortionBytes);
+  return aof.files.last(to - from + kFirstPortionBytes);
 }
 
 bool may_delete(const std::optional<std::string>& appended, const std::string& key) {
@@ -121,7 +71,7 @@ std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, c
   if (info.number("aof_enabled") == 0 || replid.empty() || info.text("master_replid") == replid)
     return std::nullopt;
   if (!split.may_be_in_aof() && !loser.shares_origin()) return std::nullopt;
-  JoinedFiles files = open_appended(redis);
+  JoinedFiles files = open_appended(redis).files;
   const std::optional<SharedEnd> shared = read_shared_end(loser);
   for (auto count = kFirstPortionBytes;; count *= kPortionGrowth) {
     const std::string bytes = files.last(count);

@@ -1,0 +1,34 @@
+#include "health/operations/aof_access.h"
+
+namespace azimuth {
+
+std::string AofAccess::why_unreadable() const {
+  switch (state) {
+    case State::kUnknown:
+    case State::kOff:
+    case State::kReadable:
+      return "";
+    case State::kUnfinished:
+      return "Redis has not finished its first AOF";
+    case State::kDenied:
+      return "azimuth has no permission to read " + file;
+    case State::kAbsent:
+      return file + " does not exist where azimuth runs";
+    case State::kForeign:
+      return "where azimuth runs, " + file + " is not the file of this Redis";
+    case State::kUnnamed:
+      return "Redis does not answer CONFIG GET dir";
+    case State::kNoPreamble:
+      return "Redis 6 runs with aof-use-rdb-preamble no";
+    case State::kFailed:
+      return "azimuth cannot read " + file + ": " + error;
+  }
+  return "";
+}
+
+bool AofSizes::match() const {
+  if (found > said_after) return false;
+  return found >= said_before || (may_be_cut_at_load && found_base == said_base);
+}
+
+}  // namespace azimuth
