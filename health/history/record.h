@@ -23,9 +23,11 @@ enum class Kind : std::uint8_t {
   kRestore,
   kSplit,  // a side without a majority has chosen a primary of its own
   kMembers,
+  kRestart,  // the primary was stopped in order with the others, and another member leads since
 };
-inline constexpr std::array<std::string_view, 8> kKindNames = {
-    "founding", "switchover", "failover", "reelection", "forced", "restore", "split", "members"};
+inline constexpr std::array<std::string_view, 9> kKindNames = {
+    "founding", "switchover", "failover", "reelection", "forced",
+    "restore",  "split",      "members",  "restart"};
 inline std::string_view to_string(Kind kind) { return name_of(kKindNames, kind); }
 
 // What became of the writes that the former primary had acknowledged.
@@ -59,6 +61,24 @@ struct Back {
 inline constexpr std::array<std::string_view, 3> kBackNames = {"none", "empty", "older_file"};
 inline std::string_view to_string(Back::To to) { return name_of(kBackNames, to); }
 
+// What the AOF of a former primary has shown, after its Redis had restarted.
+enum class Aof : std::uint8_t {
+  kNone,     // nothing is known of it
+  kExact,    // the record counts exactly those writes of the file that the new primary lacked
+  kInexact,  // the file could not be read, or does not show where the new primary's data ends
+};
+inline constexpr std::array<std::string_view, 3> kAofNames = {"none", "exact", "inexact"};
+inline std::string_view to_string(Aof aof) { return name_of(kAofNames, aof); }
+
+// A span of time, by the new primary's clock. Every write of the former primary's epoch that the
+// new primary lacked was sent to Redis within it. It ends when the new primary won its election.
+struct Span {
+  std::int64_t from_unix_ms = 0;
+  std::uint64_t ms = 0;
+
+  friend bool operator==(const Span&, const Span&) = default;
+};
+
 struct Record {
   std::int64_t unix_ms = 0;  // when the change was complete, by the primary's clock
   Kind kind = Kind::kMembers;
@@ -70,6 +90,15 @@ struct Record {
   // Plain words without a full stop. `cause` and `outcome` may be empty.
   std::string title = {}, cause = {}, outcome = {};
   Back back = {};
+  // The new primary certainly began with every acknowledged `quorum` write that the former one
+  // held. For kSplit, this is false.
+  bool quorum_kept = false;
+  // No acknowledged write was lost, because `quorum_kept` holds and there were no others.
+  bool only_quorum = false;
+  Aof aof = Aof::kNone;
+  // When the writes were made that may be lost without a trace. It is set only while there may be
+  // such writes, and only if a bound is known.
+  std::optional<Span> doubt = {};
 
   friend bool operator==(const Record&, const Record&) = default;
 };

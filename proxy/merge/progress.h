@@ -44,12 +44,20 @@ struct MergeStatus {
   bool under_way() const { return stage > Stage::kNone && stage < Stage::kDone; }
 };
 
+// What the AOF of a former primary whose Redis has restarted has shown. The history tells it.
+struct AofReading {
+  std::string id = {};   // as in MergeStatus; set even if there is nothing to merge
+  bool exact = false;    // the file's writes beyond the fork are known one by one, or there is none
+  std::string why = {};  // unless `exact`: the reason, as a clause for operators
+};
+
 struct MergeReport {
   MergeStatus last;
   // Totals since the node started.
   std::uint64_t done = 0, failed = 0, losers = 0;
   KeyCounts counts{};
   MergedTail merged;  // the last merge that left no write out
+  AofReading aof;     // set when a save has ended, so never before `last` names the same id
 };
 
 // Shares a MergeReport between the merging thread and its readers. Thread-safe.
