@@ -8,6 +8,7 @@
 #include <stdexcept>
 #include <utility>
 
+#include "conf/key_patterns.h"
 #include "proxy/base/base64.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/redis.h"
@@ -80,6 +81,7 @@ std::string to_line(const Loser& loser) {
   if (write.field_expires_ms != 0) object["field_expires_ms"] = write.field_expires_ms;
   object["offset"] = loser.offset;
   object["reason"] = loser.loss.reason;
+  if (!loser.formerly.empty()) object["formerly"] = loser.formerly;
   if (loser.loss.unreplaced) object["replaced"] = false;
   if (loser.of_cache) object["cache"] = true;
   return object.dump(-1, ' ', false, Json::error_handler_t::replace);
@@ -119,6 +121,7 @@ std::optional<Loser> loser_from(std::string_view line) {
       write.field_expires_ms = get_integer<std::int64_t>(object.at("field_expires_ms"));
     loser.offset = get_integer<std::uint64_t>(object.at("offset"));
     object.at("reason").get_to(loser.loss.reason);
+    loser.formerly = object.value("formerly", "");
     loser.loss.unreplaced = !object.value("replaced", true);
     loser.of_cache = object.value("cache", false);
     return loser;
@@ -173,11 +176,25 @@ LosersFile::LosersFile(std::filesystem::path data_dir, std::string merge_id,
                        std::uint64_t bytes_max)
     : data_dir_(std::move(data_dir)), merge_id_(std::move(merge_id)), bytes_max_(bytes_max) {}
 
+// For a file that might end before the fork, `unverified` took precedence over `excluded`.
+void LosersFile::set_formerly_compared(const Split& split,
+                                       const std::optional<std::vector<std::string>>& keys) {
+  const bool may_be_old = split.evidence >= Evidence::kNone;
+  unverified_keys_ = keys && !may_be_old ? *keys : std::vector<std::string>{"*"};
+}
+
+std::string LosersFile::former_reason(const std::string& key, std::string_view why) const {
+  if (!unverified_keys_ || why == reason::kQuorumListeners) return {};
+  const auto former = selects(*unverified_keys_, key) ? reason::kUnverified : reason::kExcluded;
+  return std::string(former == why ? "" : former);
+}
+
 void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const Loss& loss,
                      UnitId unit) {
   if (!file_) open();
   const bool of_cache = of_cache_ && loss.reason != reason::kNotCarried;
-  const std::string line = to_line({time_, merge_id_, db, key, offset, loss, unit, of_cache});
+  const std::string line = to_line(
+      {time_, merge_id_, db, key, offset, loss, unit, of_cache, former_reason(key, loss.reason)});
   if (known_.contains(line_hash(line))) return;
   if (file_->size() >= bytes_max_) make_room();
   file_->append(line + "\n");

@@ -20,6 +20,7 @@
 
 #include "conf/limits.h"
 #include "health/merge/rules.h"
+#include "health/merge/split.h"
 #include "proxy/merge/output_file.h"
 
 namespace azimuth::merge {
@@ -40,6 +41,8 @@ struct Loser {
   UnitId unit = 0;
   // Redis was a cache, which may evict any key. A missing write then raises no warning.
   bool of_cache = false;
+  // The reason that release 0.6.0 gave such a write, if that differs. Runbooks select by it.
+  std::string formerly = {};
 };
 
 // Parses one line of the log. Returns nothing if the line is damaged.
@@ -92,6 +95,10 @@ class LosersFile {
   // Sets `Loser::of_cache` for the lines that are added from now on, except for commands without
   // a key: a lost flush leaves the whole cache stale.
   void set_cache(bool is_cache) { of_cache_ = is_cache; }
+  // Sets `Loser::formerly` from now on, for a tail of which release 0.6.0 compared the values.
+  // `keys` is the setting `merge.keys`.
+  void set_formerly_compared(const Split& split,
+                             const std::optional<std::vector<std::string>>& keys);
   void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss, UnitId unit = 0);
   void add(const Change& change, const std::vector<Loss>& losses, UnitId unit = 0);
   // Removes the pops from `change` (Change::forget_pops()), and logs that there were some.
@@ -112,6 +119,7 @@ class LosersFile {
   void open();
   std::uint64_t each_line(const char* name, const TakeLine& take) const;
   void make_room();
+  std::string former_reason(const std::string& key, std::string_view why) const;
 
   const std::filesystem::path data_dir_;
   const std::string merge_id_;
@@ -121,6 +129,8 @@ class LosersFile {
   std::unordered_set<std::size_t> known_;     // hashes of this merge's lines in both files
   bool in_newer_ = false, in_older_ = false;  // whether each file has lines of this merge
   bool of_cache_ = false;
+  // Set if release 0.6.0 compared this tail: the patterns of the keys that it called `unverified`.
+  std::optional<std::vector<std::string>> unverified_keys_;
   std::uint64_t added_ = 0;
 };
 
