@@ -1,12 +1,11 @@
 // The commands that show a node's state and health: `status`, `top`, `history` and `doctor`.
 #include <cstdio>
-#include <ctime>
 #include <string>
 
 #include "conf/quoted.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/admin/history_text.h"
+#include "proxy/cli/since_option.h"
 #include "proxy/control/admin/status_table.h"
 #include "proxy/tools/doctor.h"
 #include "proxy/tools/status_client.h"
@@ -89,13 +88,7 @@ void add_history(Commands& commands) {
   ask_node(command, [&](const std::string& address) {
     return AskedNode("history", address).print_history(as_json, since_unix_ms);
   }).bare();
-  const auto take_since = [&](const std::string& value) -> std::string {
-    const std::optional<std::int64_t> since = parse_since(value, std::time(nullptr) * 1000);
-    since_unix_ms = since.value_or(0);
-    return since ? "" : "is neither an age such as 12h nor a UTC time such as 2027-01-02T03:00";
-  };
-  command.option("--since", "TIME", "Leave out what is older: 12h, 7d, or 2027-01-02T03:00 in UTC",
-                 take_since);
+  add_since_option(command, [&](const Since& since) { since_unix_ms = since.unix_s * 1000; });
   command.flag("--json", "Print the records as JSON, as GET /history gives them", as_json);
 }
 

@@ -72,12 +72,15 @@ def one_matching_line_brings_its_unit(stage):
     folder = scattered()
     for options in (["--key", "c"], ["--reason", "refused"], ["--since", "2026-02"], ["--unit", "1", "--merge", "m1"]):
         assert listed(stage, folder, *options) == ["a", "b", "c"], options
+    assert listed(stage, folder, "--since", "2026-02-01T02:00+02:00") == ["a", "b", "c"]
+    assert listed(stage, folder, "--since", "1h30m") == []
+    assert b"in the future" in losers(stage, folder, "--since", "2999").stderr
     assert listed(stage, folder, "--db", "3") == ["a", "b", "c", "last"]
     assert listed(stage, folder, "--key", "[!a-c]ther") == ["other"]
     assert listed(stage, folder, "--key", "a", "--db", "3") == []
     for wrong in ("0", "-1", "4294967296", "x"):
         losers(stage, folder, "--merge", "m1", "--unit", wrong, code=2)
-    for mistake in (["--unit", "1"], ["--since", "12/27/2026"], ["--since", "2026-12-26 23:00"], ["--reason", "lost"]):
+    for mistake in (["--unit", "1"], ["--since", "12/27/2026"], ["--since", "24"], ["--reason", "lost"]):
         assert mistake[0].encode() in losers(stage, folder, "--restore", *mistake, code=2).stderr
 
 
