@@ -215,6 +215,8 @@ spec:
             - {name: tls, mountPath: /run/tls, readOnly: true}
             {{- end }}
             - {name: azimuth-data, mountPath: /var/lib/azimuth}
+            # After a crash, azimuth finds the unreplicated writes in Redis's AOF, by the path that Redis names.
+            - {name: redis-data, mountPath: /data, readOnly: true}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}

@@ -412,6 +412,8 @@ spec:
             - {name: key, mountPath: /run/azimuth, readOnly: true}
             - {name: users, mountPath: /run/users, readOnly: true}
             - {name: azimuth-data, mountPath: /var/lib/azimuth}
+            # After a crash, azimuth finds the unreplicated writes in Redis's AOF, by the path that Redis names.
+            - {name: redis-data, mountPath: /data, readOnly: true}
       volumes:
         - {name: settings, configMap: {name: orders-cluster}}
         - {name: key, secret: {secretName: "orders-cluster-key"}}
