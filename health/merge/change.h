@@ -116,8 +116,8 @@ struct Change {
   bool fields_expire = false;   // hash fields have had TTLs, so an HDEL may be an expiry
   // True if the key is a collection so large that it is read by DUMP, not element by element.
   bool bulky = false;
-  // True if the loser's backlog is lost. It is then unknown which keys the loser wrote, so every
-  // key gets a Change, even though its value may be the same on the winner.
+  // True if the winner may have the same value, so that the two are compared. It is then unknown
+  // whether the loser wrote the key after the fork.
   bool maybe_same = false;
   // If not empty, the change always goes to the conflict log, with this reason.
   std::string withheld;

@@ -197,7 +197,8 @@ void Touches::replace_everywhere(const Effect& effect) {
 // (`one_deletion`) is not a unit: it usually invalidates a cache, so each deletion is worth merging
 // by itself.
 void Touches::end_step(bool one_deletion) {
-  const bool unit = !one_deletion && author_ == Author::kClient && is_unit();
+  const bool is_numbered = numbers_all_ ? !step_.empty() : !one_deletion && is_unit();
+  const bool unit = is_numbered && author_ == Author::kClient;
   unit_ = unit ? ++last_unit_ : 0;
   for (const Pending& pending : step_) {
     const bool merged_unit = is_winner() && pending.marker.unit != 0;

@@ -119,6 +119,9 @@ class Touches {
   void track_job(int db, std::string_view key, std::string_view element);
   // Sets the database in which the stream begins. Call this before the first add().
   void begin_in(int db) { db_ = db; }
+  // Loser only: makes even a single write a unit, so that the writes of one key can be told apart
+  // by their order. Call this before the first add().
+  void number_all_writes() { numbers_all_ = true; }
   // Takes the next command of the stream, which ends at `offset`. `words` must not be empty. A
   // transaction takes effect at its EXEC.
   void add(const Words& words, std::uint64_t offset, Timestamp timestamp);
@@ -182,6 +185,7 @@ class Touches {
   UnitId last_unit_ = 0;
   std::size_t bytes_ = 0;
   bool has_merged_writes_ = false;
+  bool numbers_all_ = false;
 
   // The remaining fields describe the command or transaction that is being read.
   int db_;

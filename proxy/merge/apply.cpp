@@ -49,6 +49,15 @@ std::size_t weight_of(const Change& change) {
   return bytes;
 }
 
+// Makes the spare snapshot of the file `tail` a kept one if it is `needed`, and else deletes it.
+void settle_spare_snapshot(std::filesystem::path tail, bool needed) {
+  const std::filesystem::path spare = spare_snapshot_path(tail);
+  if (!needed) std::filesystem::remove(spare);
+  if (!std::filesystem::exists(spare)) return;
+  std::filesystem::rename(spare, tail.replace_extension(".rdb"));
+  drop_snapshots_before(tail);
+}
+
 class Applier {
  public:
   // Reads the whole file first, so that damage is found before anything is merged.
@@ -65,6 +74,7 @@ class Applier {
         planner_(touches_, marker_key(split_.id())),
         losers_(data_dir_, split_.id()),
         status_{Stage::kMerging, split_.id(), split_.end - split_.begin} {
+    if (reader_.header().formerly_compared) losers_.set_formerly_compared(split_, primary.keys);
     TailReader keys(file);
     while (const std::optional<Change> change = keys.next()) {
       touches_.track(change->db, change->key);
@@ -89,10 +99,13 @@ class Applier {
     } catch (const Failure& failure) {
       if (!last_attempt && dynamic_cast<const LastingFailure*>(&failure) == nullptr) throw;
       set_rest_aside();
-      if (may_have_merged_more_) doubt_additions();
+      doubt_additions();
       return failure.what();
     }
   }
+
+  // Whether the conflict log and the primary's data show all that the loser has deleted.
+  bool knows_deletions() const { return knows_deletions_; }
 
   // Waits for a quorum to hold the merged writes, and returns false on a timeout. The tail file
   // must be kept until a quorum has them. A failover before that could lose the merged writes. The
@@ -159,7 +172,7 @@ class Applier {
       count(Verdict::kUnchanged) = std::exchange(status_.keys_left, 0);
       return;
     }
-    const std::optional<std::uint64_t> fork = fork_in(primary_.forks, split_);
+    const auto fork = is_from_files() ? split_.fork : fork_in(primary_.forks, split_);
     if (!fork)
       throw LastingFailure(
           "the cluster's history no longer includes the point where the histories diverge");
@@ -181,23 +194,23 @@ class Applier {
     if (at_fork_) tell_sessions({primary_.forks.back().epoch, notes.finished});
   }
 
+  // Whether the cluster has begun a new history, by an election from files.
+  bool is_from_files() const { return split_.evidence == Evidence::kUnplaced; }
+
   void merge_keys(Winner& winner) {
-    const bool compares = next_ && next_->maybe_same && next_->share.unit != 0;
-    const bool scans = compares && !reader_.header().has_deletions;
-    const auto others = scans ? winner.track_other_keys() : std::vector<const Touch*>();
-    read_history(winner);
-    // If the loser's backlog is lost, its whole data set is compared as one unit. `others` then
-    // holds the keys that only the winner has. If the winner has not written such a key since the
-    // fork, the loser must have deleted it. That deletion may have shared a transaction with any
-    // other write, so the whole unit counts as a conflict.
-    const auto is_old = [](const Touch* touch) { return touch->written == 0; };
-    if (winner.has_tail() && (!others || std::any_of(others->begin(), others->end(), is_old))) {
-      planner_.file(next_->share.unit, reason::kConflict);
-    }
+    const TailHeader& header = reader_.header();
+    const bool lists_data = next_ && next_->maybe_same && header.doubtful_units == 0;
+    const UnitId data_unit = lists_data ? next_->share.unit : 0;
+    const bool scans = lists_data && !header.has_deletions;
+    const auto others = scans ? winner.track_other_keys() : std::vector<OtherKey>();
+    if (!is_from_files()) read_history(winner);
+    knows_history_ = true;
+    if (others) find_deletions(*others, data_unit);
+    if (!others && data_unit != 0 && winner.has_tail()) planner_.file(data_unit, reason::kConflict);
     while (next_) {
       const std::size_t held = batch_.size();
       read_batch();
-      if (compares) {
+      if (data_unit != 0) {
         winner.compare(Items(batch_).subspan(held));
         settle(held);
       }
@@ -208,15 +221,35 @@ class Applier {
     }
     winner.catch_up();
     losers_.sync();
-    if (winner.has_tail() || count(Verdict::kSetAside) == 0) return;
-    if (primary_.keys) throw LastingFailure(winner.why_no_tail());
-    if (may_have_merged_more_) doubt_additions();
+    if (!knows_deletions_)
+      throw LastingFailure("the primary has keys that an unreplicated write may have deleted");
+    if (primary_.keys && !winner.has_tail() && count(Verdict::kSetAside) != 0)
+      throw LastingFailure(winner.why_no_tail());
+    doubt_additions();
+  }
+
+  // `others` are the keys that only the winner has, if all of the loser's data is compared. The
+  // loser has deleted those that the winner has not written since the fork, unless its data may be
+  // older than the fork; `data_unit` is 0 then. A deletion may have shared a transaction with any
+  // other write, so the whole unit counts as a conflict.
+  void find_deletions(const std::vector<OtherKey>& others, UnitId data_unit) {
+    for (const auto& [db, key, touch] : others) {
+      if (sees_winners_writes_ && touch->written != 0) continue;
+      if (!sees_winners_writes_ || data_unit == 0) return;
+      planner_.file(data_unit, reason::kConflict);
+      Change deletion;
+      deletion.key = key;
+      const std::string_view why = reason_to_withhold(deletion);
+      losers_.add(db, key, split_.end,
+                  {{Kind::kNone}, std::string(why.empty() ? reason::kConflict : why)}, data_unit);
+      ++count(Verdict::kSetAside);
+    }
+    knows_deletions_ = true;
   }
 
   void read_history(Winner& winner) {
     const bool timed = reader_.header().timed;
     const bool by_time = winner.read_history(timed);
-    knows_history_ = true;
     sees_winners_writes_ = winner.has_tail();
     if (winner.has_tail()) may_have_merged_more_ = false;
     if (timed && !by_time && winner.has_tail()) {
@@ -264,7 +297,9 @@ class Applier {
     if (primary_.keys && !selects(*primary_.keys, change.key)) return reason::kExcluded;
     if (knows_history_ && !sees_winners_writes_)
       return change.maybe_same ? reason::kUnverified : reason::kUnmerged;
-    return primary_.keys ? std::string_view() : reason::kUnmerged;
+    // Later writes are not merged without the ones in doubt, on which they may depend.
+    const bool merges = primary_.keys && reader_.header().doubtful_units == 0;
+    return merges ? std::string_view() : reason::kUnmerged;
   }
 
   // Returns how many items of the batch can be merged now. The remaining items begin a unit that is
@@ -321,11 +356,21 @@ class Applier {
     losers_.sync();
   }
 
-  // Keeps `azimuth conflicts --apply` from repeating an increment or a push that was merged.
+  // Keeps `azimuth conflicts --apply` from repeating an increment or a push that may have been
+  // merged by an earlier attempt, or replicated.
   void doubt_additions() {
+    const UnitId doubtful_units = reader_.header().doubtful_units;
+    const bool may_be_merged = may_have_merged_more_ && !is_from_files();
+    if (!may_be_merged && doubtful_units == 0) return;
+    const auto is_doubted = [&](const Loser& loser) {
+      const std::string& why = loser.loss.reason;
+      if (why == reason::kUnmerged) return may_be_merged;
+      const bool is_held = why == reason::kUnverified || why == reason::kQuorumListeners;
+      return is_held && doubtful_units != 0 && loser.unit <= doubtful_units;
+    };
     std::vector<WriteId> ids;
     const auto take = [&](const LoggedLine& line) {
-      if (!line.loser || line.loser->loss.reason != reason::kUnmerged) return;
+      if (!line.loser || !is_doubted(*line.loser)) return;
       const Write& write = line.loser->loss.write;
       if (!write.increment.empty() || write.kind == Kind::kList || write.kind == Kind::kStream)
         ids.push_back(write_id(line));
@@ -382,6 +427,7 @@ class Applier {
   // position.
   bool at_fork_ = true;
   bool knows_history_ = false;
+  bool knows_deletions_ = false;
   bool sees_winners_writes_ = false;  // the primary's backlog reaches back to the fork
   // An earlier attempt has run, and the primary's stream has not shown how far that attempt got.
   bool may_have_merged_more_ = std::filesystem::exists(spool_path_);
@@ -397,11 +443,13 @@ void apply_tail(const std::filesystem::path& file, const Primary& primary, bool 
     Applier applier(file, primary, progress);
     const std::string failure = applier.run(last_attempt);
     if (failure.empty() && !applier.confirm(last_attempt)) return;
+    settle_spare_snapshot(file, !failure.empty() && !applier.knows_deletions());
     std::filesystem::remove(file);
     std::filesystem::remove(spool_path(file));
     applier.report(failure);
   } catch (const DamagedFile& damage) {
     const std::string kept = file.string() + ".damaged";
+    settle_spare_snapshot(file, true);
     std::filesystem::rename(file, kept);
     std::filesystem::remove(spool_path(file));
     report_failure(progress, file.stem(), damage.what(), kept);

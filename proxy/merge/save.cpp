@@ -21,6 +21,8 @@
 #include "proxy/merge/appended.h"
 #include "proxy/merge/command_filer.h"
 #include "proxy/merge/losers.h"
+#include "proxy/merge/losers_advice.h"
+#include "proxy/merge/losers_ledger.h"
 #include "proxy/merge/survey.h"
 #include "proxy/merge/tail_file.h"
 
@@ -36,11 +38,6 @@ constexpr std::int64_t kBulkyAbove = 50'000;
 // being read.
 constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
-
-std::string how_to_restore(const std::string& options) {
-  return "look at them first; `azimuth conflicts --merge " + options +
-         " --apply` writes them back, and --key chooses among them";
-}
 
 // One key of the tail.
 struct Source {
@@ -72,13 +69,6 @@ bool has_key(const Touches& touches, std::string_view key) {
                              [key](const auto& each) { return each.second.contains(key); });
 }
 
-// Makes a key count as replaced, so that its value is compared with the new primary's. The lowest
-// timestamp keeps that value from overriding a known write of the new primary.
-void mark_for_comparison(Touch& touch, std::uint64_t offset) {
-  touch.written = touch.replaced = touch.ttl = 1;
-  touch.offset = offset;
-}
-
 class Saver {
  public:
   Saver(const FormerPrimary& loser, const std::filesystem::path& data_dir, Progress& progress)
@@ -88,40 +78,95 @@ class Saver {
         progress_(progress),
         redis_(loser.server),
         info_(loser.verified_info(redis_)),
-        aof_(read_aof_tail(loser, redis_, info_)),
-        has_tail_(aof_ ? aof_->exact
-                       : split_.evidence == Evidence::kProcess &&
-                             info_.backlog_reaches(split_.begin)),
+        finding_(read_aof_tail(loser, redis_, info_)),
+        has_tail_(aof_ ||
+                  (split_.evidence == Evidence::kProcess && info_.backlog_reaches(split_.begin))),
         losers_(data_dir, split_.id()) {
     losers_.set_cache(info_.is_cache());
-    if (!has_tail_) return;
-    split_.end = aof_ ? replay_aof(aof_->commands, split_.begin, [](const Words&, std::uint64_t) {})
-                      : info_.number("master_repl_offset");
+    if (aof_)
+      place_aof_tail(*aof_);
+    else if (has_tail_)
+      split_.end = info_.number("master_repl_offset");
   }
 
   void run() {
-    if (aof_ && aof_->commands.empty()) return;
+    if (aof_ && aof_->commands.empty()) return report_reading(true);
+    if (aof_ && was_merged_before()) return;
     try {
-      if (split_.evidence == Evidence::kCopied)
-        file_copied();
-      else if (has_tail_)
-        save(read_tail());
-      else
-        save(aof_ ? list_written_keys() : list_all_keys());
-    } catch (const LastingFailure& failure) {
-      if (!has_tail_) throw;
-      file_commands(split_.begin, split_.end, first_db_, all_as(reason::kUnmerged));
-      report_failure(progress_, split_.id(), failure.what(), data_dir_ / kLosersName);
+      save_or_file();
+    } catch (const LastingFailure&) {
+      progress_.update([&](MergeReport& report) { report.last = {Stage::kSaving, split_.id()}; });
+      report_reading(false);
+      throw;
     }
     progress_.update([&](MergeReport& report) { report.losers += losers_.added(); });
+    report_reading(is_exact());
   }
 
  private:
+  void save_or_file() {
+    try {
+      if (split_.evidence == Evidence::kCopied)
+        file_copied();
+      else
+        save(has_tail_ ? read_tail() : list_all_keys());
+    } catch (const LastingFailure& failure) {
+      if (!is_exact()) throw;
+      file_commands(split_.begin, split_.end, first_db_, all_as(reason::kUnmerged));
+      report_failure(progress_, split_.id(), failure.what(), data_dir_ / kLosersName);
+    }
+  }
+
+  // --- how much is known -------------------------------------------------------------------------
+
+  void place_aof_tail(const AofTail& tail) {
+    const auto end_of = [&](std::string_view commands) {
+      return replay_aof(commands, split_.begin, [](const Words&, std::uint64_t) {});
+    };
+    // An earlier save may have covered any part of this tail, and its merge may have written that.
+    const std::size_t doubtful_bytes = loser_.has_saved ? tail.commands.size() : tail.doubtful;
+    if (loser_.has_saved) finding_.why = "some of its last writes were saved once before";
+    split_.end = end_of(tail.commands);
+    if (doubtful_bytes != 0) doubt_ends_ = end_of(tail.commands.substr(0, doubtful_bytes));
+    formerly_compared_ =
+        tail.is_late || doubtful_bytes != 0 || split_.evidence == Evidence::kUnplaced;
+    if (formerly_compared_) losers_.set_formerly_compared(split_, loser_.keys);
+  }
+
+  // Whether all writes beyond the fork are known, one by one.
+  bool is_exact() const { return has_tail_ && doubt_ends_ == 0; }
+
+  // Whether a finished merge has dealt with this whole tail, before the member crashed again.
+  bool was_merged_before() const {
+    const LosersLedger ledger(data_dir_);
+    return std::ranges::any_of(ledger.inheritance().merged, [&](const StreamRange& range) {
+      return range.replid == split_.replid && range.begin == split_.begin &&
+             range.holds(split_.end);
+    });
+  }
+
+  bool has_restarted() const {
+    return split_.evidence != Evidence::kProcess && split_.evidence != Evidence::kCopied;
+  }
+
+  void report_reading(bool exact) {
+    if (!has_restarted()) return;
+    exact = exact && aof_ && !aof_->by_offsets;
+    progress_.update([&](MergeReport& report) {
+      report.aof = {split_.id(), exact, exact ? "" : why_inexact()};
+    });
+  }
+
+  std::string why_inexact() const {
+    if (!finding_.why.empty()) return finding_.why;
+    return has_tail_ ? "its last writes are too many to list" : "its backlog lacks the last writes";
+  }
+
   // --- which keys --------------------------------------------------------------------------------
 
   Touches read_tail() {
     const Survey survey = survey_of(split_.begin, split_.end);
-    timed_ = has_tail_ && !survey.timeline().empty();
+    timed_ = !survey.timeline().empty();
     std::optional<int> db = survey.find_database(loser_.server, aof_ ? 0 : split_.begin);
     if (aof_ && aof_->db != kUnknownDb) db = aof_->db;
     pops_are_sure_ = db.has_value();
@@ -136,15 +181,18 @@ class Saver {
     }
 
     Touches touches = Touches::of_loser(first_db_, keys_by(loser_.server));
+    if (!is_exact()) touches.number_all_writes();
     const Timestamp untimed = std::min(split_.epoch, kBeforeClockRecords - 1);
     each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
       // A Redis that refuses writes deletes only keys that expire, or that it evicts.
       const bool is_fenced = !aof_ && offset > loser_.fenced_at.value_or(UINT64_MAX);
       if (is_fenced && is_deletion(words) && !has_key(touches, words.back())) return;
       touches.add(words, offset, survey.timeline().at(offset, untimed));
+      if (offset <= doubt_ends_) doubtful_units_ = touches.last_unit();
       if (touches.bytes() > kTouchesBytesMax)
         throw LastingFailure("there are too many unreplicated writes");
     });
+    if (doubtful_units_ == 0) doubt_ends_ = 0;
     return touches;
   }
 
@@ -161,20 +209,6 @@ class Saver {
       Feed(loser_.server, split_.replid, begin).read_commands(end, take);
   }
 
-  // Lists the keys to compare if the AOF does not show exactly where the tail begins.
-  Touches list_written_keys() {
-    const Touches written = read_tail();
-    if (!written.skipped().empty()) {
-      aof_.reset();  // a flush or SWAPDB changes keys without naming them
-      return list_all_keys();
-    }
-    Touches touches = Touches::of_loser(0);
-    for (const auto& [db, keys] : written.databases()) {
-      for (const auto& [key, touch] : keys) mark_for_comparison(touches.track(db, key), split_.end);
-    }
-    return touches;
-  }
-
   // Lists the keys to compare if nothing shows which of them were written.
   Touches list_all_keys() {
     if (split_.evidence == Evidence::kUnplaced)
@@ -184,13 +218,15 @@ class Saver {
     const std::uint64_t bytes =
         std::min(info_.number("used_memory_dataset"), info_.number("used_memory"));
     if (info_.keys() > kComparedKeysMax || bytes > kComparedBytesMax) {
-      throw LastingFailure(
-          "the local Redis no longer has its unreplicated writes in the backlog, and too much data "
-          "to compare");
+      throw LastingFailure("the local Redis has too much data to compare, and " + why_inexact());
     }
     Touches touches = Touches::of_loser(0);
     redis_.scan([&](int db, const std::string& key) {
-      mark_for_comparison(touches.track(db, key), split_.end);
+      // The key counts as replaced. The lowest timestamp keeps its value from overriding a known
+      // write of the new primary.
+      Touch& touch = touches.track(db, key);
+      touch.written = touch.replaced = touch.ttl = 1;
+      touch.offset = split_.end;
       return true;
     });
     return touches;
@@ -201,7 +237,11 @@ class Saver {
   void save(const Touches& touches) {
     std::uint64_t total = 0;
     for (const auto& [db, keys] : touches.databases()) total += keys.size();
-    TailHeader header{.split = split_, .timed = timed_, .has_deletions = has_tail_ || aof_};
+    TailHeader header{.split = split_,
+                      .timed = timed_,
+                      .has_deletions = has_tail_,
+                      .formerly_compared = formerly_compared_,
+                      .doubtful_units = doubtful_units_};
     // An AOF may have lost its last second, so sessions are not told that all writes are merged.
     if (has_tail_ && !aof_ && split_.fork == split_.begin && touches.is_complete()) {
       header.history = loser_.history;
@@ -221,16 +261,28 @@ class Saver {
       losers_.add(each.db, "", each.offset,
                   {{Kind::kCommand, "", each.command}, std::string(reason::kNotCarried)});
     }
-    if (has_tail_ && !unread_.empty()) {
+    if (!unread_.empty()) {
       file_commands(split_.begin, split_.end, first_db_, [&](int db, const std::string& key) {
         const auto found = unread_.find({db, key});
         return found == unread_.end() ? Label{} : found->second;
       });
     }
     losers_.sync();
+    if (!has_tail_) keep_spare_snapshot();
     loser_.verified_info(redis_);
     file.commit();
     progress_.update([](MergeReport& report) { report.last.stage = Stage::kWaiting; });
+  }
+
+  // A list of the keys shows no deletions, and only the merge can tell whether there may be some.
+  // The tail file has all values too, so a failure does not keep the member from rejoining.
+  void keep_spare_snapshot() {
+    try {
+      write_snapshot(loser_, spare_snapshot_path(tail_path(data_dir_, split_)));
+    } catch (const Failure& failure) {
+      const std::string why = std::string("no snapshot: ") + failure.what();
+      log_warning("merge_inexact", {{"merge", split_.id()}, {"reason", why}});
+    }
   }
 
   void announce(std::uint64_t keys) {
@@ -242,6 +294,8 @@ class Saver {
                                 {"from", !has_tail_ ? "data"
                                          : aof_     ? "aof"
                                                     : "backlog"}});
+    if (!is_exact())
+      log_warning("merge_inexact", {{"merge", split_.id()}, {"reason", why_inexact()}});
     progress_.update([&](MergeReport& report) {
       report.last = {Stage::kSaving, split_.id(), bytes, keys, keys};
     });
@@ -267,6 +321,7 @@ class Saver {
       else
         shares.push_back(std::move(change));
       for (Change& share : shares) {
+        if (doubtful_units_ != 0 && share.share.unit <= doubtful_units_) doubt(share);
         if (!pops_are_sure_) losers_.take_pops(share);
         const std::string record = encode(to_record(share));
         const bool waits = !touch.acts.empty() && share.share.unit != 0;
@@ -287,6 +342,13 @@ class Saver {
         waiting_bytes -= waiting.extract(waiting.begin()).mapped().size();
       }
     }
+  }
+
+  // Marks a write that the primary may have received. A string that was set is not missing if the
+  // primary has the same value. A counter may be equal by chance, and a collection may be huge.
+  static void doubt(Change& change) {
+    if (change.withheld != reason::kQuorumListeners) change.withheld = reason::kUnverified;
+    change.maybe_same = change.type == Kind::kString && change.did.replaced != 0;
   }
 
   Units::Lengths queue_lengths(const std::vector<Source>& all) {
@@ -310,8 +372,7 @@ class Saver {
     const auto found = redis_.look_up(names, {{"SELECT", std::to_string(db)}});
     if (has_tail_) note_expiries(touches);
     const auto late = aof_ ? appended_between(redis_, info_, loser_.verified_info(redis_)) : "";
-    const bool may_be_old =
-        !has_tail_ && (split_.evidence >= Evidence::kNone || (aof_ && loser_.has_saved));
+    const bool may_be_old = !has_tail_ && split_.evidence >= Evidence::kNone;
     std::vector<Change> changes;
     for (std::size_t i = 0; i < found.size(); ++i) {
       const Touch& touch = *sources[i].touch;
@@ -340,10 +401,9 @@ class Saver {
 
   // Skips reading the key's value. The commands that wrote the key go to the conflict log instead.
   void leave_unread(Change& change, const Source& source, std::string_view why) {
-    if (!has_tail_) {
-      throw LastingFailure(
-          "the unreplicated writes have left the backlog, and a key to compare is too large, or "
-          "azimuth's login may not read it");
+    if (!is_exact()) {
+      throw LastingFailure("a key is too large to compare, or azimuth's login may not read it; " +
+                           why_inexact());
     }
     change.withheld = why;
     if (why == reason::kForbidden) change.did = {};
@@ -459,7 +519,7 @@ class Saver {
     const std::string text =
         "this Redis had writes that the primary lacks; " +
         std::string(ahead ? "unless a former primary returns with them, " : "") +
-        how_to_restore(split_.id() + " --reason " + why);
+        how_to_restore(data_dir_, split_.id());
     log_warning("writes_kept", {{"merge", split_.id()}, {"text", text}});
     progress_.update([&](MergeReport& report) {
       report.last = {.stage = Stage::kDone, .id = split_.id(), .reason = text};
@@ -473,8 +533,13 @@ class Saver {
   Redis redis_;
   std::unique_ptr<Redis> second_;
   const Info info_;
-  std::optional<AofTail> aof_;  // if set, commands are read from here and not from the backlog
-  const bool has_tail_;         // the unreplicated commands are known exactly
+  AofFinding finding_;
+  std::optional<AofTail>& aof_ = finding_.tail;  // if set, it gives the commands, not the backlog
+  const bool has_tail_;                          // the unreplicated commands can be read
+  // The primary may have the commands up to this offset, and the units up to this number; or 0.
+  std::uint64_t doubt_ends_ = 0;
+  UnitId doubtful_units_ = 0;
+  bool formerly_compared_ = false;
   const bool fields_expire_ = info_.has_field_ttls();
   LosersFile losers_;
   int first_db_ = kUnknownDb;
@@ -506,11 +571,15 @@ void save_tail(const FormerPrimary& loser, const std::filesystem::path& data_dir
 void report_failure(Progress& progress, const std::string& id, const std::string& why,
                     const std::string& kept) {
   log_error("merge_failed", {{"merge", id}, {"reason", why}, {"kept", kept}});
+  const std::string advice =
+      kept.ends_with(kLosersName)
+          ? "; " + how_to_restore(std::filesystem::path(kept).parent_path(), id)
+          : "";
   progress.update([&](MergeReport& report) {
     if (report.last.id != id) report.last = {.id = id};
     report.last.stage = Stage::kFailed;
     report.last.keys_left = 0;
-    report.last.reason = why + (kept.ends_with(kLosersName) ? "; " + how_to_restore(id) : "");
+    report.last.reason = why + advice;
     ++report.failed;
   });
 }

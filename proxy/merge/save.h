@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "health/merge/aof_tail.h"
 #include "health/merge/split.h"
 #include "proxy/merge/progress.h"
 #include "proxy/merge/redis.h"
@@ -38,6 +39,8 @@ struct FormerPrimary {
   Origin origin = {};  // the data from which the cluster last began a new history
   // The offset in `split.replid` after which the local Redis has refused all writes, if known.
   std::optional<std::uint64_t> fenced_at = {};
+  std::optional<std::vector<std::string>> keys = {};  // as in `Primary` (apply.h)
+  std::optional<SharedEnd> recorded = {};  // the record of `split.fork` (fork_records.h)
 
   // Whether the cluster began a new history at a checkpoint that the local Redis may hold too.
   bool shares_origin() const {
@@ -63,13 +66,16 @@ inline constexpr std::size_t kSnapshotsKept = 3;
 // Deletes the oldest other snapshots in the folder of `newest`, until kSnapshotsKept are left.
 void drop_snapshots_before(const std::filesystem::path& newest);
 
+// Makes one attempt to write all of the local Redis's data to the RDB file `path`. Throws Failure.
+void write_snapshot(const FormerPrimary& loser, const std::filesystem::path& path);
+
 // The file in which an operator names a merge whose data may be discarded.
 inline constexpr const char* kDiscardName = "merge.discard";
 
 // Writes all of the local Redis's data to an RDB file as a last resort (snapshot.cpp), and reports
 // that the merge has failed because of `why`. Makes one attempt, and throws Failure if that fails.
 // Does nothing if the backlog shows that the new primary lacks no write. Writes a tail file
-// instead if the AOF names the keys that can differ.
+// instead if the AOF holds the writes since an election from files.
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress);
 

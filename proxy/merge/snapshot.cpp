@@ -42,10 +42,9 @@ bool has_no_write_to_keep(const FormerPrimary& loser) {
   return !writes;
 }
 
-// After an election from files, the new primary holds its last checkpoint and an unknown number of
-// later writes. So nothing is merged, but only the keys written since that checkpoint can differ.
-// Saves those for the conflict log, and returns false if that fails.
-bool save_keys_since_origin(FormerPrimary loser, const std::filesystem::path& data_dir,
+// After an election from files, the histories diverge soon after the new primary's last checkpoint.
+// Saves the writes beyond that point for the conflict log, and returns false if that fails.
+bool save_tail_since_origin(FormerPrimary loser, const std::filesystem::path& data_dir,
                             Progress& progress) {
   if (!loser.shares_origin()) return false;
   const auto [epoch, offset] = loser.origin.known;
@@ -77,6 +76,8 @@ void copy_to(const FormerPrimary& loser, OutputFile& file) {
   });
 }
 
+}  // namespace
+
 void write_snapshot(const FormerPrimary& loser, const std::filesystem::path& path) {
   const std::filesystem::path draft = path.parent_path() / "merge.rdb.draft";
   std::error_code ignored;
@@ -91,8 +92,6 @@ void write_snapshot(const FormerPrimary& loser, const std::filesystem::path& pat
   }
 }
 
-}  // namespace
-
 void drop_snapshots_before(const std::filesystem::path& newest) {
   std::vector<std::filesystem::path> older = merge_files(newest.parent_path(), ".rdb");
   std::erase(older, newest);
@@ -105,7 +104,7 @@ void drop_snapshots_before(const std::filesystem::path& newest) {
 
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress) {
-  if (has_no_write_to_keep(loser) || save_keys_since_origin(loser, data_dir, progress)) return;
+  if (has_no_write_to_keep(loser) || save_tail_since_origin(loser, data_dir, progress)) return;
   const std::string id = loser.split.id();
   const std::filesystem::path path = data_dir / ("merge-" + id + ".rdb");
   progress.update([&](MergeReport& report) {

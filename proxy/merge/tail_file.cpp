@@ -34,6 +34,10 @@ std::filesystem::path tail_path(const std::filesystem::path& data_dir, const Spl
   return data_dir / ("merge-" + split.id() + ".tail");
 }
 
+std::filesystem::path spare_snapshot_path(std::filesystem::path tail) {
+  return tail.replace_extension(".spare");
+}
+
 std::vector<std::filesystem::path> merge_files(const std::filesystem::path& data_dir,
                                                std::string_view ending) {
   std::multimap<std::filesystem::file_time_type, std::filesystem::path> by_time;
@@ -66,7 +70,7 @@ TailWriter::TailWriter(const std::filesystem::path& data_dir, const TailHeader& 
   RecordWriter writer;
   writer(format_of(kRecordVersion));
   header_fields(writer, header);
-  writer(header.has_deletions);
+  writer(header.has_deletions, header.formerly_compared, header.doubtful_units);
   compress(encode(writer.record), ZSTD_e_continue);
 }
 
@@ -106,6 +110,7 @@ TailReader::TailReader(const std::filesystem::path& path)
   reader(format);
   header_fields(reader, header_);
   if (!reader.at_end()) reader(header_.has_deletions);  // release 0.5.0 lacks this field
+  if (!reader.at_end()) reader(header_.formerly_compared, header_.doubtful_units);  // since 0.7.0
   while (version_ >= kOldestVersion && format != format_of(version_)) --version_;
   if (!reader.ok() || version_ < kOldestVersion) fail();
 }

@@ -34,6 +34,11 @@ struct TailHeader {
   // True if the file has a change for every key that the former primary deleted. A mere list of its
   // data has none.
   bool has_deletions = false;
+  // True if release 0.6.0 would have compared values instead (`Loser::formerly`).
+  bool formerly_compared = false;
+  // The units up to this number may have been replicated, so that nothing can be merged. 0 if all
+  // writes are known to lie beyond the fork.
+  UnitId doubtful_units = 0;
 };
 
 struct DamagedFile : LastingFailure {
@@ -41,6 +46,8 @@ struct DamagedFile : LastingFailure {
 };
 
 std::filesystem::path tail_path(const std::filesystem::path& data_dir, const Split& split);
+// The snapshot that waits beside the file `tail`, until the merge shows whether it must be kept.
+std::filesystem::path spare_snapshot_path(std::filesystem::path tail);
 // The files `merge-*` with this ending, the oldest first. Empty if the folder cannot be read.
 std::vector<std::filesystem::path> merge_files(const std::filesystem::path& data_dir,
                                                std::string_view ending);

@@ -233,13 +233,13 @@ Winner::Winner(const Server& server, const std::string& replid, const Split& spl
       planner_(planner),
       losers_(losers) {}
 
-std::optional<std::vector<const Touch*>> Winner::track_other_keys() {
-  std::vector<const Touch*> others;
+std::optional<std::vector<OtherKey>> Winner::track_other_keys() {
+  std::vector<OtherKey> others;
   const auto has_room = [&] { return touches_.bytes() < kTouchesBytesMax / 2; };
   redis_->scan([&](int db, const std::string& key) {
     const std::size_t before = touches_.bytes();
     const Touch& touch = touches_.track(db, key);
-    if (touches_.bytes() != before) others.push_back(&touch);
+    if (touches_.bytes() != before) others.push_back({db, key, &touch});
     return has_room();
   });
   return has_room() ? std::optional(others) : std::nullopt;

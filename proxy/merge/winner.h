@@ -36,6 +36,12 @@
 
 namespace azimuth::merge {
 
+struct OtherKey {
+  int db = 0;
+  std::string key;
+  const Touch* touch = nullptr;  // what the winner has written to the key since the fork
+};
+
 class Winner {
  public:
   // `replid` is the primary's replication id. `touches` must track the keys to be merged. All
@@ -43,14 +49,14 @@ class Winner {
   Winner(const Server& server, const std::string& replid, const Split& split, Spool& spool,
          Touches& touches, BatchPlanner& planner, LosersFile& losers);
 
-  // Also tracks the primary's keys that are not being merged, and returns their Touch objects.
-  // Returns nothing if there are too many. Call this before read_history().
-  std::optional<std::vector<const Touch*>> track_other_keys();
+  // Also tracks the primary's keys that are not being merged, and returns them. Returns nothing if
+  // there are too many. Call this before read_history().
+  std::optional<std::vector<OtherKey>> track_other_keys();
 
-  // Reads the primary's writes since the histories diverged. Call this once, before merge().
-  // `timed` says whether the writes to be merged have timestamps. Returns true if the writes of
-  // both primaries are ordered by time, and false if all the present primary's writes count as
-  // later.
+  // Reads the primary's writes since the histories diverged. Call this at most once, before
+  // merge(). `timed` says whether the writes to be merged have timestamps. Returns true if the
+  // writes of both primaries are ordered by time, and false if all the present primary's writes
+  // count as later.
   bool read_history(bool timed);
   // Reads the primary's new writes, up to its present offset.
   void catch_up();
@@ -96,7 +102,7 @@ class Winner {
   BatchPlanner& planner_;
   LosersFile& losers_;
   std::set<const Touch*> busy_;  // keys on which WATCH has kept failing
-  std::string why_no_tail_;
+  std::string why_no_tail_ = "the primary was elected from its files, so its writes are unknown";
   bool evicts_ = false;
 };
 
