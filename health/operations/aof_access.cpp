@@ -8,8 +8,8 @@ std::string AofAccess::why_unreadable() const {
     case State::kOff:
     case State::kReadable:
       return "";
-    case State::kUnfinished:
-      return "Redis has not finished its first AOF";
+    case State::kChanging:
+      return "Redis was replacing its files";
     case State::kDenied:
       return "azimuth has no permission to read " + file;
     case State::kAbsent:
@@ -28,7 +28,8 @@ std::string AofAccess::why_unreadable() const {
 
 bool AofSizes::match() const {
   if (found > said_after) return false;
-  return found >= said_before || (may_be_cut_at_load && found_base == said_base);
+  if (found >= said_before) return true;
+  return may_be_cut_at_load && found_base == said_base && said_before - found <= cut_max;
 }
 
 }  // namespace azimuth

@@ -12,7 +12,7 @@ struct AofAccess {
     kUnknown,  // nobody has looked yet
     kOff,      // Redis keeps no AOF
     kReadable,
-    kUnfinished,  // Redis is still writing its first AOF
+    kChanging,    // Redis is loading or replacing its files
     kDenied,      // azimuth's user lacks the permission
     kAbsent,      // the path does not exist where azimuth runs
     kForeign,     // the files at the path are not those that Redis writes
@@ -21,9 +21,10 @@ struct AofAccess {
     kFailed,      // any other error of the file system
   };
   State state = State::kUnknown;
-  std::string dir = {};    // Redis's setting `dir`
-  std::string file = {};   // the full path that the state is about
-  std::string error = {};  // for kFailed, the system's words
+  std::string dir = {};     // Redis's setting `dir`
+  std::string file = {};    // the full path that the state is about
+  std::string folder = {};  // the full path of `appenddirname`; empty for Redis 6
+  std::string error = {};   // for kFailed, the system's words
 
   bool is_readable() const { return state == State::kReadable; }
   // Returns a clause of one line, such as "azimuth has no permission to read
@@ -40,6 +41,7 @@ struct AofSizes {
   std::uint64_t found = 0, found_base = 0;        // all files, and the base file alone
   // Redis 7 or later has not rewritten its AOF since it started, and the files have changed since.
   bool may_be_cut_at_load = false;
+  std::uint64_t cut_max = UINT64_MAX;  // what earlier looks at this Redis leave for such a cut
 
   // Whether the files are those of this Redis. A path alone does not show that, because each
   // container has a /data of its own. If Redis cuts an incomplete write off while it loads, it goes

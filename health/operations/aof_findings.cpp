@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "conf/letters.h"
+#include "conf/quoted.h"
 #include "health/base/numbers.h"
 #include "health/base/received_text.h"
 #include "health/config/aof_guard.h"
@@ -30,6 +31,58 @@ std::string lost_by_snapshots(std::string_view save) {
 std::string lost_by_aof(std::string_view fsync, std::string_view skips_on_rewrite) {
   if (fsync == "no" || skips_on_rewrite == "yes") return "about the last 30 seconds of writes";
   return fsync == "always" ? "0 seconds of `quorum` writes" : "the last 2 seconds of writes";
+}
+
+// The default entries reach the files of later rewrites, whatever Redis's umask. Redis's folder may
+// hold other files, so only the AOF's own folder is changed recursively.
+std::string setfacl_for(const AofAccess& access, std::uint32_t user) {
+  const std::string entry = "u:" + std::to_string(user) + ":", dir = shell_word(access.dir);
+  if (access.folder.empty()) {
+    return "sudo setfacl -m " + entry + "x,d:" + entry + "r " + dir + " && sudo setfacl -m " +
+           entry + "r " + shell_word(access.file);
+  }
+  return "sudo setfacl -m " + entry + "x " + dir + " && sudo setfacl -R -m " + entry +
+         "rX,d:" + entry + "rX " + shell_word(access.folder);
+}
+
+std::string how_to_permit(const AofAccess& access, const AofReader& reader) {
+  if (reader.in_pod)
+    return "run both containers as one user: set runAsUser and fsGroup in podSecurityContext";
+  if (reader.is_service && (access.dir.starts_with("/home/") || access.dir.starts_with("/root")))
+    return "the service cannot see home folders, so move Redis's `dir` to /var/lib or /srv";
+  if (reader.is_service && reader.lacks_group) {
+    return "run `sudo azimuth allow-aof " + shell_word(access.dir) +
+           " && sudo systemctl restart azimuth`, on one member at a time";
+  }
+  return "run `" + setfacl_for(access, reader.user) +
+         "` (from the package acl); that user must also be able to enter the folders above";
+}
+
+std::string how_to_mount(const AofAccess& access, const AofReader& reader) {
+  if (reader.in_pod) {
+    return "mount Redis's volume read-only at " + access.dir +
+           " in azimuth's container, as the chart does since 0.7.0";
+  }
+  if (reader.is_service) {
+    return "run `sudo systemctl edit azimuth`, add BindReadOnlyPaths=FOLDER:" + access.dir +
+           " under [Service], and restart azimuth; FOLDER is where this machine has Redis's files";
+  }
+  return "run azimuth on Redis's machine; with containers, mount Redis's folder so that both see "
+         "it at " +
+         access.dir + ", read-only for azimuth";
+}
+
+std::string how_to_read(const AofAccess& access, const AofReader& reader) {
+  using State = AofAccess::State;
+  if (access.state == State::kDenied) return how_to_permit(access, reader);
+  if (access.state == State::kAbsent || access.state == State::kForeign)
+    return how_to_mount(access, reader);
+  if (access.state == State::kNoPreamble) {
+    return "send `CONFIG SET aof-use-rdb-preamble yes` to any node, and then BGREWRITEAOF straight "
+           "to each Redis";
+  }
+  return access.state == State::kUnnamed ? "let azimuth's user at Redis run CONFIG GET"
+                                         : "check the disk of " + access.dir;
 }
 
 }  // namespace
@@ -70,6 +123,17 @@ std::optional<Finding> aof_problem(const std::string& difference) {
   if (config::is_appendonly_not_kept(difference))
     return problem_of("appendonly_not_kept", difference, told.fact, told.advice);
   return std::nullopt;
+}
+
+std::optional<Finding> aof_unreadable(const std::string& address, const AofAccess& access,
+                                      const AofReader& reader) {
+  const std::string why = access.why_unreadable();
+  if (why.empty()) return std::nullopt;
+  return warning_of("aof_unreadable", address,
+                    "after a crash, this member could not find its unreplicated writes in Redis's "
+                    "AOF: " +
+                        why,
+                    how_to_read(access, reader));
 }
 
 void heed_aof_problems(Findings& findings) {

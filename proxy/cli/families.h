@@ -16,13 +16,15 @@ void add_cluster_commands(Commands& commands);  // switchover, elect, member, re
 void add_data_commands(Commands& commands);     // backup, restore, conflicts, leave
 void add_trim_command(Commands& commands);
 void add_prepare_command(Commands& commands);
+void add_allow_command(Commands& commands);
 void add_keygen_command(Commands& commands);
 
 // --help lists the commands in this order.
 inline constexpr std::array kFamilies = {
     add_program,         add_setup_commands,   add_run_commands,
     add_status_commands, add_cluster_commands, add_data_commands,
-    add_trim_command,    add_prepare_command,  add_keygen_command,
+    add_trim_command,    add_prepare_command,  add_allow_command,
+    add_keygen_command,
 };
 
 }  // namespace azimuth::cli

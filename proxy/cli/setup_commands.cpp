@@ -1,10 +1,12 @@
-// The commands that create a cluster or add a machine to one: `init`, `join`, `token` and `keygen`.
+// The commands that create a cluster or add a machine to one: `init`, `join`, `token`, `keygen` and
+// `allow-aof`.
 #include <cstdio>
 #include <cstdlib>
 
 #include "proxy/base/random.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/setup/aof_grant.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/setup/setup.h"
 
@@ -66,7 +68,31 @@ int run_setup(const Command& command, const setup::Options& options,
   }
 }
 
+int run_allow_aof(const Command& command, const std::string& dir) {
+  RunOptions options;
+  const int wrong = load_settings({kUsualSettingsFile, {}, {}}, false, options);
+  if (wrong != 0) return wrong;
+  try {
+    setup::allow_aof(options, dir);
+    return 0;
+  } catch (const setup::Refusal& refusal) {
+    std::fprintf(stderr, "%s: %s\n", full_name(command).c_str(), refusal.what());
+    return kExitFault;
+  }
+}
+
 }  // namespace
+
+void add_allow_command(Commands& commands) {
+  Command& allow = commands.add("allow-aof", "Let azimuth.service read the AOF of Debian's Redis");
+  allow.examples = {"allow-aof  # with sudo, and then restart azimuth"};
+  allow.notes =
+      "It gives the service the group redis or valkey, by a drop-in of the unit. `init`, `join`\n"
+      "and an upgrade of the package do that by themselves.";
+  auto& dir = allow.keep<std::string>();
+  allow.text("", "DIR", "Redis's data folder; without it, Redis is asked", dir);
+  allow.action = [&] { return run_allow_aof(allow, dir); };
+}
 
 void add_setup_commands(Commands& commands) {
   Command& init =

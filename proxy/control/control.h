@@ -29,6 +29,7 @@
 #include "proxy/control/admin/status_board.h"
 #include "proxy/control/front_door.h"
 #include "proxy/control/group_wiring.h"
+#include "proxy/control/redis/aof_watch.h"
 #include "proxy/control/redis/redis_watch.h"
 #include "proxy/control/redis/supervision.h"
 #include "proxy/control/reload/certificate_watch.h"
@@ -159,6 +160,7 @@ class Control {
   uv_signal_t signals_[3];
   Mailbox<> mailbox_;
   std::unique_ptr<AdminServer> admin_;
+  AofWatch aof_;
   std::unique_ptr<RedisWatch> watch_;
   std::unique_ptr<MovingRedis> moving_;  // null unless a single Redis is known by a host name
   SocketAddress redis_address_;          // as last sent to the workers

@@ -191,6 +191,8 @@ Findings Control::findings() const {
   const std::optional<RedisSettings> redis = watched_redis();
   if (!redis || !watch_) return all;
   const std::string address = to_string(redis->address);
+  const bool in_pod = settings_->cluster && !settings_->cluster->stateful_set.empty();
+  if (auto unreadable = aof_.finding(address, in_pod)) all.push_back(std::move(*unreadable));
   if (watch_->probe().status() == RedisStatus::kDown) {
     if (watch_->trouble().empty()) return all;  // no connection attempt has failed yet
     // A Redis that drops its old data is silent, and a restart would only repeat the copy.
@@ -216,6 +218,7 @@ Findings Control::findings() const {
 
 void Control::gather_findings() {
   if (group_) group_->try_nodes(certificates_.current());
+  if (group_ && watch_) aof_.on_tick(clock_now(), *watch_);
   const std::optional<RedisSettings> redis = watched_redis();
   const bool down = redis && watch_ && watch_->probe().status() == RedisStatus::kDown;
   redis_listens_at_ = down ? listening_elsewhere(redis->address) : "";

@@ -2,9 +2,13 @@
 // merge and `azimuth doctor` rely on this verdict. Blocks on the disk and on Redis.
 #pragma once
 
+#include <sys/stat.h>
+
+#include <array>
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -33,6 +37,32 @@ class JoinedFiles {
     std::uint64_t size;
   };
   std::vector<File> files_;
+};
+
+inline constexpr std::array kAofSettingNames = {"dir", "appenddirname", "appendfilename",
+                                                "aof-use-rdb-preamble"};
+// The values of those settings that Redis has told, by name.
+using AofSettings = std::map<std::string, std::string>;
+
+// One attempt to open the files. It sends no command, so that a caller that may not block can ask
+// Redis in its own way.
+class AofLook {
+ public:
+  // Appends the files to `files`. `before` is an INFO reply from just before the call.
+  AofLook(InfoFields before, AofSettings settings, JoinedFiles& files);
+
+  // `after` is an INFO reply from after the look. Use the files only if the result is readable.
+  // `cut_max` is as in AofSizes, and is lowered for the next look at the same Redis process.
+  AofAccess verdict(const InfoFields& after, std::uint64_t& cut_max) const;
+
+ private:
+  bool add(JoinedFiles& files, const std::filesystem::path& path);
+  bool measure(const std::filesystem::path& path, struct stat& facts);
+  bool add_parts(JoinedFiles& files, const std::string& name);
+
+  InfoFields before_;
+  AofAccess access_;
+  AofSizes sizes_;
 };
 
 struct AppendedFiles {

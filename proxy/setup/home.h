@@ -40,6 +40,8 @@ class Files {
   void write(const Plan& plan);
   // Replaces the settings that write() has written, atomically.
   void revise(const Plan& plan);
+  // Has a file that the caller has made removed with the others.
+  void add(std::string path) { made_.push_back(std::move(path)); }
   void keep() { kept_ = true; }
 
  private:

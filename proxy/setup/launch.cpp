@@ -32,6 +32,8 @@ bool has_service(const Home& home) {
          succeeds({"systemctl", "cat", "azimuth.service"}, false);
 }
 
+void reload_units() { succeeds({"systemctl", "daemon-reload"}, true); }
+
 Launch::Launch(const Home& home) : is_service_(has_service(home)) {
   if (is_service_) {
     // Use `restart` rather than `start`, because the unit may already be in a restart loop with the

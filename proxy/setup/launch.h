@@ -13,6 +13,8 @@ namespace azimuth::setup {
 
 // Whether the node of `home` would run as azimuth.service.
 bool has_service(const Home& home);
+// Makes systemd read its units again.
+void reload_units();
 
 // Runs the node that has just been set up: as azimuth.service where systemd has that unit, and
 // otherwise as a child of this process, in which case this process forwards its signals to the

@@ -27,6 +27,7 @@
 #include "proxy/control/run.h"
 #include "proxy/group/status/report.h"
 #include "proxy/net/tls_context.h"
+#include "proxy/setup/aof_grant.h"
 #include "proxy/setup/home.h"
 #include "proxy/setup/launch.h"
 #include "proxy/setup/prompt.h"
@@ -311,6 +312,16 @@ void forget_removed(Plan& plan, const Json& status) {
   }
 }
 
+// Grants the right even while the AOF is off, since one CONFIG SET turns it on at all members.
+void let_service_read_aof(const Home& home, const Plan& plan, Files& files) {
+  if (!plan.redis.address || !home.owner || !has_service(home)) return;
+  const std::string dir = value_in(plan.redis.access, "dir");
+  const std::string file = grant_aof(*home.owner, dir);
+  if (file.empty()) return;
+  files.add(file);
+  say(granted_text(dir, file));
+}
+
 // Writes the files and runs the node. Calls `done` with the node's /status once the node is a
 // member, or with null if --no-start was given. Returns the exit code.
 int carry_out(const Options& options, const Home& home, Plan& plan,
@@ -331,6 +342,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
                                printable(plan.paths.data_dir) + ".");
   if (!plan.redis.lines.empty())
     say("To be like " + plan.model.name + ", it gets the lines in redis.command of " + file + ".");
+  let_service_read_aof(home, plan, files);
   if (options.no_start) {
     files.keep();
     say("Wrote " + file + ". Start the node with:\n\n    " + start + "\n");

@@ -65,6 +65,11 @@ class RedisWatch {
   // Disconnects and stops probing. Safe to call twice.
   void close();
 
+  // Sends commands that change nothing, as RedisClient::ask() does. Requires answered().
+  void ask(const RedisClient::Commands& commands, const RedisClient::TakeReply& take) {
+    client_.ask(commands, take);
+  }
+
   const RedisProbe& probe() const { return probe_; }
   void accept_any_role() { probe_.accept_any_role(); }
   // Whether Redis has answered a probe on the current connection. If not, probe() may be stale.
