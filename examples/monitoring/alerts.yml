@@ -147,7 +147,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} of {{ $labels.job }} holds writes that the data may lack"
-          description: "Look at them there with azimuth conflicts --open, then apply some by --key or dismiss them. See incident.md in the manual."
+          description: "Look at them there with azimuth conflicts --apply --dry-run, then apply some by --key or dismiss them. See incident.md in the manual."
 
       - alert: AzimuthStartedEmpty
         expr: max by (job) (azimuth_started_empty) == 1

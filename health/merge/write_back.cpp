@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "conf/letters.h"
-#include "health/merge/change.h"
 
 namespace azimuth::merge {
 namespace {
@@ -30,6 +29,11 @@ Harm harm_of(const Effect& effect) {
   if (adds) return Harm::kNothing;
   if (effect.has_part()) return Harm::kPart;
   return effect.op == Op::kExpire ? Harm::kTtl : Harm::kKey;
+}
+
+bool may_create_key(Op op) {
+  return op != Op::kDelete && op != Op::kExpire && op != Op::kRemovePart && op != Op::kExpirePart &&
+         op != Op::kTrim && op != Op::kPop;
 }
 
 // Returns kNone if the style does not tell the type.
@@ -62,6 +66,12 @@ std::uint64_t deadline_set_by(const Command& command) {
   return has_pxat ? leading_number(command[4]) : 0;
 }
 
+bool sets_past_deadline(const Command& command, const std::map<DbCommand, Reply>& answers) {
+  const std::uint64_t deadline_ms = deadline_set_by(command);
+  return deadline_ms != 0 &&
+         std::cmp_less_equal(deadline_ms / 1000, answers.at(clock_check()).elements.at(0).number());
+}
+
 // What the primary holds of the keys that an entry writes.
 class ExistingData {
  public:
@@ -85,10 +95,7 @@ class ExistingData {
 
   // Whether `command` would delete existing data by giving it a deadline that has passed.
   bool would_expire(const Command& command, const Effect& effect) const {
-    const std::uint64_t deadline_ms = deadline_set_by(command);
-    if (deadline_ms == 0 || type_of(effect) == Kind::kNone) return false;
-    return std::cmp_less_equal(deadline_ms / 1000,
-                               answers_.at(clock_check()).elements.at(0).number());
+    return type_of(effect) != Kind::kNone && sets_past_deadline(command, answers_);
   }
 
   // All writes to a rewritten key clash together, since they are the pieces of one value.
@@ -131,9 +138,9 @@ WriteBackChecks checks_for(const std::vector<DbCommand>& commands, OnExisting on
       checks.reads.insert(type_check(effect));
       if (const auto counter = counter_check(effect)) checks.reads.insert(*counter);
       if (deadline_set_by(command.second) != 0) checks.reads.insert(clock_check());
+      if (harm_of(effect) == Harm::kPart) checks.reads.insert(part_check(effect));
       if (on_existing == OnExisting::kOverwrite || harm_of(effect) == Harm::kNothing) continue;
       checks.watched.emplace(effect.db, effect.key);
-      if (harm_of(effect) == Harm::kPart) checks.reads.insert(part_check(effect));
     }
   }
   return checks;
@@ -148,22 +155,57 @@ WriteBack plan_write_back(const std::vector<DbCommand>& commands, OnExisting on_
     std::size_t clashes = 0;
     for (const Effect& effect : effects) {
       if (on_existing != OnExisting::kKeep && data.has_wrong_type(effect))
-        return blocked_at(effect, "has another type now; add --keep-existing, or delete the key");
+        return blocked_at(effect, "has another type now");
       if (on_existing != OnExisting::kKeep && data.would_expire(command.second, effect))
-        return blocked_at(effect, "is in use, but its logged TTL has passed; add --keep-existing");
-      if (on_existing == OnExisting::kOverwrite) continue;
-      if (effect.op == Op::kUnknown)
-        return blocked_at(effect, "has a command that azimuth cannot check; add --overwrite");
+        return blocked_at(effect, "is in use, but its logged TTL has passed");
+      if (on_existing != OnExisting::kOverwrite && effect.op == Op::kUnknown)
+        return blocked_at(effect, "has a command that azimuth cannot check for newer values");
       if (!data.clashes(effect)) continue;
-      if (on_existing == OnExisting::kHoldBack)
-        return blocked_at(effect, "may hold a newer value; add --keep-existing or --overwrite");
+      if (on_existing == OnExisting::kHoldBack) return blocked_at(effect, "may hold a newer value");
       ++clashes;
     }
-    if (clashes == 0) plan.commands.push_back(command);
-    if (clashes != 0 && clashes != effects.size())
+    const bool keeps = on_existing == OnExisting::kKeep;
+    if (keeps && clashes != 0 && clashes != effects.size())
       return blocked_at(effects[0], "has a command that writes both existing and missing values");
+    const WriteStep on_clash = keeps ? WriteStep::kLeaveOut : WriteStep::kReplace;
+    plan.steps.push_back(clashes == 0 ? WriteStep::kWrite : on_clash);
   }
   return plan;
+}
+
+void PlannedWrites::add(const DbCommand& command, const std::map<DbCommand, Reply>& answers) {
+  for (const Effect& effect : effects_in(command)) {
+    Key& key = keys_[{effect.db, effect.key}];
+    if (effect.op == Op::kDelete || sets_past_deadline(command.second, answers)) {
+      key = {Kind::kNone, true, {}};
+      continue;
+    }
+    if (effect.op == Op::kReplace) key = {{}, true, {}};
+    if (effect.op == Op::kRemovePart) key.parts[effect.part] = false;
+    if (!may_create_key(effect.op)) continue;
+    if (effect.has_part()) key.parts[effect.part] = true;
+    const Kind type = type_written_by(effect.style);
+    key.type = type == Kind::kNone ? Kind::kString : type;
+  }
+}
+
+void PlannedWrites::amend(std::map<DbCommand, Reply>& answers) const {
+  for (auto& [read, reply] : answers) {
+    const Command& words = read.second;
+    const auto found = words.size() > 1 ? keys_.find({read.first, words[1]}) : keys_.end();
+    if (found == keys_.end()) continue;
+    const Key& key = found->second;
+    if (words[0] == "TYPE") {
+      if (key.type) reply = {std::string(kKindNames[static_cast<std::size_t>(*key.type)])};
+      continue;
+    }
+    const auto part = words.size() > 2 ? key.parts.find(words[2]) : key.parts.end();
+    if (part == key.parts.end() && !key.is_replaced) continue;
+    // Any number stands for a written value: the former primary has incremented only numbers.
+    reply = {};
+    if (words[0] == "SISMEMBER") reply.text = "0";
+    if (part != key.parts.end() && part->second) reply.text = "1";
+  }
 }
 
 }  // namespace azimuth::merge

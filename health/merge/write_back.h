@@ -6,11 +6,13 @@
 #include <compare>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "health/merge/change.h"
 #include "health/merge/command.h"
 
 namespace azimuth::merge {
@@ -35,12 +37,38 @@ struct WriteBackChecks {
 };
 WriteBackChecks checks_for(const std::vector<DbCommand>& commands, OnExisting on_existing);
 
+// What becomes of one command of an entry.
+enum class WriteStep : std::uint8_t {
+  kWrite,
+  kReplace,   // it is written, and changes an existing value; only with OnExisting::kOverwrite
+  kLeaveOut,  // it would change an existing value; only with OnExisting::kKeep
+};
+
 struct WriteBack {
-  std::vector<DbCommand> commands;
-  std::string obstacle;  // if not empty, says why nothing may be written
+  std::vector<WriteStep> steps;  // one for each command, unless there is an obstacle
+  // If not empty, says why nothing may be written. It advises no option: keeping a value tears the
+  // transaction, and overwriting one destroys newer data, such as a job with the same id.
+  std::string obstacle;
 };
 // `answers` must hold the primary's reply to each read of checks_for().
 WriteBack plan_write_back(const std::vector<DbCommand>& commands, OnExisting on_existing,
                           const std::map<DbCommand, Reply>& answers);
+
+// The writes that a dry run has only planned. Later entries must see them, as in a real run.
+class PlannedWrites {
+ public:
+  // `answers` are those with which `command` was planned.
+  void add(const DbCommand& command, const std::map<DbCommand, Reply>& answers);
+  // Changes the primary's replies to the reads of checks_for() into those after the writes.
+  void amend(std::map<DbCommand, Reply>& answers) const;
+
+ private:
+  struct Key {
+    std::optional<Kind> type;           // unset: as at the primary
+    bool is_replaced = false;           // nothing is left of the primary's value
+    std::map<std::string, bool> parts;  // whether each written field or member exists
+  };
+  std::map<DbKey, Key> keys_;
+};
 
 }  // namespace azimuth::merge

@@ -23,8 +23,9 @@ Finding writes_set_aside(const std::string& member, const SetAside& held) {
       fmt::format("at {}, look at them first with `azimuth conflicts --open`; then {}, and give up "
                   "the rest with `azimuth conflicts --dismiss`",
                   member,
-                  held.writes != 0 ? "write back the keys that you still want with `azimuth "
-                                     "conflicts --key PATTERN --apply`"
+                  held.writes != 0 ? "try writing back the keys that you still want, and have not "
+                                     "restored, with `azimuth conflicts --key PATTERN --apply "
+                                     "--dry-run`"
                                    : "copy what you need"));
 }
 

@@ -19,11 +19,26 @@ merge::SettledWrites apply_at_primary(const Job& job, const merge::LosersOptions
   if (!around.primary || !around.quorum_replicas)
     throw Failure("there is no primary with a majority; azimuth status says why");
   merge::Redis redis = job.connect_as_operator(*around.primary, seconds(15));
+  const auto show = [&](const std::string& line) { job.client.send_file(line); };
   try {
-    return merge::apply_losers(wanted, redis, *around.quorum_replicas, report);
+    return merge::apply_losers(wanted, redis, *around.quorum_replicas, report, show);
   } catch (const Failure& failure) {
     throw Failure(failure.what() + std::string(". Run the command again: it repeats no write"));
   }
+}
+
+std::string summary_of(const merge::SettledWrites& settled, const merge::LosersOptions& wanted,
+                       const std::string& node) {
+  const bool is_dry = wanted.dry_run;
+  std::string text = is_dry ? "would apply " : wanted.apply ? "applied " : "dismissed ";
+  text += number_with_noun(settled.writes, "write");
+  if (settled.files != 0) text += " and " + number_with_noun(settled.files, "file");
+  text += " of " + node;
+  if (settled.left_out != 0)
+    text += (is_dry ? "; would leave out " : "; left out ") + std::to_string(settled.left_out);
+  if (settled.held_back != 0)
+    text += (is_dry ? "; would hold back " : "; held back ") + std::to_string(settled.held_back);
+  return text;
 }
 
 }  // namespace
@@ -39,7 +54,9 @@ std::string settle_conflicts(const Job& job) {
 
   static std::mutex one_job;
   std::unique_lock lock(one_job, std::defer_lock);
-  for (; !lock.try_lock(); job.pause()) job.client.report("waiting for another run", 0);
+  // A dry run takes no lock, since it waits for whoever reads its output.
+  for (; !wanted->dry_run && !lock.try_lock(); job.pause())
+    job.client.report("waiting for another run", 0);
   // A running merge may have logged only a part of a transaction so far.
   if (around.is_merging || !merge::pending_tails(around.data_dir).empty())
     throw Failure(around.node + " has a merge to finish first; `azimuth status` shows it");
@@ -47,12 +64,8 @@ std::string settle_conflicts(const Job& job) {
   const merge::SettledWrites settled = wanted->apply ? apply_at_primary(job, *wanted, report)
                                                      : merge::dismiss_losers(*wanted, report);
   for (const std::string& obstacle : settled.obstacles) job.client.say({"held", obstacle});
-  std::string done = wanted->apply ? "applied " : "dismissed ";
-  done += number_with_noun(settled.writes, "write");
-  if (settled.files != 0) done += " and " + number_with_noun(settled.files, "file");
-  done += " of " + around.node;
-  if (settled.held_back != 0) done += "; held back " + std::to_string(settled.held_back);
-  return done;
+  for (const std::string& omission : settled.omissions) job.client.say({"left", omission});
+  return summary_of(settled, *wanted, around.node);
 }
 
 }  // namespace azimuth::backup

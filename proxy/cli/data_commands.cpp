@@ -8,6 +8,7 @@
 #include "conf/outside_values.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/cli/since_option.h"
 #include "proxy/control/admin/status_reader.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/merge/losers_command.h"
@@ -96,7 +97,8 @@ void name_holders(const SettingsArguments& arguments) {
 int ask_to_settle(const Command& command, const SettingsArguments& settings,
                   const std::string& admin, BackupOptions login,
                   const merge::LosersOptions& wanted) {
-  if (wanted.apply == wanted.dismiss || wanted.restore || wanted.discard || wanted.json) {
+  const bool lists_log = wanted.json && !wanted.dry_run;
+  if (wanted.apply == wanted.dismiss || wanted.restore || wanted.discard || lists_log) {
     return mistake(command, "choose one of --apply, --dismiss, --restore, --discard and --json");
   }
   if (!wanted.data_dir.empty() || !settings.overrides.empty()) {
@@ -110,7 +112,7 @@ int ask_to_settle(const Command& command, const SettingsArguments& settings,
     const std::string address = node_address(command, node);
     if (address.empty()) return kExitMistake;
     find_redis_login(node, login);
-    return run_settle(address, login, merge::to_record(wanted));
+    return run_settle(address, login, merge::to_record(wanted), wanted.dry_run);
   } catch (const Reported& reported) {
     return reported.exit_code;
   }
@@ -154,6 +156,9 @@ int run_conflicts(const Command& command, const SettingsArguments& settings,
   if ((wanted.keep_existing || wanted.overwrite) && !wanted.apply) {
     return mistake(command, "--keep-existing and --overwrite go with --apply");
   }
+  if ((wanted.dry_run || wanted.ignore_restore) && !wanted.apply) {
+    return mistake(command, "--dry-run and --ignore-restore go with --apply");
+  }
   if (wanted.apply || wanted.dismiss) {
     return ask_to_settle(command, settings, address, login, wanted);
   }
@@ -166,13 +171,14 @@ int run_conflicts(const Command& command, const SettingsArguments& settings,
 void add_conflicts(Commands& commands) {
   Command& command =
       commands.add("conflicts", "List or restore the writes that a former primary has set aside");
-  command.examples = {"conflicts --open", "conflicts --key 'cart:*' --apply",
-                      "conflicts --merge ID --restore | redis-cli --pipe"};
+  command.examples = {"conflicts --open", "conflicts --key 'cart:*' --apply --dry-run",
+                      "conflicts --key 'cart:*' --apply"};
   command.notes =
       "It reads this node's conflict log. The former name, `azimuth losers`, still works.\n"
       "A unit, such as a transaction, is listed or restored whole if one of its lines matches.\n"
       "--restore leaves out the reason `inherited`, unless --reason asks for it.\n"
-      "--apply can bring back what clients have deleted since. Look first, and choose by --key.\n"
+      "--apply can bring back what clients have deleted. Try --dry-run, and choose by --key.\n"
+      "--apply holds back what --restore has printed.\n"
       "--apply and --dismiss ask the running node, and log in to Redis as `azimuth restore` does.";
   auto& settings = command.keep<SettingsArguments>();
   auto& wanted = command.keep<merge::LosersOptions>();
@@ -189,7 +195,7 @@ void add_conflicts(Commands& commands) {
   command.number("--unit", "N", "Only this unit of that merge", wanted.unit, 1, UINT32_MAX);
   command.text("--reason", "REASON", "Only this reason, such as `superseded` or `unmerged`",
                wanted.reason);
-  command.text("--since", "YYYY-MM-DD[THH:MM:SS]", "Only from this time on, in UTC", wanted.since);
+  add_since_option(command, [&](const Since& since) { wanted.since = since.utc; });
   command.flag("--open", "Only the writes that still need attention", wanted.open);
   command.flag("--json", "Print the file's own lines, with whole values", wanted.json);
   command.flag("--restore", "Print the commands that bring the values back, for redis-cli --pipe",
@@ -197,10 +203,15 @@ void add_conflicts(Commands& commands) {
   command.flag("--discard", "Discard the data that this node cannot save, so that it rejoins",
                wanted.discard);
   command.flag("--apply", "Write the open writes back to the primary, each once", wanted.apply);
-  command.flag("--keep-existing", "With --apply: keep the values that exist, and write the rest",
+  command.flag("--dry-run", "With --apply: list what it would do, and change nothing",
+               wanted.dry_run);
+  command.flag("--keep-existing",
+               "With --apply: keep the values that exist, and write the rest of their transaction",
                wanted.keep_existing);
   command.flag("--overwrite", "With --apply: replace the values that exist, even newer ones",
                wanted.overwrite);
+  command.flag("--ignore-restore", "With --apply: nobody has run what --restore has printed",
+               wanted.ignore_restore);
   command.flag("--dismiss", "End the warning about the open writes; they stay in the log",
                wanted.dismiss);
   command.text("--addr", "ADDRESS", "The node's admin address, to apply or dismiss", node.address);

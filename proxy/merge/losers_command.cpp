@@ -6,6 +6,7 @@
 #include <deque>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <iostream>
 #include <map>
 #include <optional>
@@ -14,7 +15,6 @@
 #include <vector>
 
 #include "conf/key_patterns.h"
-#include "conf/letters.h"
 #include "conf/text.h"
 #include "health/base/lookup.h"
 #include "proxy/base/log.h"
@@ -36,31 +36,15 @@ void request_fields(auto& visit, auto& options) {
         options.merge, options.reason, options.unit, options.since, options.db);
 }
 
+// Release 0.6.0 refuses a request with these fields, so they are sent only if one is set.
+void later_request_fields(auto& visit, auto& options) {
+  visit(options.dry_run, options.json, options.ignore_restore);
+}
+
 std::string value_text(const Write& write) {
   if (!write.value) return "(removed)";
   if (write.kind != Kind::kStream && write.kind != Kind::kCommand) return *write.value;
   return joined(decode(*write.value), " ");
-}
-
-// Formats `loser` like a line of azimuth's log: values are escaped, and long ones are clipped.
-std::string listing(const Loser& loser) {
-  const Write& write = loser.loss.write;
-  std::string line;
-  append_log_value(line, loser.time);
-  const auto add = [&](const char* name, std::string_view text) {
-    if (!text.empty()) append_log_value(line.append(" ").append(name).append("="), text);
-  };
-  add("merge", loser.merge);
-  add("unit", loser.unit == 0 ? "" : std::to_string(loser.unit));
-  add("reason", loser.loss.reason);
-  add("side", loser.loss.of_winner ? "winner" : "");
-  add("db", loser.db == kUnknownDb ? "unknown" : std::to_string(loser.db));
-  add("key", loser.key);
-  add("type", kKindNames[static_cast<std::size_t>(write.kind)]);
-  add("field", write.field);
-  add("value", value_text(write));
-  add("increment", write.increment);
-  return line;
 }
 
 void tell_operator(const std::string& text) { std::cerr << "azimuth conflicts: " << text << '\n'; }
@@ -75,19 +59,21 @@ class LosersPrinter {
     for (const std::string& name : reader_.unreadable())
       complain(name + " cannot be read; run this as azimuth's user");
     if (options.open) ledger_.emplace(options.data_dir);
+    if (options.restore && !ledger_) try_marking([&] { ledger_.emplace(options.data_dir); });
     reader_.each_line([this](const LoggedLine& line) {
-      if (!ledger_ || ledger_->is_open(line)) index_line(line);
+      if (!options_.open || is_open(line)) index_line(line);
     });
   }
 
   void print() {
+    if (options_.restore) try_marking([this] { mark_as_restored(); });
     std::size_t inherited = 0;
     for (const Group& group : groups_) {
       if (!group.wanted) continue;
       inherited += group.inherited;
       options_.restore ? restore(group) : list(group);
     }
-    if (ledger_) name_open_files(*ledger_);
+    if (options_.open && ledger_) name_open_files(*ledger_);
     if (inherited == 0) return;
     std::cerr << "azimuth conflicts: left out " << inherited
               << (inherited == 1 ? " line" : " lines")
@@ -107,14 +93,39 @@ class LosersPrinter {
     // Counts the lines that --restore leaves out of `places` because their reason is `inherited`.
     // Another node is responsible for merging such writes.
     std::size_t inherited = 0;
+    std::vector<WriteId> unmarked;  // its open writes that --restore has not printed before
     bool is_unit = false;
     bool wanted = false;
     bool has_commands = false;
   };
 
+  bool is_open(const LoggedLine& line) const { return ledger_ && ledger_->is_open(line); }
+
   void complain(const std::string& text) {
     tell_operator(text);
     failed_ = true;
+  }
+
+  // Runs a step of leaving the mark of --restore. The commands are printed even if it fails.
+  static void try_marking(const std::function<void()>& step) {
+    try {
+      step();
+    } catch (const std::exception& failure) {
+      tell_operator(failure.what() +
+                    std::string(". Dismiss what you restore, or a later --apply repeats it"));
+    }
+  }
+
+  // Keeps --apply from repeating the open writes among those that are about to be printed.
+  void mark_as_restored() const {
+    std::vector<WriteId> ids;
+    for (const Group& group : groups_) {
+      const bool lacks_db = find_by(group.places, &Place::has_db, false) != nullptr;
+      if (group.wanted && group.has_commands && !lacks_db)
+        ids.insert(ids.end(), group.unmarked.begin(), group.unmarked.end());
+    }
+    keep_distinct(ids);
+    record_restoring(options_.data_dir, ids);
   }
 
   void name_open_files(const LosersLedger& ledger) const {
@@ -148,6 +159,8 @@ class LosersPrinter {
         return;
       }
       group.has_commands = group.has_commands || !restore_commands(loser->key, loser->loss).empty();
+      if (ledger_ && is_open(line) && !ledger_->has_mark(write_id(line), Settlement::kRestored))
+        group.unmarked.push_back(write_id(line));
     }
     group.places.push_back({line.place, loser->db >= 0});
   }
@@ -206,25 +219,20 @@ class LosersPrinter {
 
 }  // namespace
 
-// Times are compared as text, so --since must have the format of the times in the conflict log.
 std::string mistake_in(const LosersOptions& wanted) {
-  constexpr std::string_view kTime = "0000-00-00T00:00:00Z";
-  const auto fits = [](char given, char form) {
-    return form == '0' ? is_digit(given) : given == form;
-  };
-  if (wanted.since.size() > kTime.size() ||
-      !std::equal(wanted.since.begin(), wanted.since.end(), kTime.begin(), fits)) {
-    return "--since takes a time in UTC such as 2026-01-31T23:59:59, or its beginning";
-  }
   if (wanted.reason.empty() || is_in(wanted.reason, reason::kAll)) return {};
   return "--reason takes one of: " + joined(reason::kAll, " ");
+}
+
+bool has_reason(const Loser& loser, std::string_view name) {
+  return reason::present_name(name) == reason::present_name(loser.loss.reason) ||
+         (!name.empty() && name == loser.formerly);
 }
 
 bool is_selected(const Loser& loser, const LosersOptions& wanted) {
   return (wanted.key.empty() || matches_key(wanted.key, loser.key)) &&
          (wanted.merge.empty() || wanted.merge == loser.merge) &&
-         (wanted.reason.empty() ||
-          reason::present_name(wanted.reason) == reason::present_name(loser.loss.reason)) &&
+         (wanted.reason.empty() || has_reason(loser, wanted.reason)) &&
          (wanted.unit == 0 || wanted.unit == loser.unit) &&
          (wanted.db < 0 || wanted.db == loser.db || loser.db == kUnknownDb) &&
          loser.time >= wanted.since;
@@ -233,6 +241,26 @@ bool is_selected(const Loser& loser, const LosersOptions& wanted) {
 bool is_file_selected(const std::string& name, LosersOptions wanted) {
   const std::string id = std::exchange(wanted.merge, {});
   return !wanted.has_filter() && (id.empty() || name.starts_with("merge-" + id + "."));
+}
+
+std::string listing(const Loser& loser) {
+  const Write& write = loser.loss.write;
+  std::string line;
+  append_log_value(line, loser.time);
+  const auto add = [&](const char* name, std::string_view text) {
+    if (!text.empty()) append_log_value(line.append(" ").append(name).append("="), text);
+  };
+  add("merge", loser.merge);
+  add("unit", loser.unit == 0 ? "" : std::to_string(loser.unit));
+  add("reason", loser.loss.reason);
+  add("side", loser.loss.of_winner ? "winner" : "");
+  add("db", loser.db == kUnknownDb ? "unknown" : std::to_string(loser.db));
+  add("key", loser.key);
+  add("type", kKindNames[static_cast<std::size_t>(write.kind)]);
+  add("field", write.field);
+  add("value", value_text(write));
+  add("increment", write.increment);
+  return line;
 }
 
 std::string entry_name(const Loser& loser) {
@@ -246,6 +274,7 @@ std::string entry_name(const Loser& loser) {
 Command to_record(const LosersOptions& options) {
   RecordWriter write;
   request_fields(write, options);
+  if (options.dry_run || options.ignore_restore) later_request_fields(write, options);
   return write.record;
 }
 
@@ -254,8 +283,10 @@ std::optional<LosersOptions> losers_options_from(const Command& record) {
   RecordReader read(words);
   LosersOptions options;
   request_fields(read, options);
+  if (!read.at_end()) later_request_fields(read, options);
   // A further field would be a filter of a later release, which must not be ignored.
-  const bool is_valid = read.ok() && read.at_end() && options.apply != options.dismiss;
+  const bool is_valid = read.ok() && read.at_end() && options.apply != options.dismiss &&
+                        !(options.dry_run && options.dismiss);
   return is_valid ? std::optional(options) : std::nullopt;
 }
 

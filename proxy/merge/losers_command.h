@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "health/merge/write_back.h"
 
@@ -32,6 +33,8 @@ struct LosersOptions {
   bool discard = false;
   // A running node carries these options out (losers_settle.h).
   bool apply = false, dismiss = false, keep_existing = false, overwrite = false;
+  bool dry_run = false;         // with `apply`: only list what it would do
+  bool ignore_restore = false;  // with `apply`: nobody has run what `restore` has printed
 
   bool has_filter() const {
     return !(key + merge + reason + since).empty() || unit != 0 || db >= 0;
@@ -44,10 +47,14 @@ struct LosersOptions {
 
 // Returns an error message if a filter is invalid, or else "".
 std::string mistake_in(const LosersOptions& wanted);
+// Whether `--reason name` selects `loser`, by its reason or by the one that release 0.6.0 gave it.
+bool has_reason(const Loser& loser, std::string_view name);
 // Whether a line passes the filters, apart from `open`.
 bool is_selected(const Loser& loser, const LosersOptions& wanted);
 // Whether the kept file `name` passes the filters. Of these, only `merge` can match a file.
 bool is_file_selected(const std::string& name, LosersOptions wanted);
+// Formats `loser` like a line of azimuth's log: values are escaped, and long ones are clipped.
+std::string listing(const Loser& loser);
 // Names the transaction or key of `loser` in the words of the listing.
 std::string entry_name(const Loser& loser);
 

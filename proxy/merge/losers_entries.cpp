@@ -10,6 +10,14 @@
 namespace azimuth::merge {
 namespace {
 
+// A comparison gives all its lines one offset and no unit. Their reason is `unverified`, unless
+// `quorum-listeners` has taken its place.
+bool may_be_compared(const Loser& loser) {
+  const std::string_view why = reason::present_name(loser.loss.reason);
+  return loser.unit == 0 && loser.loss.write.kind != Kind::kPops &&
+         (why == reason::kUnverified || why == reason::kQuorumListeners);
+}
+
 class EntryIndex {
  public:
   explicit EntryIndex(const LosersOptions& wanted) : wanted_(wanted) {}
@@ -30,15 +38,38 @@ class EntryIndex {
     entry.is_unit = line.loser && line.loser->unit != 0;
     entry.wanted |= line.loser ? is_selected(*line.loser, wanted_) : !wanted_.has_filter();
     entry.may_be_incomplete |= follows_damage;
+    if (line.loser && entry.places.size() == 1 && may_be_compared(*line.loser)) {
+      comparisons_[{line.loser->merge, line.loser->offset}].push_back(last_);
+      entry.is_compared = line.loser->loss.reason == reason::kUnverified;
+    }
   }
 
   std::vector<OpenEntry> take_wanted() {
+    for (const auto& [source, indexes] : comparisons_) {
+      if (indexes.size() > 1) join_compared(indexes);
+    }
     std::erase_if(entries_, [](const OpenEntry& entry) { return !entry.wanted; });
     return std::move(entries_);
   }
 
  private:
   static constexpr std::size_t kNoEntry = SIZE_MAX;
+
+  void join_compared(const std::vector<std::size_t>& indexes) {
+    OpenEntry* first = nullptr;
+    for (const std::size_t index : indexes) {
+      OpenEntry& entry = entries_[index];
+      entry.is_compared = true;
+      if (!entry.wanted || wanted_.on_existing() != OnExisting::kHoldBack) continue;
+      if (first == nullptr) {
+        first = &entry;
+        continue;
+      }
+      first->places.insert(first->places.end(), entry.places.begin(), entry.places.end());
+      first->may_be_incomplete |= entry.may_be_incomplete;
+      entry.wanted = false;
+    }
+  }
 
   // Returns the index of the entry that a new write joins, or else the next free index. Writes to
   // one key are joined, or the first one's value would look like newer data to the second.
@@ -64,6 +95,8 @@ class EntryIndex {
   std::unordered_map<WriteId, std::size_t> by_write_;
   std::unordered_map<std::uint64_t, std::size_t> by_key_;  // the last entry that writes each key
   std::map<std::string, std::map<UnitId, std::size_t>> by_unit_;
+  // The entries that may come from one comparison, by merge id and offset.
+  std::map<std::pair<std::string, std::uint64_t>, std::vector<std::size_t>> comparisons_;
   std::size_t last_ = kNoEntry;  // the entry of the last line
   bool damaged_ = false;         // whether the last line was damaged
 };

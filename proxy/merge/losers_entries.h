@@ -1,5 +1,8 @@
 // Groups the open writes of the conflict log into entries. An entry is applied or dismissed whole.
 // It is one transaction, or else consecutive writes to one key. Owned by the calling thread.
+//
+// A comparison of values shows no transactions. So the lines that one comparison has logged form
+// one entry, as far as they are selected, unless the operator has asked for a part or an overwrite.
 #pragma once
 
 #include <functional>
@@ -14,6 +17,7 @@ namespace azimuth::merge {
 struct OpenEntry {
   std::vector<LinePlace> places;
   bool is_unit = false;
+  bool is_compared = false;  // its lines come from a comparison of values
   bool wanted = false;
   bool may_be_incomplete = false;  // a damaged line lies next to one of the entry's lines
 };

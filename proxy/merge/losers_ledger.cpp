@@ -1,6 +1,10 @@
 #include "proxy/merge/losers_ledger.h"
 
+#include <fcntl.h>
 #include <fmt/core.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -12,17 +16,50 @@
 #include "conf/fnv.h"
 #include "proxy/merge/redis.h"
 #include "proxy/merge/tail_file.h"
+#include "proxy/net/files.h"
 
 namespace azimuth::merge {
 namespace {
 
-constexpr std::array<std::string_view, 3> kSettlementNames = {"applied", "dismissed", "refused"};
+// The words before and after the id, for each Settlement.
+using SettlementWords = std::pair<std::string_view, std::string_view>;
+constexpr std::array<SettlementWords, 5> kSettlementWords = {{{"applied", ""},
+                                                              {"dismissed", ""},
+                                                              {"refused", ""},
+                                                              {"refused", "partly"},
+                                                              {"refused", "restored"}}};
+
+// An unknown `detail`, as in a line that a crash has cut short, gives the strictest mark.
+Settlement mark_named(std::string_view detail) {
+  const auto found = std::ranges::find(kSettlementWords, SettlementWords("refused", detail));
+  if (found == kSettlementWords.end()) return Settlement::kRefused;
+  return static_cast<Settlement>(found - kSettlementWords.begin());
+}
+
+// Makes the process act as the owner of `file` while it exists. Only root can be another user.
+class AsOwnerOf {
+ public:
+  explicit AsOwnerOf(const std::filesystem::path& file) {
+    struct stat status {};
+    if (::stat(file.c_str(), &status) != 0 || ::seteuid(status.st_uid) != 0)
+      cannot("act as the owner of", file);
+  }
+  AsOwnerOf(const AsOwnerOf&) = delete;
+  AsOwnerOf& operator=(const AsOwnerOf&) = delete;
+  ~AsOwnerOf() { [[maybe_unused]] const int result = ::seteuid(user_); }
+
+ private:
+  const uid_t user_ = ::geteuid();
+};
 
 void append_to_ledger(const std::filesystem::path& data_dir, const std::string& lines) {
   if (lines.empty()) return;
   static std::mutex one_writer;
   const std::lock_guard lock(one_writer);
   OutputFile file(data_dir / kLedgerName);
+  // `azimuth conflicts --restore` appends from a process of its own.
+  const OwnedFd other_writers(::open((data_dir / kLedgerName).c_str(), O_WRONLY | O_CLOEXEC));
+  ::flock(other_writers.fd, LOCK_EX);
   file.append("\n");  // ends a line that a crash has cut short
   file.append(lines);
   file.sync();
@@ -54,9 +91,17 @@ WriteId kept_file_id(const std::filesystem::path& file) {
 void record_settlement(const std::filesystem::path& data_dir, Settlement settlement,
                        const std::vector<WriteId>& ids) {
   std::string lines;
+  const auto& [kind, detail] = kSettlementWords[static_cast<std::size_t>(settlement)];
   for (const WriteId id : ids)
-    lines += fmt::format("{} {}\n", kSettlementNames[static_cast<std::size_t>(settlement)], id);
+    lines += fmt::format("{} {}{}{}\n", kind, id, detail.empty() ? "" : " ", detail);
   append_to_ledger(data_dir, lines);
+}
+
+void record_restoring(const std::filesystem::path& data_dir, const std::vector<WriteId>& ids) {
+  if (ids.empty()) return;
+  const bool has_newer = std::filesystem::exists(data_dir / kLosersName);
+  const AsOwnerOf owner(data_dir / (has_newer ? kLosersName : kOlderLosersName));
+  record_settlement(data_dir, Settlement::kRestored, ids);
 }
 
 void record_inheritance(const std::filesystem::path& data_dir, const Inheritance& news) {
@@ -65,6 +110,7 @@ void record_inheritance(const std::filesystem::path& data_dir, const Inheritance
     lines += fmt::format("inherited {} {} {} {}\n", range.replid, range.begin, range.end, id);
   for (const StreamRange& range : news.merged)
     lines += fmt::format("merged {} {} {}\n", range.replid, range.begin, range.end);
+  for (const std::string& id : news.unacknowledged) lines += fmt::format("unacknowledged {}\n", id);
   append_to_ledger(data_dir, lines);
 }
 
@@ -74,11 +120,15 @@ LosersLedger::LosersLedger(std::filesystem::path data_dir) : data_dir_(std::move
   std::ifstream file(path);
   for (std::string line; std::getline(file, line);) {
     std::istringstream words(line);
-    std::string kind, merge_id;
+    std::string kind, detail, merge_id;
     words >> kind;
-    if (WriteId id = 0; std::ranges::count(kSettlementNames, kind) != 0 && words >> id) {
-      if (kind == "refused") refused_.insert(id);
+    const bool has_id = std::ranges::count(kSettlementWords, kind, &SettlementWords::first) != 0;
+    if (WriteId id = 0; has_id && words >> id) {
+      words >> detail;
+      if (kind == "refused") marks_.emplace(id, mark_named(detail));
       if (kind != "refused") settled_.push_back(id);
+    } else if (kind == "unacknowledged" && words >> merge_id) {
+      inheritance_.unacknowledged.insert(merge_id);
     } else if (StreamRange range; words >> range.replid >> range.begin >> range.end) {
       if (kind == "merged") inheritance_.merged.push_back(range);
       if (kind == "inherited" && words >> merge_id) inheritance_.inherited[merge_id] = range;
@@ -91,6 +141,7 @@ LosersLedger::LosersLedger(std::filesystem::path data_dir) : data_dir_(std::move
 bool LosersLedger::is_open(const LoggedLine& line) const {
   if (const std::optional<Loser>& loser = line.loser) {
     if (standing_of(loser->loss) != LossStanding::kMissing) return false;
+    if (inheritance_.unacknowledged.contains(loser->merge)) return false;
     const bool is_inherited = loser->loss.reason == reason::kInherited;
     if (is_inherited && inheritance_.is_merged(loser->merge, loser->offset)) return false;
   }

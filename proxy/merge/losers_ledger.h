@@ -4,8 +4,10 @@
 //
 // The ledger is only appended to, and a line that cannot be read is skipped:
 //
-//   applied ID | dismissed ID | refused ID
-//   inherited REPLID BEGIN END MERGE | merged REPLID BEGIN END
+//   applied ID | dismissed ID | refused ID | refused ID partly | refused ID restored
+//   inherited REPLID BEGIN END MERGE | merged REPLID BEGIN END | unacknowledged MERGE
+//
+// Release 0.6.0 ignores the word after the ID, so it never applies those writes either.
 //
 // All functions block, and any thread may call them.
 #pragma once
@@ -15,6 +17,7 @@
 #include <set>
 #include <stop_token>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "health/merge/standing.h"
@@ -36,12 +39,20 @@ enum class Settlement : std::uint8_t {
   // The write may be in the data, wholly or partly: Redis refused one command of its transaction,
   // or an interrupted merge may have written it. It stays open, and is never applied.
   kRefused,
+  // Some lines of the write are applied, and the others were left out. It stays open, and is never
+  // applied again.
+  kPartlyApplied,
+  // `--restore` has printed the write, so it may be in the data. It stays open.
+  kRestored,
 };
 
 // These functions append to the ledger durably, or throw Failure.
 void record_settlement(const std::filesystem::path& data_dir, Settlement settlement,
                        const std::vector<WriteId>& ids);
 void record_inheritance(const std::filesystem::path& data_dir, const Inheritance& news);
+// Records kRestored from outside the node, as the user who owns the log: the node could not open a
+// ledger that root has created. Only for a process with one thread. Throws Failure.
+void record_restoring(const std::filesystem::path& data_dir, const std::vector<WriteId>& ids);
 
 // The ledger as it was when this object was made.
 class LosersLedger {
@@ -51,7 +62,8 @@ class LosersLedger {
 
   // A damaged line is open until it is dismissed.
   bool is_open(const LoggedLine& line) const;
-  bool was_refused(WriteId id) const { return refused_.contains(id); }
+  // `mark` is one of the settlements that leave a write open.
+  bool has_mark(WriteId id, Settlement mark) const { return marks_.contains({id, mark}); }
   // Returns the snapshots and damaged tail files that nobody has dismissed.
   std::vector<std::filesystem::path> open_files() const;
   const Inheritance& inheritance() const { return inheritance_; }
@@ -59,7 +71,7 @@ class LosersLedger {
  private:
   const std::filesystem::path data_dir_;
   std::vector<WriteId> settled_;  // sorted
-  std::set<WriteId> refused_;
+  std::set<std::pair<WriteId, Settlement>> marks_;
   Inheritance inheritance_;
 };
 

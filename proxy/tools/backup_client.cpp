@@ -249,8 +249,9 @@ int run_restore(const std::string& address, const BackupOptions& options) {
   });
 }
 
-int run_settle(const std::string& address, const BackupOptions& options, const Command& request) {
-  std::string held;
+int run_settle(const std::string& address, const BackupOptions& options, const Command& request,
+               bool is_dry_run) {
+  std::string held, left;
   const int code = run_transfer("conflicts", [&] {
     NodeJob node("conflicts", address, options,
                  "the connection to the node ended. Run the command again: it repeats no write");
@@ -258,10 +259,13 @@ int run_settle(const std::string& address, const BackupOptions& options, const C
     Command message = node.hear();
     for (ProgressBar bar; message[0] != "done"; message = node.hear()) {
       if (message[0] == "held") held += "held back " + printable(message[1]) + "\n";
-      if (message[0] == "progress") bar.show(message[1], leading_number(message[2]));
+      if (message[0] == "left") left += "left out " + printable(message[1]) + "\n";
+      if (message[0] == "data" && !write_all(STDOUT_FILENO, message[1]))
+        merge::cannot("write", "to standard output");
+      if (message[0] == "progress" && !is_dry_run) bar.show(message[1], leading_number(message[2]));
     }
-    std::fputs(held.c_str(), stderr);
-    std::puts(printable(message[1]).c_str());
+    if (!is_dry_run) std::fputs((left + held).c_str(), stderr);
+    std::fprintf(is_dry_run ? stderr : stdout, "%s\n", printable(message[1]).c_str());
   });
   return held.empty() ? code : 1;
 }

@@ -26,8 +26,8 @@ int run_backup(const std::string& address, const BackupOptions& options);
 int run_restore(const std::string& address, const BackupOptions& options);
 int run_leave(const std::string& address, const BackupOptions& options);
 // Applies or dismisses conflicts. `request` holds the encoded LosersOptions. Also returns 1 if an
-// entry was held back.
+// entry was held back, or would be. A dry run prints only its lines on standard output.
 int run_settle(const std::string& address, const BackupOptions& options,
-               const merge::Command& request);
+               const merge::Command& request, bool is_dry_run);
 
 }  // namespace azimuth

@@ -5,11 +5,14 @@ in the conflict log. A unit is the set of log lines from one transaction. The te
 and compare the patterns of --key with those of KEYS.
 """
 # load: 25 s, 30 % of a core
+import atexit
 import base64
 import json
 import os
+import pathlib
 import random
 import re
+import shutil
 import subprocess
 import tempfile
 
@@ -147,6 +150,38 @@ def a_renamed_reason_has_both_names(stage):
     folder = folder_with([line("a", reason="unacknowledged"), line("b"), line("c", reason="quorum-listeners")])
     for name in ("unacknowledged", "quorum-listeners"):
         assert listed(stage, folder, "--reason", name) == ["a", "c"]
+
+
+@only_azimuth
+def a_line_is_also_selected_by_its_reason_in_release_0_6(stage):
+    folder = folder_with([line("a", reason="unmerged", formerly="unverified"), line("b", reason="unmerged"),
+                          line("c", reason="unmerged", formerly="excluded"), line("d", reason="unverified")])
+    for name, keys in (("unverified", ["a", "d"]), ("excluded", ["c"]), ("unmerged", ["a", "b", "c"])):
+        assert listed(stage, folder, "--reason", name) == keys
+
+
+@only_azimuth
+def restoring_marks_the_open_writes_where_it_can(stage):
+    lines = [line("a", reason="unmerged"), line("replaced"), line("b", reason="unmerged")]
+    folder = folder_with(lines)
+    if os.geteuid() == 0:
+        # The node must be able to open what a command under sudo has created.
+        folder = shutil.copytree(folder, tempfile.mkdtemp(dir="/tmp"), dirs_exist_ok=True)
+        atexit.register(shutil.rmtree, folder)
+        for name in ("", "losers.jsonl"):
+            os.chown(os.path.join(folder, name), 65534, 65534)
+    for _ in range(2):
+        assert not losers(stage, folder, "--restore", "--key", "[ar]*").stderr
+    ledger = pathlib.Path(folder, "losers.settled")
+    # Release 0.6.0 never applies a write that is `refused`, and ignores the last word.
+    assert re.fullmatch(r"\nrefused \d+ restored\n", ledger.read_text())
+    assert ledger.stat().st_uid == os.stat(folder).st_uid
+    assert listed(stage, folder, "--open") == ["a", "b"]
+
+    folder = folder_with(lines)
+    os.symlink("missing/file", os.path.join(folder, "losers.settled"))
+    done = losers(stage, folder, "--restore", "--key", "a")
+    assert done.stdout == commands("SELECT 0", "SET a v") and b"Dismiss what you restore" in done.stderr, done
 
 
 @only_azimuth

@@ -1,11 +1,11 @@
 """Follows examples/manual/incident.md on a real cluster, and interrupts `azimuth conflicts --apply` (I10)."""
-# load: 45 s, 20 % of a core
+# load: 55 s, 20 % of a core
 # checks: release
 import json
 import pathlib
 import re
 
-from splits import MergingCluster, Split, ask, at_redis, wait_settled
+from splits import MergingCluster, Split, ask, at_redis, restore, wait_settled
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -20,9 +20,9 @@ def the_page_leads_from_the_alert_to_the_restored_writes(stage: Stage) -> None:
     with Cluster(stage) as cluster:
         ask(cluster.wait_whole(), "SET revenue 100")
         split = Split(cluster).write(
-            loser=["MULTI", "SET order:7 book", "INCRBY revenue 30", "SET last-order 7", "EXEC",
+            loser=["MULTI", "SET order:7 book", "INCRBY revenue 30", "SADD paid 7", "EXEC",
                    "MSET seat:12 ann ticket:ann 12"],
-            winner=["SET last-order 8", "INCRBY revenue 5", "SET seat:12 bob"])
+            winner=["SADD paid 8", "INCRBY revenue 5", "SET seat:12 bob"])
         merge = split.heal()
         assert (merge["missing"], merge["replaced"]) == (5, 0), merge
         nodes = {"a": split.loser, "b": wait_settled(cluster)}
@@ -30,19 +30,19 @@ def the_page_leads_from_the_alert_to_the_restored_writes(stage: Stage) -> None:
         for command in ("status", "doctor"):
             assert "5 writes that the data may lack" in output_of(nodes["b"], command)
         wait_until(lambda: json.loads(nodes["b"].get("/live/now")[1])["tone"] != "good", what="the page warns")
-        commands = output_of(split.loser, "conflicts --restore")
+        logged = output_of(split.loser, "conflicts --json")
 
         page = re.sub(r"\ba(?= holds|;|\n)", split.loser.id, PAGE.read_text())
         steps = re.findall(r"^([ab])\$ sudo azimuth (.*)\n((?:(?![ab]\$|```).*\n)*)", page, re.M)
         assert len(steps) == 6, steps
         for machine, command, shown in steps:
-            printed = output_of(nodes[machine], command, int("held back" in shown))
+            printed = output_of(nodes[machine], command, int("hold back" in shown))
             assert re.fullmatch(".*".join(map(re.escape, shown.split("..."))), printed), printed
 
         wait_open(cluster, split.loser, 0)
-        assert ask(nodes["b"], "MGET order:7 revenue last-order seat:12 ticket:ann", "KEYS azimuth:m*") == [
-            [b"book", b"135", b"8", b"bob", None], []]
-        assert output_of(split.loser, "conflicts --restore") == commands
+        assert ask(nodes["b"], "MGET order:7 revenue seat:12 ticket:ann", "SCARD paid", "KEYS azimuth:m*") == [
+            [b"book", b"135", b"bob", None], 2, []]
+        assert output_of(split.loser, "conflicts --json") == logged
 
 
 def restart_with_log(node: ClusterNode, *lines: dict[str, object]) -> None:
@@ -86,6 +86,71 @@ def no_write_is_applied_twice(stage: Stage) -> None:
         assert "merge-other.rdb" in output_of(holder, "conflicts --open")
         output_of(holder, "conflicts --dismiss")
         wait_open(cluster, holder, 0)
+
+
+def actions(node: ClusterNode, options: str, code: int = 0) -> list[str]:
+    """Returns what a dry run would do with each line."""
+    lines = output_of(node, f"conflicts --apply --dry-run --json {options}", code).splitlines()[:-1]
+    return [json.loads(line)["action"] for line in lines]
+
+
+def check_leaving_out(cluster: Cluster, holder: ClusterNode, primary: ClusterNode) -> None:
+    """Checks the merge "keep". Its transaction increments n, sets `old`, and writes two fields, of which one exists."""
+    read = "MGET n old", "HMGET hash old new", "HGET hash count"
+    before = at_redis(primary, *read)
+    assert actions(holder, "--merge keep", 1) == ["hold-back"] * 4
+    assert actions(holder, "--merge keep --overwrite") == ["write", "replace", "replace", "write"]
+    assert actions(holder, "--merge keep --keep-existing") == ["write", "leave-out", "leave-out", "write"]
+    assert at_redis(primary, *read) == before and not pathlib.Path(holder.data_dir, "losers.settled").exists()
+    assert "--" not in output_of(holder, "conflicts --apply --merge keep", 1)
+
+    at_redis(primary, "ACL SETUSER hasty on nopass ~* +@all -wait")
+    assert "Run the command again" in output_of(holder, "conflicts --apply --merge keep --keep-existing --user hasty", 1)
+    assert actions(holder, "--merge keep --keep-existing") == ["close"] + ["leave-out"] * 3
+    for applied in ("1 write", "0 writes"):
+        said = output_of(holder, "conflicts --apply --merge keep --keep-existing")
+        assert "key=old: the present value stays" in said and "key=hash, in part" in said, said
+        assert said.endswith(f"applied {applied} of {holder.id}; left out 2\n"), said
+    assert at_redis(primary, *read) == [[b"1", b"2"], [b"2", None], b"1"]
+    wait_open(cluster, holder, 8)
+    assert "applied 1 write" in output_of(holder, "conflicts --apply --merge keep --overwrite")
+    assert at_redis(primary, *read, "KEYS azimuth:m*") == [[b"1", b"1"], [b"2", None], b"1", []]
+
+
+@only_azimuth
+def trying_tears_nothing_and_repeats_nothing(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        holder = next(node for node in cluster.members() if node is not primary)
+        ask(primary, "MSET old 2 ann 100", "HSET hash old 2")
+        keep = {"merge": "keep", "unit": 1}
+        field = {**keep, "key": "hash", "type": "hash", "offset": 2}
+        compared = {"merge": "compared", "reason": "unverified", "increment": "", "offset": 9}
+        restart_with_log(holder, {**keep, "key": "n"}, {**keep, "key": "old", "increment": ""},
+                         {**field, "field": "old", "increment": ""}, {**field, "field": "count"},
+                         {**compared, "key": "bob"}, {**compared, "key": "ann"},
+                         {"merge": "twice", "key": "k", "unit": 1, "increment": ""},
+                         {"merge": "twice", "key": "k", "unit": 2, "increment": ""},
+                         {"key": "piped"}, {"key": "printed", "formerly": "unverified"})
+        primary = cluster.wait_whole()
+        wait_open(cluster, holder, 9)
+        check_leaving_out(cluster, holder, primary)
+
+        # The second transaction meets the value of the first.
+        assert actions(holder, "--merge twice", 1) == ["write", "hold-back"]
+        assert output_of(holder, "conflicts --apply --merge twice", 1).endswith(f"1 write of {holder.id}; held back 1\n")
+
+        # Release 0.6.0 logged the halves of a transfer without a unit.
+        for options in ("", "--reason unverified"):
+            assert "--" not in output_of(holder, f"conflicts --apply --merge compared {options}", 1)
+        assert at_redis(primary, "MGET ann bob") == [[b"100", None]]
+
+        restore(holder, "--key", "piped")
+        assert "printed" in output_of(holder, "conflicts --restore --merge m --reason unverified")
+        for options in ("", "--keep-existing", "--overwrite"):
+            assert "held back 2" in output_of(holder, f"conflicts --apply --merge m {options}", 1)
+        assert "applied 1 write" in output_of(holder, "conflicts --apply --key printed --ignore-restore")
+        assert at_redis(primary, "MGET piped printed") == [[b"1", b"1"]]
 
 
 def inherit(cluster: Cluster) -> tuple[ClusterNode, ClusterNode]:

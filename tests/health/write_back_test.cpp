@@ -90,9 +90,10 @@ TEST_CASE("conflicts: an inherited write is settled only by a merge that held it
   CHECK(!merged_ranges_from(to_text(Past{})));
 }
 
-// Returns the names of the planned commands, or "held". Each key is named after its type at the
-// primary, and the only existing field is "old".
-std::string planned(OnExisting on_existing, const std::vector<Command>& entry) {
+// Each key is named after its type at the primary, and the only existing field is "old". `earlier`
+// holds the earlier entries of a dry run, and takes this one.
+WriteBack plan_of(OnExisting on_existing, const std::vector<Command>& entry,
+                  PlannedWrites& earlier) {
   std::vector<DbCommand> commands;
   commands.reserve(entry.size());
   for (const Command& command : entry) commands.emplace_back(0, command);
@@ -102,9 +103,26 @@ std::string planned(OnExisting on_existing, const std::vector<Command>& entry) {
     if (read.second[0] == "TIME") reply.elements = {Reply{"5"}};
     if (read.second[0] == "TYPE" || read.second.back() == "old") reply.text = read.second[1];
   }
-  const WriteBack plan = plan_write_back(commands, on_existing, answers);
+  earlier.amend(answers);
+  WriteBack plan = plan_write_back(commands, on_existing, answers);
+  for (std::size_t i = 0; i < plan.steps.size(); ++i) {
+    if (plan.steps[i] != WriteStep::kLeaveOut) earlier.add(commands[i], answers);
+  }
+  return plan;
+}
+
+// Returns the names of the commands that are written, or "held".
+std::string planned(OnExisting on_existing, const std::vector<Command>& entry) {
+  PlannedWrites none;
+  const WriteBack plan = plan_of(on_existing, entry, none);
+  // Any option that an obstacle might advise can tear the transaction, or destroy newer data.
+  CHECK(plan.obstacle.find("--") == std::string::npos);
   if (!plan.obstacle.empty()) return "held";
-  return joined(plan.commands, " ", [](const DbCommand& each) { return each.second[0]; });
+  std::vector<std::string> names;
+  for (std::size_t i = 0; i < entry.size(); ++i) {
+    if (plan.steps.at(i) != WriteStep::kLeaveOut) names.push_back(entry[i][0]);
+  }
+  return joined(names, " ");
 }
 
 // Returns the plans without an option, with --keep-existing and with --overwrite.
@@ -127,6 +145,39 @@ TEST_CASE("conflicts: an existing value changes only on request") {
   CHECK(plans({{"RPUSH", "hash", "1"}}) == "held||held");
   CHECK(plans({{"MSET", "string", "1", "none", "1"}}) == "held|held|MSET");
   CHECK(plans({{"JSON.SET", "none", "$", "1"}}) == "held|held|JSON.SET");
+}
+
+TEST_CASE("conflicts: the plan names what it replaces, and what it leaves out") {
+  using enum WriteStep;
+  const std::vector<Command> entry = {
+      {"HSET", "hash", "old", "1"}, {"HSET", "hash", "new", "1"}, {"SET", "string", "1"}};
+  PlannedWrites keeping, overwriting;
+  CHECK(plan_of(OnExisting::kKeep, entry, keeping).steps ==
+        std::vector{kLeaveOut, kWrite, kLeaveOut});
+  CHECK(plan_of(OnExisting::kOverwrite, entry, overwriting).steps ==
+        std::vector{kReplace, kWrite, kReplace});
+}
+
+TEST_CASE("conflicts: a dry run plans each entry as if the earlier ones were written") {
+  const auto is_held_after = [](const std::vector<Command>& first, const Command& second) {
+    PlannedWrites earlier;
+    REQUIRE(plan_of(OnExisting::kOverwrite, first, earlier).obstacle.empty());
+    return !plan_of(OnExisting::kHoldBack, {second}, earlier).obstacle.empty();
+  };
+  const Command set = {"SET", "none", "1"}, hset = {"HSET", "hash", "new", "1"};
+  CHECK(is_held_after({set}, set));
+  CHECK(is_held_after({{"INCR", "none"}}, set));
+  CHECK(is_held_after({set}, {"RPUSH", "none", "1"}));
+  CHECK(!is_held_after({set}, {"INCR", "none"}));
+  CHECK(!is_held_after({set, {"PEXPIREAT", "none", "1000"}}, set));
+  CHECK(is_held_after({set, {"PEXPIREAT", "none", "9000"}}, set));
+  CHECK(is_held_after({hset}, hset));
+  CHECK(!is_held_after({hset}, {"HSET", "hash", "other", "1"}));
+  CHECK(is_held_after({hset}, {"HSET", "hash", "old", "1"}));
+  CHECK(!is_held_after({{"HDEL", "hash", "old"}}, {"HSET", "hash", "old", "1"}));
+  CHECK(!is_held_after({{"UNLINK", "hash"}, hset}, {"HSET", "hash", "old", "1"}));
+  CHECK(is_held_after({{"SADD", "none", "a"}}, {"SREM", "none", "a"}));
+  CHECK(!is_held_after({{"SADD", "none", "a"}, {"UNLINK", "none"}}, set));
 }
 
 TEST_CASE("conflicts: a busy counter does not keep an entry from being applied") {

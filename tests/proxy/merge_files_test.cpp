@@ -15,6 +15,7 @@
 
 #include "proxy/merge/apply.h"
 #include "proxy/merge/losers.h"
+#include "proxy/merge/losers_advice.h"
 #include "proxy/merge/losers_entries.h"
 #include "proxy/merge/losers_settle.h"
 #include "proxy/merge/save.h"
@@ -96,6 +97,23 @@ TEST_CASE("merge: open writes form entries, and stay settled after damage and ro
   wanted.key.clear();
   CHECK(dismiss_losers(wanted, [](std::uint64_t) {}).writes == 5);
   CHECK(tally().open == 0);
+}
+
+TEST_CASE("merge: the advice names the reason that --apply needs, and never applies a comparison") {
+  const auto advice = [](const char* why, std::uint64_t second_offset) {
+    const MergeFolder folder;
+    LosersFile log(folder.path, "m");
+    log.add(0, "ann", 1, {{Kind::kString, "", "70"}, why});
+    log.add(0, "bob", second_offset, {{Kind::kString, "", "30"}, why});
+    log.sync();
+    return how_to_restore(folder.path, "m");
+  };
+  constexpr auto kNowhere = std::string::npos;
+  CHECK(advice("unmerged", 2).find("--merge m --apply --dry-run") != kNowhere);
+  CHECK(advice("excluded", 2).find("--merge m --reason excluded --apply") != kNowhere);
+  CHECK(advice("quorum-listeners", 2).find("--reason quorum-listeners --apply") != kNowhere);
+  CHECK(advice("quorum-listeners", 1).find("--apply") == kNowhere);
+  CHECK(advice("unverified", 1).find("--apply") == kNowhere);
 }
 
 TEST_CASE("merge: the file of losers survives a torn line and repeats none") {
