@@ -3,13 +3,19 @@
 #include <algorithm>
 #include <cstddef>
 #include <initializer_list>
+#include <ranges>
 #include <vector>
 
+#include "conf/fnv.h"
 #include "conf/letters.h"
 #include "health/merge/timeline.h"
 
 namespace azimuth::merge {
 namespace {
+
+bool is_among(std::string_view word, std::initializer_list<std::string_view> names) {
+  return std::ranges::any_of(names, [&](auto name) { return equal_ignoring_case(word, name); });
+}
 
 // Steps through the commands of an AOF or a replication stream.
 class CommandWalk {
@@ -39,8 +45,7 @@ class CommandWalk {
   }
 
   bool is(std::initializer_list<std::string_view> names) const {
-    return std::ranges::any_of(names,
-                               [&](auto name) { return equal_ignoring_case(words_[0], name); });
+    return is_among(words_[0], names);
   }
   bool is_framing() const { return is({"select", "multi", "exec"}); }
   const Words& words() const { return words_; }
@@ -67,9 +72,9 @@ struct PlacedCheckpoint {
 };
 using PlacedCheckpoints = std::vector<PlacedCheckpoint>;
 
-// `bytes` may begin inside a value, which can look like commands. A parse error reveals that, so
-// only the checkpoints after the last error count.
-PlacedCheckpoints place_checkpoints(std::string_view bytes) {
+// Unless `bytes` are a whole file, they may begin inside a value, which can look like commands. A
+// parse error reveals that, so only the checkpoints after the last error count.
+PlacedCheckpoints place_checkpoints(std::string_view bytes, bool is_whole) {
   for (std::size_t from = 0; from < bytes.size();) {
     PlacedCheckpoints found;
     CommandWalk walk(bytes.substr(from));
@@ -80,7 +85,7 @@ PlacedCheckpoints place_checkpoints(std::string_view bytes) {
       const int db = walk.db() == kUnknownDb && walk.is({"function"}) ? 0 : walk.db();
       found.push_back({*stored, from + walk.begin(), from + walk.end(), db});
     }
-    if (!found.empty() && !walk.malformed()) return found;
+    if ((!found.empty() || (is_whole && from == 0)) && !walk.malformed()) return found;
     from = next_command_start(bytes, from + walk.end(), walk.words());
   }
   return {};
@@ -123,23 +128,85 @@ bool has_whole_transactions(std::string_view commands) {
   return !open;
 }
 
-AofTail tail_after(const CommandWalk& start, bool exact) {
-  for (CommandWalk walk = start; walk.next_write();) {
-    if (!is_bookkeeping(walk.words())) return {std::string(start.rest()), start.db(), exact};
+bool has_write(std::string_view commands) {
+  for (CommandWalk walk(commands); walk.next_write();) {
+    if (!is_bookkeeping(walk.words())) return true;
   }
-  return {};
+  return false;
 }
 
-// `start` and `stream` both follow the last shared checkpoint. Their writes can differ after
-// redis.set_repl(), on Redis 6, or if Redis has appended to a file that ended before the fork.
-AofTail tail_beyond(const CommandWalk& start, std::string_view stream) {
-  CommandWalk file = start;
-  for (CommandWalk shared(stream); shared.next_write();) {
-    if (!file.next_write()) return {};
-    if (file.command() != shared.command()) return tail_after(start, false);
+AofTail tail_after(const CommandWalk& start) {
+  return has_write(start.rest()) ? AofTail{std::string(start.rest()), start.db()} : AofTail{};
+}
+
+// The fork lies somewhere between `start` and the first checkpoint that `is_unshared`.
+AofTail doubtful_tail_after(const CommandWalk& start, const auto& is_unshared) {
+  AofTail tail = tail_after(start);
+  CommandWalk walk(tail.commands);
+  while (walk.next()) {
+    if (const auto stored = stored_by(walk.words()); stored && is_unshared(*stored)) break;
   }
+  while (walk.in_transaction() && walk.next()) continue;
+  const std::string_view before = std::string_view(tail.commands).substr(0, walk.end());
+  if (!has_whole_transactions(walk.rest()))
+    tail.doubtful = tail.commands.size();
+  else if (has_write(before) || !has_whole_transactions(before))
+    tail.doubtful = before.size();
+  return tail;
+}
+
+// Returns what is hashed of a write: one text, or two for a SET with a TTL. REDIS: release 6
+// appends such a SET as SET and PEXPIREAT, and every form of EXPIRE as PEXPIREAT.
+std::vector<std::string> outlines_of(const CommandWalk& walk) {
+  const Words& words = walk.words();
+  const std::string key(words.size() > 1 ? words[1] : "");
+  if (walk.is({"expire", "pexpire", "expireat", "pexpireat"})) return {"ttl " + key};
+  if (walk.is({"setex", "psetex"})) return {"set " + key, "ttl " + key};
+  if (walk.is({"set"})) {
+    for (const std::string_view option : words | std::views::drop(3)) {
+      if (is_among(option, {"ex", "px", "exat", "pxat"})) return {"set " + key, "ttl " + key};
+    }
+    return {"set " + key};
+  }
+  std::string outline = std::string(words[0]) + ' ' + key;
+  for (const std::string_view word : words) outline += ' ' + std::to_string(word.size());
+  return {outline};
+}
+
+// Advances `walk` by `count` writes, or as far as it goes, and describes those that it has passed.
+// The hashes lie where they would if there were `count` writes.
+SharedWrites pass_writes(CommandWalk& walk, std::uint64_t count) {
+  const std::uint64_t stride = SharedWrites{count}.stride();
+  SharedWrites passed;
+  for (std::uint64_t hash = fnv1a(""); passed.count < count && walk.next_write();) {
+    for (const std::string& outline : outlines_of(walk)) {
+      hash = fnv1a("\n", fnv1a(outline, hash));
+      if (++passed.count % stride == 0 || passed.count >= count)
+        passed.hashes.push_back(static_cast<std::uint32_t>(hash ^ (hash >> 32U)));
+    }
+  }
+  return passed;
+}
+
+SharedWrites writes_in(std::string_view stream) {
+  std::uint64_t count = 0;
+  for (CommandWalk counter(stream); counter.next_write();) count += outlines_of(counter).size();
+  CommandWalk walk(stream);
+  return pass_writes(walk, count);
+}
+
+// `start` follows the last shared checkpoint in the file, and `goes_on` says whether a later one
+// follows. Returns nothing if the file's writes differ from `shared`. They can after
+// redis.set_repl(), or if Redis has appended to a file that ended before the fork.
+std::optional<AofTail> tail_beyond(const CommandWalk& start, const SharedWrites& shared,
+                                   bool goes_on) {
+  CommandWalk file = start;
+  const SharedWrites found = pass_writes(file, shared.count);
+  if (std::ranges::mismatch(found.hashes, shared.hashes).in1 != found.hashes.end())
+    return std::nullopt;
+  if (found.count < shared.count) return goes_on ? std::nullopt : std::optional(AofTail{});
   for (CommandWalk ahead = file; ahead.next() && ahead.is({"select", "exec"});) file = ahead;
-  return has_whole_transactions(file.rest()) ? tail_after(file, true) : tail_after(start, false);
+  return has_whole_transactions(file.rest()) ? std::optional(tail_after(file)) : std::nullopt;
 }
 
 // Judges by offsets alone whether `commands`, which begin with a checkpoint, have no write beyond
@@ -166,6 +233,23 @@ bool ends_by(std::string_view commands, std::uint64_t fork, std::uint64_t last_s
          (last_seen == fork || (has_checkpoint_behind && last_seen < fork));
 }
 
+// Returns the part of `file.bytes` that Redis has loaded. Its last checkpoint ends at `placed_end`.
+std::string_view loaded_part(const AofEnd& file, std::size_t placed_end) {
+  const std::string_view last = file.bytes.substr(placed_end);
+  const std::size_t restart = size_before_restart(last, file.expiries);
+  return file.bytes.substr(0, placed_end + size_before_tear(last.substr(0, restart)));
+}
+
+// Returns the first copy of the checkpoint that `shared` names, or null if that is not in sight.
+const PlacedCheckpoint* anchor_of(const AofEnd& file, const PlacedCheckpoints& placed,
+                                  const SharedEnd& shared) {
+  const auto anchor = std::ranges::find_if(placed, [&](const PlacedCheckpoint& each) {
+    return each.checkpoint.replid == shared.replid && each.checkpoint.offset == shared.offset;
+  });
+  // Only an earlier checkpoint shows that this one is no repetition.
+  return anchor == placed.end() || (anchor == placed.begin() && file.has_more) ? nullptr : &*anchor;
+}
+
 // The remaining functions take `written`, the part of `file.bytes` that Redis has loaded, and the
 // checkpoints in that part.
 
@@ -181,8 +265,9 @@ std::optional<AofTail> tail_by_offsets(const AofEnd& file, std::string_view writ
   // read after the previous checkpoint was stored, so the previous one is shared.
   for (std::size_t i = placed.size() - 1; i > 0; --i) {
     const PlacedCheckpoint& previous = placed[i - 1];
-    if (placed[i].checkpoint.offset <= fork && placed[i].checkpoint != previous.checkpoint)
-      return tail_after(CommandWalk(written.substr(previous.end), previous.db), false);
+    if (placed[i].checkpoint.offset > fork || placed[i].checkpoint == previous.checkpoint) continue;
+    return doubtful_tail_after(CommandWalk(written.substr(previous.end), previous.db),
+                               [&](const Checkpoint& each) { return each.offset >= fork; });
   }
   return std::nullopt;
 }
@@ -190,13 +275,13 @@ std::optional<AofTail> tail_by_offsets(const AofEnd& file, std::string_view writ
 std::optional<AofTail> tail_by_checkpoint(const AofEnd& file, std::string_view written,
                                           const PlacedCheckpoints& placed,
                                           const SharedEnd& shared) {
-  const auto anchor = std::ranges::find_if(placed, [&](const PlacedCheckpoint& each) {
-    return each.checkpoint.replid == shared.replid && each.checkpoint.offset == shared.offset;
-  });
-  // Only an earlier checkpoint shows that this one is no repetition.
-  if (anchor == placed.end() || (anchor == placed.begin() && file.has_more)) return std::nullopt;
+  const PlacedCheckpoint* const anchor = anchor_of(file, placed, shared);
+  if (anchor == nullptr) return std::nullopt;
   const CommandWalk start(written.substr(anchor->end), anchor->db);
-  return shared.rest ? tail_beyond(start, *shared.rest) : tail_after(start, false);
+  const auto is_later = [&](const Checkpoint& each) { return each != anchor->checkpoint; };
+  const std::optional<AofTail> tail =
+      shared.rest ? tail_beyond(start, *shared.rest, is_later(file.checkpoint)) : std::nullopt;
+  return tail ? tail : doubtful_tail_after(start, is_later);
 }
 
 }  // namespace
@@ -213,32 +298,44 @@ std::optional<Checkpoint> stored_by(const Words& words) {
 // A checkpoint is repeated if Redis's reply was lost. The first copy counts, in the stream as in
 // the file. All copies lie after the offset that they name.
 std::optional<SharedEnd> shared_end_of(std::string_view stream, std::uint64_t fork) {
-  const PlacedCheckpoints placed = place_checkpoints(stream);
+  const PlacedCheckpoints placed = place_checkpoints(stream, false);
   if (placed.empty()) return std::nullopt;
   const Checkpoint& last = placed.back().checkpoint;
   if (last.offset > fork || fork - last.offset > stream.size()) return std::nullopt;
   const auto first = std::ranges::find(placed, last, &PlacedCheckpoint::checkpoint);
-  return SharedEnd{last.replid, last.offset, std::string(stream.substr(first->end))};
+  return SharedEnd{last.replid, last.offset, writes_in(stream.substr(first->end))};
+}
+
+std::optional<SharedEnd> loaded_end_of(const AofEnd& file) {
+  const PlacedCheckpoints placed = place_checkpoints(file.bytes, !file.has_more);
+  SharedEnd end{file.checkpoint.replid, file.checkpoint.offset};
+  const PlacedCheckpoint* const anchor = anchor_of(file, placed, end);
+  if (anchor == nullptr || placed.back().checkpoint != file.checkpoint) return std::nullopt;
+  const std::string_view writes = loaded_part(file, placed.back().end).substr(anchor->end);
+  // The last deletions may be the expiries of an earlier restart, which no other file has.
+  if (size_before_restart(writes, 1) != writes.size()) return std::nullopt;
+  end.rest = writes_in(writes);
+  return end;
 }
 
 std::optional<AofTail> find_aof_tail(const AofEnd& file, std::uint64_t fork,
                                      const std::optional<SharedEnd>& shared) {
-  const PlacedCheckpoints placed = place_checkpoints(file.bytes);
+  const PlacedCheckpoints placed = place_checkpoints(file.bytes, !file.has_more);
   if (placed.empty() ? file.has_more : placed.back().checkpoint != file.checkpoint)
     return std::nullopt;
   // The file ends before the last shared checkpoint, as is usual after a power cut under load.
   if (shared && file.checkpoint.offset < shared->offset) return AofTail{};
   if (placed.empty()) {
     const bool was_replicated = file.last_seen == fork && fork > file.checkpoint.offset;
-    return was_replicated ? std::optional(AofTail{}) : std::nullopt;
+    return was_replicated ? std::optional(AofTail{.by_offsets = true}) : std::nullopt;
   }
   const std::string_view last = file.bytes.substr(placed.back().end);
-  const std::size_t restart = size_before_restart(last, file.expiries);
-  const std::string_view written =
-      file.bytes.substr(0, placed.back().end + size_before_tear(last.substr(0, restart)));
+  const std::string_view written = loaded_part(file, placed.back().end);
   std::optional<AofTail> tail = shared ? tail_by_checkpoint(file, written, placed, *shared)
                                        : tail_by_offsets(file, written, placed, fork);
-  if (tail && !tail->commands.empty()) tail->expiries = last.substr(restart);
+  if (tail) tail->by_offsets = !shared;
+  if (tail && !tail->commands.empty())
+    tail->expiries = last.substr(size_before_restart(last, file.expiries));
   return tail;
 }
 

@@ -3,7 +3,8 @@
 //
 // Counting bytes cannot locate the fork in the file. The file lacks the stream's pings and pub/sub
 // messages, has its own SELECTs, and a checkpoint names an offset somewhat before its own place. So
-// the file is matched, write by write, with the new primary's copy of the stream:
+// the writes between the last shared checkpoint and the fork are counted in the stream, and as many
+// are skipped in the file:
 //
 //   stream  ... checkpoint  INCR  PING  SET | fork
 //   file    ... checkpoint  INCR        SET | INCR  checkpoint  MULTI ... EXEC | SELECT  DEL  DEL
@@ -13,11 +14,13 @@
 // received (I6). Pure.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "health/merge/command.h"
 #include "health/merge/effects.h"
@@ -28,16 +31,34 @@ namespace azimuth::merge {
 // Returns the checkpoint that this command stores, if any.
 std::optional<Checkpoint> stored_by(const Words& words);
 
+// Describes the writes between a checkpoint and the fork, in bounded size. No value enters a hash:
+// it covers the commands' names, their first arguments (mostly keys), and the sizes of the others.
+struct SharedWrites {
+  static constexpr std::size_t kHashesMax = 16;
+  std::uint64_t count = 0;  // a SET with a TTL counts twice, since Redis 6 appends it as two
+  // Running hashes at even distances; the last covers all writes. They verify that a file has the
+  // same writes, also if it ends early.
+  std::vector<std::uint32_t> hashes = {};
+
+  // Returns the number of writes from one hash to the next; 0 if there are no writes.
+  std::uint64_t stride() const { return count / kHashesMax + (count % kHashesMax != 0 ? 1 : 0); }
+  // Whether the number of hashes fits `count`.
+  bool is_whole() const { return hashes.size() == (count == 0 ? 0 : (count - 1) / stride() + 1); }
+  friend bool operator==(const SharedWrites&, const SharedWrites&) = default;
+};
+
 // The end of the history that both primaries share.
 struct SharedEnd {
   std::string replid;
   std::uint64_t offset = 0;  // with `replid`, identifies the last checkpoint of that history
-  // The stream from that checkpoint to the fork. Unknown after an election from files.
-  std::optional<std::string> rest = {};
+  // The writes from that checkpoint to the fork, if they are known.
+  std::optional<SharedWrites> rest = {};
+
+  friend bool operator==(const SharedEnd&, const SharedEnd&) = default;
 };
 
-// `stream` is a part of the new primary's backlog that begins anywhere, and ends at the offset
-// `fork`. Returns nothing if it does not reach back far enough.
+// `stream` is a part of a member's backlog that begins anywhere, and ends at the offset `fork`.
+// Returns nothing if it does not reach back far enough.
 std::optional<SharedEnd> shared_end_of(std::string_view stream, std::uint64_t fork);
 
 struct AofEnd {
@@ -52,17 +73,28 @@ struct AofEnd {
   std::uint64_t last_seen = 0;
 };
 
+// Describes the end of the data that Redis has loaded from `file`, which is the fork if that Redis
+// is elected from its files. Returns nothing if `file.bytes` cannot tell; more bytes may help.
+std::optional<SharedEnd> loaded_end_of(const AofEnd& file);
+
 struct AofTail {
   std::string commands = {};  // empty if the file holds no write beyond the fork
   int db = kUnknownDb;        // the database in which `commands` begin
-  // If false, the new primary may have the first of `commands` too. They must not be replayed then,
-  // and only show which keys can differ.
-  bool exact = true;
+  // The new primary may have some of the first so many bytes of `commands`, which must not be
+  // replayed. They end outside a transaction, or with `commands`. It lacks all later ones.
+  std::size_t doubtful = 0;
   std::string expiries = {};  // the deletions that Redis has appended since its restart
+  // True if only offsets show where the fork lies. An empty tail may then overlook a last write.
+  bool by_offsets = false;
+  // True if the fork was found by its record (fork_records.h), and the primary's backlog could not
+  // have shown it. Release 0.6.0 logged such writes as `unverified`. Set by read_aof_tail().
+  bool is_late = false;
+
+  bool exact() const { return doubtful == 0; }
 };
 
-// Returns nothing if `file.bytes` cannot tell; more bytes may help. Without `shared`, a tail with
-// writes is never exact.
+// Returns nothing if `file.bytes` cannot tell; more bytes may help. Without `shared` or its `rest`,
+// the writes before the first checkpoint beyond the fork are doubtful.
 std::optional<AofTail> find_aof_tail(const AofEnd& file, std::uint64_t fork,
                                      const std::optional<SharedEnd>& shared);
 

@@ -2,19 +2,19 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "proxy/merge/aof_files.h"
-#include "proxy/merge/survey.h"
+#include "proxy/merge/shared_end.h"
 
 namespace azimuth::merge {
 namespace {
 
-// The file and the backlog are read from their ends, in growing portions, until a portion is
-// enough.
+// The file is read from its end, in growing portions, until a portion is enough.
 constexpr std::uint64_t kFirstPortionBytes = 256 * kKiB;
 constexpr std::uint64_t kPortionGrowth = 4;
 constexpr std::uint64_t kAofPortionBytesMax = 256 * kMiB;
-constexpr std::uint64_t kBacklogPortionBytesMax = 64 * kMiB;
+constexpr std::uint64_t kLoadedEndBytesMax = 16 * kMiB;
 
 // Returns a lower bound for the deletions that Redis itself has appended since its start. One HDEL
 // may stand for many fields, and the latest deletions may still be in Redis's buffer.
@@ -25,23 +25,57 @@ std::uint64_t appended_expiries(const Info& info) {
   return all - std::min(all, info.number("aof_buffer_length") / encode({"DEL", ""}).size());
 }
 
-std::optional<SharedEnd> read_shared_end(const FormerPrimary& loser) {
+// The primary's backlog serves if no member has a record, as after an election under release 0.6.0.
+std::optional<SharedEnd> shared_end_for(const FormerPrimary& loser) {
   const Split& split = loser.split;
   if (split.evidence == Evidence::kUnplaced)
-    return SharedEnd{loser.origin.replid, loser.origin.known.offset};
-  if (!loser.primary || split.shared_replid.empty()) return std::nullopt;
-  for (auto count = kFirstPortionBytes; count <= kBacklogPortionBytesMax; count *= kPortionGrowth) {
-    const Info info = Redis(*loser.primary).info();
-    if (info.text("master_replid") != loser.primary_replid)
-      throw Failure("the primary has changed");
-    const std::string stream = backlog_before(*loser.primary, info, split.fork, count);
-    std::optional<SharedEnd> shared = shared_end_of(stream, split.fork);
-    if (shared || stream.size() < count) return shared;
+    return loser.recorded.value_or(SharedEnd{loser.origin.replid, loser.origin.known.offset});
+  if (loser.recorded || !loser.primary || split.shared_replid.empty()) return loser.recorded;
+  return read_shared_end(*loser.primary, loser.primary_replid, split.fork);
+}
+
+bool is_late(const FormerPrimary& loser) {
+  if (!loser.recorded) return false;
+  if (!loser.primary || loser.split.evidence == Evidence::kUnplaced) return true;
+  return !Redis(*loser.primary).info().backlog_reaches(loser.recorded->offset);
+}
+
+// Calls `search` with more and more of the end of `files`, until it returns something.
+auto search_files(JoinedFiles& files, std::uint64_t bytes_max, AofEnd file, const auto& search) {
+  for (auto count = kFirstPortionBytes;; count *= kPortionGrowth) {
+    const std::string bytes = files.last(count);
+    file.bytes = bytes;
+    file.has_more = bytes.size() == count && count < bytes_max;
+    auto found = search(file);
+    if (found || !file.has_more) return found;
   }
-  return std::nullopt;
+}
+
+std::string why_inexact(const std::optional<AofTail>& tail, const AppendedFiles& aof,
+                        const std::optional<SharedEnd>& shared) {
+  if (tail && tail->exact() && !tail->by_offsets) return {};
+  if (!aof.access.is_readable()) return aof.access.why_unreadable();
+  if (!shared) return "no member has a record of the fork";
+  if (!tail && aof.files.size() > kAofPortionBytesMax)
+    return "the fork is not in the last 256 MiB of its AOF";
+  if (!tail) return "a rewrite has removed the fork from its AOF";
+  return shared->rest ? "its AOF differs from the replication stream"
+                      : "the new primary was elected from its files";
 }
 
 }  // namespace
+
+// A fenced Redis takes writes only once the tap is attached, which gives it a backlog.
+std::optional<SharedEnd> read_loaded_end(const Server& server, const std::string& run_id,
+                                         const Checkpoint& checkpoint) {
+  Redis redis(server);
+  const AofEnd end{.checkpoint = checkpoint, .expiries = appended_expiries(redis.info())};
+  AppendedFiles aof = open_appended(redis);
+  const Info after = redis.info();
+  if (after.text("run_id") != run_id || after.text("repl_backlog_active") != "0")
+    return std::nullopt;
+  return search_files(aof.files, kLoadedEndBytesMax, end, loaded_end_of);
+}
 
 std::optional<std::string> appended_between(Redis& redis, const Info& before, const Info& now) {
   const std::uint64_t from = before.number("aof_current_size"), to = now.number("aof_current_size");
@@ -65,28 +99,25 @@ bool may_have_evicted(const Info& info) {
          info.number("used_memory") > limit / 2;
 }
 
-std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info) {
-  const Split& split = loser.split;
+AofFinding read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info) {
   const std::string& replid = loser.checkpoint.replid;
-  if (info.number("aof_enabled") == 0 || replid.empty() || info.text("master_replid") == replid)
-    return std::nullopt;
-  if (!split.may_be_in_aof() && !loser.shares_origin()) return std::nullopt;
-  JoinedFiles files = open_appended(redis).files;
-  const std::optional<SharedEnd> shared = read_shared_end(loser);
-  for (auto count = kFirstPortionBytes;; count *= kPortionGrowth) {
-    const std::string bytes = files.last(count);
-    const AofEnd file{.checkpoint = loser.checkpoint,
-                      .bytes = bytes,
-                      .has_more = bytes.size() == count && count < kAofPortionBytesMax,
-                      .verbatim = !info.text("redis_version").starts_with("6."),
-                      .expiries = appended_expiries(info),
-                      .last_seen = loser.last_seen};
-    std::optional<AofTail> tail = find_aof_tail(file, split.fork, shared);
-    // A tail may differ from the one that was saved before another crash or election. Its units
-    // would get other numbers, so the primary's stream would not show which of them are merged.
-    if (tail && loser.has_saved) tail->exact = false;
-    if (tail || !file.has_more) return tail;
-  }
+  if (loser.split.evidence == Evidence::kProcess || info.text("master_replid") == replid) return {};
+  if (info.number("aof_enabled") == 0) return {.why = "its Redis has no AOF"};
+  if (replid.empty()) return {.why = "its data has no checkpoint"};
+  if (!loser.split.may_be_in_aof() && !loser.shares_origin())
+    return {.why = "its AOF does not show where its own writes begin"};
+  AppendedFiles aof = open_appended(redis);
+  const std::optional<SharedEnd> shared = shared_end_for(loser);
+  const AofEnd end{.checkpoint = loser.checkpoint,
+                   .verbatim = !info.text("redis_version").starts_with("6."),
+                   .expiries = appended_expiries(info),
+                   .last_seen = loser.last_seen};
+  auto tail = search_files(aof.files, kAofPortionBytesMax, end, [&](const AofEnd& file) {
+    return find_aof_tail(file, loser.split.fork, shared);
+  });
+  if (tail && !tail->commands.empty()) tail->is_late = is_late(loser);
+  std::string why = why_inexact(tail, aof, shared);
+  return {std::move(tail), std::move(why)};
 }
 
 }  // namespace azimuth::merge

@@ -10,10 +10,23 @@
 
 namespace azimuth::merge {
 
-// `redis` is connected to the local Redis, and `info` is its INFO. Returns nothing if Redis has not
-// restarted from such a file, or if the file cannot tell. Throws Failure if a Redis does not
-// answer.
-std::optional<AofTail> read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info);
+struct AofFinding {
+  // Nothing if Redis has not restarted from such a file, or if the file cannot tell.
+  std::optional<AofTail> tail = {};
+  // A clause without keys that says why `tail` is missing, is doubtful or rests on offsets. Empty
+  // otherwise, and if Redis is still the process that was the primary.
+  std::string why = {};
+};
+
+// `redis` is connected to the local Redis, and `info` is its INFO. Throws Failure if a Redis does
+// not answer.
+AofFinding read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& info);
+
+// Describes the end of the data that the Redis process `run_id` has loaded from its AOF, whose last
+// checkpoint is `checkpoint`. Returns nothing if the last 16 MiB of the file cannot tell, or if
+// that Redis may have taken writes since. Throws Failure if it does not answer.
+std::optional<SharedEnd> read_loaded_end(const Server& server, const std::string& run_id,
+                                         const Checkpoint& checkpoint);
 
 // Returns bytes that include all that `redis` has appended between two INFO replies, or nothing if
 // the file lacks some of that.

@@ -1,7 +1,7 @@
 // Feeds arbitrary bytes to the search for the unreplicated writes in an AOF. A tail is a part of
-// the file, and an exact one holds whole transactions. If the bytes are commands, a fork is put
-// between two of them: the tail must then be the writes behind it, however much of the file is
-// read.
+// the file, and holds whole transactions behind its doubtful part. If the bytes are commands, a
+// fork is put between two of them: the tail must then be the writes behind it, however much of the
+// file is read. The bytes are also read as the records of forks, from a file and from a datagram.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -13,6 +13,7 @@
 #include "conf/fnv.h"
 #include "conf/letters.h"
 #include "health/merge/aof_tail.h"
+#include "health/merge/fork_records.h"
 #include "health/merge/timeline.h"
 #include "pieces.h"
 
@@ -41,10 +42,10 @@ void check_any_tail(const AofEnd& file, std::uint64_t fork,
   if (!tail || tail->commands.empty()) return;
   AGREE(file.bytes.find(tail->commands) != file.bytes.npos && file.bytes.ends_with(tail->expiries));
   AGREE(tail->commands.size() + tail->expiries.size() <= file.bytes.size());
-  AGREE(!tail->exact || (shared && shared->rest));
+  AGREE(tail->doubtful <= tail->commands.size() && tail->by_offsets == !shared);
   bool in_multi = false;
-  replay_aof(tail->commands, fork, [&](const Words& words, std::uint64_t) {
-    if (!tail->exact || !(is_named(words, "multi") || is_named(words, "exec"))) return;
+  replay_aof(tail->commands.substr(tail->doubtful), fork, [&](const Words& words, std::uint64_t) {
+    if (!is_named(words, "multi") && !is_named(words, "exec")) return;
     AGREE(in_multi == is_named(words, "exec"));
     in_multi = !in_multi;
   });
@@ -67,7 +68,15 @@ void check_any_appended(std::string_view bytes, std::uint64_t choice) {
     check_any_tail(file, fork, std::nullopt);
     check_any_tail(file, fork, SharedEnd{loaded.replid, loaded.offset});
     if (const auto shared = shared_end_of(stream, fork)) check_any_tail(file, fork, shared);
+    if (const auto loaded_end = loaded_end_of(file)) check_any_tail(file, fork, loaded_end);
   }
+}
+
+void check_any_records(std::string_view bytes) {
+  ForkRecords records(bytes);
+  records.on_message(bytes);
+  for (const std::string& message : records.take_messages({})) records.on_message(message);
+  AGREE(ForkRecords(records.text()).text() == records.text());
 }
 
 // What a primary has appended and replicated. Its checkpoints name their true offsets.
@@ -119,13 +128,18 @@ void check_fork(const AppendedWrites& made, std::uint64_t choice) {
       writes_among(file.substr(fork.in_file, made.boundaries.back().in_file - fork.in_file));
   const auto shared = shared_end_of(made.stream.substr(0, fork.in_stream), fork.in_stream);
   AGREE(shared.has_value());
+  const ForkPoint point{made.last.replid, fork.in_stream};
+  ForkRecords records("");
+  records.add({point, shared.value_or(SharedEnd{})});
+  AGREE(ForkRecords(records.text()).find(point) == shared);
   for (const std::size_t from : {std::size_t{0}, (choice >> 16U) % file.size()}) {
     const AofEnd end{made.last, file.substr(from), from != 0};
     const std::optional<AofTail> tail = find_aof_tail(end, fork.in_stream, shared);
-    AGREE(tail ? tail->exact && writes_among(tail->commands) == unshared : from != 0);
+    AGREE(tail ? tail->exact() && writes_among(tail->commands) == unshared : from != 0);
     // Without the stream, the tail may begin too early, but never too late.
     const std::optional<AofTail> guess = find_aof_tail(end, fork.in_stream, std::nullopt);
     AGREE(!guess || writes_among(guess->commands).ends_with(unshared));
+    AGREE(!guess || unshared.ends_with(writes_among(guess->commands.substr(guess->doubtful))));
   }
 }
 
@@ -136,6 +150,7 @@ void check_fork(const AppendedWrites& made, std::uint64_t choice) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   azimuth::merge::check_any_appended(bytes, azimuth::fnv1a(bytes));
+  azimuth::merge::check_any_records(bytes);
   const azimuth::merge::AppendedWrites made = azimuth::merge::appended_writes(bytes);
   for (std::size_t fork = 0; fork < made.boundaries.size(); fork += 1 + made.boundaries.size() / 4)
     azimuth::merge::check_fork(made, azimuth::fnv1a(bytes) + fork);

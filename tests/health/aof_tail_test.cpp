@@ -45,6 +45,14 @@ Writes writes_of(const AofTail& tail) {
   return writes;
 }
 
+// Whether `tail` has all of `truth`, and nothing else behind its doubtful part.
+bool encloses(const AofTail& tail, const Writes& truth) {
+  const Writes all = writes_of(tail);
+  const std::size_t doubtful = writes_of({tail.commands.substr(0, tail.doubtful)}).size();
+  return all.size() >= truth.size() && all.size() - doubtful <= truth.size() &&
+         std::equal(truth.rbegin(), truth.rend(), all.rbegin());
+}
+
 // A file or a stream. Each selects its databases and wraps its transactions by itself.
 struct Output {
   std::string bytes;
@@ -68,7 +76,8 @@ class Model {
     Writes writes;
   };
 
-  explicit Model(unsigned seed) : random_(seed), as_key_(seed % 2 == 0) {
+  // The higher the seed, the more writes lie between two checkpoints.
+  explicit Model(unsigned seed) : random_(seed), as_key_(seed % 2 == 0), rarity_(2 + seed * seed) {
     store_checkpoint();
     while (steps.size() < 24) take_step();
   }
@@ -100,10 +109,11 @@ class Model {
     if (below(8) == 0) stream.db = kUnknownDb;  // a full copy begins
     if (below(8) == 0) stream.bytes += encode({"PING"});
     if (below(8) == 0) stream.bytes += encode({"REPLCONF", "GETACK", "*"});
-    if (below(4) == 0) return store_checkpoint();
+    if (below(rarity_) == 0) return store_checkpoint();
     const Commands choices = {{"INCR", "n"},
                               {"INCR", "n"},
                               {"DEL", "k"},
+                              {"SET", "k", "v", "PXAT", "1"},
                               {"SET", "k", bytes_of({library_naming(named_), {"INCR", "n"}})},
                               {"PUBLISH", "news", std::string(below(300), '*')}};
     Commands commands(1 + below(3));
@@ -130,12 +140,9 @@ class Model {
 
   std::mt19937 random_;
   const bool as_key_;
+  const std::size_t rarity_;
   std::size_t named_ = 0, stored_at_ = 0;
 };
-
-bool has_suffix(const Writes& all, const Writes& last) {
-  return all.size() >= last.size() && std::equal(last.rbegin(), last.rend(), all.rbegin());
-}
 
 // Replication ends after the step `replicated`, and the file after the step `kept`.
 void check_crash(Model& model, std::size_t replicated, std::size_t kept) {
@@ -150,19 +157,31 @@ void check_crash(Model& model, std::size_t replicated, std::size_t kept) {
   AofEnd file{
       .checkpoint = model.steps[kept].checkpoint, .bytes = disk.bytes, .expiries = expiries};
   const auto is_true = [&](const std::optional<AofTail>& tail) {
-    return tail && tail->exact && writes_of(*tail) == truth;
+    return tail && tail->exact() && !tail->by_offsets && writes_of(*tail) == truth;
   };
 
   CAPTURE(stream, disk.bytes, expiries, truth);
   const std::optional<SharedEnd> shared = shared_end_of(stream, fork);
   REQUIRE(is_true(find_aof_tail(file, fork, shared)));
 
-  // Without the stream, nothing is replayed, and no key is left out. But a file that ends with a
-  // checkpoint is trusted not to have a write between that checkpoint and the offset that it names.
+  // Without the stream, no shared write is replayed, and no other is left out. But a file that ends
+  // with a checkpoint is trusted to have no write between that and the offset that it names.
   if (const auto tail = find_aof_tail(file, fork, {}); tail && !tail->commands.empty())
-    REQUIRE((!tail->exact && has_suffix(writes_of(*tail), truth)));
+    REQUIRE((tail->by_offsets && encloses(*tail, truth)));
   else if (tail)
     REQUIRE((truth.empty() || model.is_in_last_gap(replicated, kept)));
+
+  // After an election from files, the winner's checkpoint bounds the doubt, and its file ends it.
+  const Model::Step& elected = model.steps[replicated];
+  const auto bounded = find_aof_tail(file, fork, SharedEnd{"a", elected.checkpoint.offset});
+  REQUIRE((bounded && encloses(*bounded, truth)));
+  Output its_disk{model.file.bytes.substr(0, elected.file_end)};
+  its_disk.add(0, Commands(expiries, {"DEL", "k"}));
+  const auto loaded = loaded_end_of(
+      {.checkpoint = elected.checkpoint, .bytes = its_disk.bytes, .expiries = expiries});
+  if (loaded) REQUIRE(is_true(find_aof_tail(file, fork, loaded)));
+  if (!elected.writes.empty() && !elected.writes.back().ends_with("DEL k"))
+    REQUIRE(loaded == shared);
 
   // A part of the stream or of the file gives the same answer, or none.
   const auto from_part = shared_end_of(stream.substr(model.below(fork)), fork);
@@ -174,7 +193,7 @@ void check_crash(Model& model, std::size_t replicated, std::size_t kept) {
 }
 
 TEST_CASE("aof tail: it is exactly the unreplicated writes, wherever stream and file end") {
-  for (unsigned seed = 1; seed <= 4; ++seed) {
+  for (unsigned seed = 1; seed <= 6; ++seed) {
     Model model(seed);
     for (std::size_t replicated = 0; replicated < model.steps.size(); ++replicated) {
       for (std::size_t kept = 0; kept + 1 < model.steps.size(); ++kept) {
@@ -199,13 +218,66 @@ TEST_CASE("aof tail: a file that differs from the stream is never replayed") {
   const Command n = {"INCR", "n"}, other = {"INCR", "other"}, multi = {"MULTI"}, exec = {"EXEC"};
   const Command select = {"SELECT", "0"}, expiry = {"DEL", "k"};
   // A script has used redis.set_repl().
-  CHECK_FALSE(tail_of({n}, {other, n}).exact);
-  CHECK_FALSE(tail_of({other, n}, {n, n}).exact);
-  CHECK_FALSE(tail_of({n}, {multi, n, other, exec}).exact);
+  CHECK_FALSE(tail_of({n}, {other, n}).exact());
+  CHECK_FALSE(tail_of({other, n}, {n, n}).exact());
+  CHECK_FALSE(tail_of({n}, {multi, n, other, exec}).exact());
   // A Redis that has crashed again had appended expiries to a short file, or to a torn transaction.
-  CHECK_FALSE(tail_of({n, n}, {n, select, expiry}).exact);
-  CHECK_FALSE(tail_of({}, {multi, n, select, multi, expiry, expiry, exec}).exact);
+  CHECK_FALSE(tail_of({n, n}, {n, select, expiry}).exact());
+  CHECK_FALSE(tail_of({}, {multi, n, select, multi, expiry, expiry, exec}).exact());
   CHECK(writes_of(tail_of({}, {other, multi, n, select, expiry}, 1)) == Writes{"0 INCR other"});
+}
+
+TEST_CASE("aof tail: a file that ends early is checked as far as it goes") {
+  const Command n = {"INCR", "n"}, other = {"INCR", "other"};
+  Commands many(1000, n), few(500, n);
+  CHECK(tail_of(many, few).commands.empty());
+  few[400] = other;
+  CHECK_FALSE(tail_of(many, few).exact());
+  CHECK_FALSE(tail_of({n, n, n}, {n, other}).exact());
+}
+
+TEST_CASE("aof tail: only the writes before the next checkpoint are doubtful") {
+  const Command n = {"INCR", "n"}, other = {"INCR", "other"};
+  const auto tail_in = [&](const Commands& replicated, const Commands& doubtful) {
+    const std::string first = encode(library_naming(0)), stream = first + bytes_of(replicated);
+    const std::string bytes = first + bytes_of(doubtful) + bytes_of({library_naming(9), other});
+    return find_aof_tail({.checkpoint = naming(9), .bytes = bytes}, stream.size(),
+                         shared_end_of(stream, stream.size()))
+        .value_or(AofTail{});
+  };
+  CHECK(tail_in({n}, {other}).doubtful == bytes_of({other, library_naming(9)}).size());
+  // Too few writes for the first hash. The checkpoint shows that the file does not end early.
+  CHECK(writes_of(tail_in(Commands(1000, n), {n})).size() == 2);
+}
+
+TEST_CASE("aof tail: the forms in which Redis 6 appends TTLs match the stream's") {
+  const Command set = {"SET", "k", "v"}, ttl = {"PEXPIREAT", "k", "1700000000000"};
+  const Commands replicated = {
+      {"set", "k", "v", "nx", "ex", "9"}, {"setex", "k", "9", "v"}, {"expire", "k", "9"}};
+  const AofTail tail = tail_of(replicated, {set, ttl, set, ttl, ttl, ttl});
+  CHECK((tail.exact() && writes_of(tail) == Writes{"0 PEXPIREAT k"}));
+  CHECK_FALSE(tail_of({set}, {{"SET", "k", "v", "PXAT", "1"}}).exact());
+}
+
+TEST_CASE("aof tail: what describes the shared writes is bounded, and depends on no value") {
+  const auto describing = [](const Commands& commands) {
+    const std::string stream = encode(library_naming(0)) + bytes_of(commands);
+    return shared_end_of(stream, stream.size()).value_or(SharedEnd{}).rest.value_or(SharedWrites{});
+  };
+  CHECK(describing({{"HSET", "h", "pin", "1234"}}) == describing({{"HSET", "h", "tan", "9876"}}));
+  CHECK(describing({{"HSET", "h", "pin", "1234"}}) != describing({{"HSET", "i", "pin", "1234"}}));
+  for (const std::size_t count : {0U, 1U, 16U, 17U, 33U, 10'000U}) {
+    const SharedWrites writes = describing(Commands(count, {"INCR", "n"}));
+    CHECK((writes.count == count && writes.is_whole()));
+    CHECK(writes.hashes.size() <= SharedWrites::kHashesMax);
+  }
+}
+
+TEST_CASE("aof tail: deletions that may be the expiries of an earlier restart give no record") {
+  const std::string bytes =
+      bytes_of({library_naming(0), {"INCR", "n"}, {"SELECT", "0"}, {"DEL", "k"}});
+  CHECK_FALSE(loaded_end_of({.checkpoint = naming(0), .bytes = bytes}));
+  CHECK(loaded_end_of({.checkpoint = naming(0), .bytes = bytes, .expiries = 1}));
 }
 
 TEST_CASE("aof tail: a repeated checkpoint repeats no write") {

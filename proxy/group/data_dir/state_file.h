@@ -55,6 +55,7 @@ inline constexpr SavedFile kConfig{
     "Move it away: the node then fetches the cluster's users and settings from the primary"};
 // Holds the cluster's history (health/history/fact_set.h).
 inline constexpr SavedFile kHistory{"cluster.history", kMiB};
+inline constexpr SavedFile kQuorumOnly{"quorum.only"};  // see group/history/quorum_only_keeper.h
 // Only releases up to 0.4.0 write the next three files. StateFile::load() removes them.
 inline constexpr SavedFile kAofMark{"aof.mark"};
 inline constexpr SavedFile kAofReached{"aof.reached"};
@@ -63,6 +64,7 @@ inline constexpr SavedFile kDivergence{"redis.applied"};
 inline constexpr SavedFile kLastSeen{"redis.seen"};  // see health/merge/changed_files.h
 inline constexpr SavedFile kReign{"merge.reign"};
 inline constexpr SavedFile kPast{"merge.past"};
+inline constexpr SavedFile kForks{"merge.forks"};  // see health/merge/fork_records.h
 inline constexpr SavedFile kFormerKeys{"former.keys"};
 inline constexpr SavedFile kTakeoverProgress{"source"};
 inline constexpr SavedFile kSourceUsers{"source.users", 64 * kMiB};
@@ -77,7 +79,8 @@ inline constexpr SavedFile kLeaveState{
 // exists, the next start resumes an interrupted removal.
 inline constexpr std::array kOfCluster{kState,     kMembers,    kConfig,  kAofMark,  kAofReached,
                                        kAofSize,   kDivergence, kReign,   kPast,     kSourceUsers,
-                                       kAddresses, kStaleBelow, kHistory, kLastSeen, kLeaveState};
+                                       kAddresses, kStaleBelow, kHistory, kLastSeen, kForks,
+                                       kQuorumOnly, kLeaveState};
 
 }  // namespace saved
 

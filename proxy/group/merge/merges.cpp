@@ -32,8 +32,8 @@ constexpr Duration kMergeWithinIfNeeded = seconds(1);
 // began that history.
 constexpr Duration kOriginWithin = seconds(3);
 constexpr Duration kSnapshotRetryMax = seconds(60);
-// Only the primary's backlog shows exactly where a tail begins in an AOF. If the primary cannot be
-// reached for this long, the tail is saved without its help.
+// Without a record of the fork, only the primary's backlog shows exactly where a tail begins in an
+// AOF. If the primary cannot be reached for this long, the tail is saved without its help.
 constexpr Duration kPrimaryReachedWithin = seconds(30);
 constexpr Duration kPrimaryReachedWithinIfNeeded = seconds(3);
 
@@ -104,6 +104,11 @@ std::vector<EpochStart> last_epochs(const merge::Split& split, const merge::Reig
   return starts;
 }
 
+merge::ForkPoint fork_of(const merge::Split& split, const merge::Origin& origin) {
+  if (split.evidence == merge::Evidence::kUnplaced) return fork_at(origin);
+  return {split.shared_replid, split.fork};
+}
+
 LocalRedis facts_in(const Merges::Sight& sight) {
   LocalRedis facts = sight.redis.pilot().facts();
   facts.files_changed = sight.files_changed;
@@ -143,6 +148,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       pipe_(std::move(pipe)),
       clock_records_(loop),
       reign_{{directory_, saved::kReign, kReignNotSavedEvent}, load_reign(directory_)},
+      forks_(directory_, membership.saved.has_value()),
       custody_(membership.saved ? reign_.stored : merge::Reign{}),
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
   apply(settings);
@@ -176,6 +182,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   collect(sight.now);
   if (has_begun) keep_custody(wanted, sight);
   note_past(wanted, has_begun, sight);
+  forks_.on_round(sight.now, sight.state, past_.origin, sight.gossip, sight.redis);
   sight.redis.pilot().keep_backlog_for_merges(keys_ && !keys_->empty());
   if (sides_.go_on && !closed_) prepare_for_merge(sight);
   // Retry the merge as soon as the local Redis follows the primary. The merge keeps a copy of the
@@ -206,13 +213,14 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
 }
 
 Instant Merges::next_wakeup(Instant now) const {
-  return earlier_of(reign_.file.next_wakeup(now),
-                    thread_.valid() ? now + kMergePoll : clock_records_.next_wakeup(now));
+  return std::min({reign_.file.next_wakeup(now), forks_.next_wakeup(now),
+                   thread_.valid() ? now + kMergePoll : clock_records_.next_wakeup(now)});
 }
 
 void Merges::on_message(Instant now, std::string_view message) {
   news_.on_message(now, message);
   set_aside_.on_message(message);
+  forks_.on_message(message);
   const std::optional<merge::Past> told = merge::past_from(message);
   if (!told) return;
   notes_.tells |= told->origin.epoch < past_.origin.epoch && !past_.history.empty();
@@ -241,6 +249,7 @@ void Merges::add_findings(Findings& all) const {
 void Merges::close() {
   closed_ = true;
   clock_records_.close();
+  forks_.close();
   stop_.request_stop();
   thread_ = {};
   if (!std::exchange(notes_.has_ended, false)) return;
@@ -374,9 +383,10 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   if (!split || is_discarded(*split)) return true;
   if (redis.loading || !redis.fenced) return false;
   rejoin_.found = earlier_of(rejoin_.found, sight.now);
-  const bool reads_aof =
-      loaded_data(sight.state, redis).log != LoadedData::Log::kNone && split->may_be_in_aof();
+  const LoadedData data = loaded_data(sight.state, redis);
+  const bool reads_aof = data.log != LoadedData::Log::kNone && split->may_be_in_aof();
   if (reads_aof && awaits_primary(sight, rejoin_.found) && !opener_of_primary(sight)) return false;
+  if (data.from_aof && forks_.awaits(sight.now, fork_of(*split, past_.origin))) return false;
   const bool will_merge =
       !failures_.any() && !quorum_only_ && (reads_aof || split->evidence != merge::Evidence::kNone);
   const merge::SaveEffort effort{sight.now - rejoin_.found, thread_.valid(), is_needed(sight),
@@ -452,6 +462,8 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   if (past_.origin.follows(custody_.reign().forks) && !sight.files_changed)
     loser.origin = past_.origin;
   if (notes_.fenced.replid == split.replid) loser.fenced_at = notes_.fenced.offset;
+  loser.keys = keys_;
+  loser.recorded = forks_.find(fork_of(split, loser.origin));
   const std::optional<Opener> open = opener_of_primary(sight);
   if (open && (!failures_.any() || awaits_primary(sight, rejoin_.found))) {
     loser.primary = server_at("the primary", sight.redis.settings(), stop_.get_token(), *open);

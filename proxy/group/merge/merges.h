@@ -39,6 +39,7 @@
 #include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/merge/clock_record_feed.h"
+#include "proxy/group/merge/fork_recorder.h"
 #include "proxy/group/merge/set_aside_watch.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/group/redis/redis_control.h"
@@ -89,6 +90,7 @@ class Merges {
   // Whether this node has saved unreplicated writes (a tail) that are still to be merged.
   bool pending() const { return pending_; }
   merge::News& news() { return news_; }
+  ForkRecorder& forks() { return forks_; }
   SetAsideWatch& set_aside() { return set_aside_; }
   // on_message() handles another node's merge datagram. origin_to_tell() returns a datagram that
   // tells all other nodes the origin of the fork table, or an empty string if none is due.
@@ -172,6 +174,7 @@ class Merges {
     // The tail files at this node's start. A crash may have kept `file` from recording the last.
     std::vector<std::filesystem::path> tails_at_start = {};
   } reign_;
+  ForkRecorder forks_;
   merge::Custody custody_;
   merge::Past past_;
   Notes notes_;
