@@ -9,7 +9,8 @@ from lab import wait_patiently
 import harness
 from harness import test
 from helm_release import Release, containers_of, new_release, put_secret
-from resp import RespError
+from late_return import SMALL_BACKLOG, LateReturn
+from resp import Client, RespError
 
 
 def fill(release: Release) -> list[str]:
@@ -119,6 +120,34 @@ def nodes_are_drained_and_powered_off(stage: Any) -> None:
             writers.wait_for_writes()
             kube.nodes[node].power_on()
             wait_patiently(lambda: all(release.status(n).get("ready") for n in range(3)), "its pod runs again")
+
+
+@test
+def a_primary_that_returns_late_sets_aside_exactly_what_the_data_lacks(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install(settings=[f"cluster.{name}={value}" for name, value in SMALL_BACKLOG.items()])
+        kube, ns, password, pod = release.kube, release.ns, release.secret(), release.primary()
+        assert pod == "orders-0"
+        ns.kubectl("exec", pod, "--container=azimuth", "--", "sh", "-ec", "test -r /data; test ! -w /data")
+        claim = ns.get("pvc", f"redis-data-{pod}")["spec"]["volumeName"]
+        volume = ns.get("pv", claim)["spec"]["local"]["path"]
+        node = kube.nodes[release.pods()[pod]["spec"]["nodeName"]]
+
+        def at_pod(name: str) -> Client:
+            found = release.pods()[name]
+            return kube.nodes[found["spec"]["nodeName"]].client((found["status"]["podIP"], 6380), password)
+
+        story = LateReturn()
+        with story.writes_at(at_pod(pod), cut_off=lambda: kube.box.run("ip", "link", "set", node.name, "down")):
+            node.power_off()
+        files = kube.box.run("sh", "-c", f"cat {volume}/appendonlydir/*.incr.aof")
+        successor = wait_patiently(lambda: {release.status(1).get("primary")} - {None, pod}, "a successor").pop()
+        story.go_on(at_pod(successor), files, lambda: ns.kubectl(
+            "exec", successor, "--container=redis", "--", "sh", "-c", "REDISCLI_AUTH=$PASSWORD redis-cli INFO"))
+        node.power_on()
+        wait_patiently(lambda: release.status(0).get("ready"), "its pod runs again")
+        story.check(lambda words: release.azimuth(*words.split()))
+        release.wait_whole()
 
 
 @test

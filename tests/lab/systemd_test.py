@@ -2,18 +2,21 @@
 """Tests the Debian package under the real systemd.
 
 One test follows the manual's machines.md, causes faults and repairs each as `azimuth doctor` advises, replaces a dead
-machine, upgrades the package, and returns to Debian's plain Redis. The other reboots machines with new addresses.
+machine, upgrades the package, and returns to Debian's plain Redis. Another reboots machines with new addresses. The
+third adopts Debian's Redis, whose AOF the service must read after a power cut.
 """
 # load: 300 s, 20 % of a core
 # full: release --build BUILD
 import json
 import re
+import subprocess
 import tempfile
 import tomllib
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from box import wait_patiently
+from late_return import SMALL_BACKLOG, LateReturn
 from systemd_hosts import SystemdHost, SystemdHosts, systemd_hosts
 from traffic import Writers
 import harness
@@ -21,6 +24,7 @@ import pki
 from debian_package import add_package_options, package_of
 from harness import Stage, test
 from manual_reader import blocks
+from resp import Client
 
 GUIDE = "machines.md"
 SETTINGS = "/etc/azimuth/azimuth.toml"
@@ -29,6 +33,11 @@ CLIENT = LOGIN + "redis-cli -p 6380 --tls --cacert ca.crt "
 RESTART = "; systemctl restart azimuth || true"
 DROP = ("nft 'add table inet lab; add chain inet lab in { type filter hook input priority 0; }; "
         "add rule inet lab in %s drop'")
+PASSWORD = "of-debians-redis"
+GRANT = "/etc/systemd/system/azimuth.service.d/aof-redis.conf"
+# Runs a command with the mounts and the groups of the service.
+AS_SERVICE = ("pid=$(systemctl show --value -p MainPID azimuth); nsenter -t $pid -m setpriv --reuid azimuth "
+              "--regid azimuth --groups $(sed -n 's/^Groups:.//p' /proc/$pid/status | xargs | tr ' ' ,) ")
 
 
 class Fault(NamedTuple):
@@ -261,6 +270,70 @@ def each_machine_in_turn_reboots_with_a_new_address(stage: Stage) -> None:
         for host in members:
             wait_patiently(lambda: host.attempt("sudo azimuth doctor").returncode == 0,
                            f"doctor finds no problem at {host.name}")
+
+
+def adopt_debians_redis(operator: Operator) -> list[SystemdHost]:
+    first, *others = members = [operator.new_machine(name) for name in "abc"]
+    for host in members:
+        lines = f"bind 0.0.0.0\nappendonly yes\nrequirepass {PASSWORD}\nmasterauth {PASSWORD}\n"
+        lines += f"replicaof {first.address} 6379\n" if host in others else ""
+        host.run(f"printf '{lines}' >>/etc/redis/redis.conf; systemctl restart redis-server")
+    login = f"export REDISCLI_AUTH={PASSWORD}; "
+    join = re.findall(r"azimuth join \S+", first.run(login + "azimuth init"))[0]
+    for host in others:
+        wait_patiently(lambda: "link_status:up" in host.run(login + "redis-cli INFO"), f"{host.name} replicates")
+        host.run(login + join)
+    for host in members:
+        assert host.path(GRANT).exists()
+        set_keys(host, {"cluster": SMALL_BACKLOG})
+    return members
+
+
+def wait_aof_advice(host: SystemdHost) -> str:
+    def advice() -> list[str]:
+        found = json.loads(host.attempt("sudo azimuth doctor --json").stdout)
+        return [each["advice"] for each in found if each["name"] == "aof_unreadable"]
+    return wait_patiently(advice, f"doctor at {host.name} warns of the AOF")[0]
+
+
+@test
+def an_adopted_primary_that_returns_late_sets_aside_exactly_what_the_data_lacks(stage: Stage) -> None:
+    with systemd_hosts() as hosts:
+        a, b, c = members = adopt_debians_redis(Operator(stage, hosts))
+        # Without the drop-in, b and c are as 0.6.0 has adopted them. One follows the advice, and one is upgraded.
+        for host in (b, c):
+            host.run(f"rm {GRANT}; systemctl daemon-reload; systemctl restart azimuth")
+            advice = wait_aof_advice(host)
+            follow(host, advice) if host is b else host.run("dpkg --install azimuth.deb")
+            wait_synced(host)
+        a.run("systemctl restart azimuth")
+        for host in members:
+            wait_synced(host)
+            host.run(AS_SERVICE + "sh -ec 'test -r /var/lib/redis; test ! -r /etc/redis/redis.conf; "
+                     "for each in $(find /var/lib/redis); do test ! -w $each; done'; test $(id -Gn azimuth) = azimuth")
+        wait_patiently(lambda: c.attempt("sudo azimuth switchover c").returncode == 0, "a switchover to c")
+        c.run(LOGIN + "redis-cli CONFIG REWRITE; redis-cli BGREWRITEAOF")
+        wait_patiently(lambda: "aof_rewrite_in_progress:0" in c.run(LOGIN + "redis-cli INFO"), "the rewrite ends")
+
+        def at(host: SystemdHost) -> Client:
+            with host.place.net.inside():
+                client = Client(("127.0.0.1", 6380), timeout=20)
+            assert client.cmd("AUTH", PASSWORD) == "OK"
+            return client
+
+        story = LateReturn()
+        with story.writes_at(at(c), cut_off=lambda: c.run(DROP.replace("input", "output") % "oif eth")):
+            c.power_off()
+        with c.place.net.inside():
+            subprocess.run(["nft", "flush", "ruleset"], check=True)  # the lab's networks outlast a power cut
+        files = "".join(each.read_text() for each in c.folder.glob("disk/var/lib/redis/appendonlydir/*.incr.aof"))
+        [successor] = wait_patiently(
+            lambda: [host for host in (a, b) if "role:master" in host.run(LOGIN + "redis-cli INFO")], "a successor")
+        story.go_on(at(successor), files, lambda: successor.run(LOGIN + "redis-cli INFO"))
+        c.power_on()
+        wait_synced(c)
+        story.check(lambda words: c.run(f"sudo azimuth {words}"))
+        c.run(f"dpkg --purge azimuth; test ! -e {GRANT}")
 
 
 if __name__ == "__main__":
