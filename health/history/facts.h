@@ -14,6 +14,7 @@
 
 #include "conf/limits.h"
 #include "health/history/fact_set.h"
+#include "health/history/record.h"
 #include "health/merge/set_aside.h"
 
 namespace azimuth::history {
@@ -70,7 +71,11 @@ struct Began {
   std::optional<std::uint64_t> vacant_ms = {};  // since the author last heard of a ready primary
   bool handed_over = false;                     // a switchover has been completed
   bool forced = false, restored = false;
-  Start start = {};  // release 0.6.0 states none
+  Start start = {};            // release 0.6.0 states none, nor any of the following
+  bool keeps_quorum = false;   // as in Choice
+  bool holds_earlier = false;  // the new primary holds all that `before` began with
+  bool only_quorum = false;  // the voters have heard of no other write of `before` (quorum_only.h)
+  std::optional<Span> lacks = {};  // when the writes of `before` beyond `holds` were made
 
   std::string key() const { return term.key(); }
 };
@@ -80,7 +85,13 @@ void fields(auto& codec, MaybeConst<Began> auto& m) {
   if (codec.has(m.holds)) codec(*m.holds);
   if (codec.has(m.vacant_ms)) codec(*m.vacant_ms);
   codec(m.handed_over, m.forced, m.restored);
-  if (codec.more(m.start.from != Start::From::kOther || m.start.at != Position{})) codec(m.start);
+  const bool knows = m.keeps_quorum || m.holds_earlier || m.only_quorum || m.lacks;
+  if (codec.more(m.start.from != Start::From::kOther || m.start.at != Position{} || knows))
+    codec(m.start);
+  if (!codec.more(knows)) return;
+  codec(m.keeps_quorum, m.holds_earlier, m.only_quorum);
+  if (codec.has(m.lacks))
+    codec.number(m.lacks->from_unix_ms, kUnixMsMax), codec.number(m.lacks->ms, kUnixMsMax);
 }
 
 // A primary says why it has given up its term. An empty `cause` takes that back.
@@ -203,6 +214,23 @@ struct Held {
 
 void fields(auto& codec, MaybeConst<Held> auto& m) {
   codec(m.term, m.has_keys), codec.list(m.writes, kWriteMarksMax, codec);
+}
+
+// A member whose Redis has restarted says what its AOF has shown of a tail.
+struct AofRead {
+  static constexpr std::uint8_t kTopic = 9;
+  std::string member = {}, merge_id = {};
+  bool exact = false;     // the file's writes beyond the fork are known one by one
+  bool has_tail = false;  // the Tail with the same key counts them
+  std::string why = {};   // why it is not exact, in words for operators
+
+  std::string key() const { return member + " " + merge_id.substr(0, kNameBytesMax); }
+  friend bool operator==(const AofRead&, const AofRead&) = default;
+};
+
+void fields(auto& codec, MaybeConst<AofRead> auto& m) {
+  codec.text(m.member, kNameBytesMax), codec.clipped(m.merge_id, kNameBytesMax);
+  codec(m.exact, m.has_tail), codec.clipped(m.why, kWordsBytesMax);
 }
 
 // Returns the fact of type T under `key`, or nothing if it is missing or malformed.

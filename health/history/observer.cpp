@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "conf/defects.h"
 #include "conf/text.h"
 #include "health/leadership/loaded_data.h"
 #include "health/merge/split.h"
@@ -110,6 +111,7 @@ void Observer::on_round(const Sight& sight) {
   watch_term(sight);
   watch_data(sight);
   watch_tail(sight);
+  watch_aof(sight);
   watch_own_end(sight);
   watch_members(sight);
   if (const FactSet& facts = exchange_.facts(); digest_ != facts.digest()) {
@@ -165,6 +167,10 @@ void Observer::watch_term(const Sight& sight) {
   const GroupView& view = sight.view;
   if (sight.saved.promised > sight.saved.accepted) voted_in_ = sight.saved.promised;
   diverged_ = sight.redis.diverged || (diverged_ && sight.redis.done != OrderKind::kFollow);
+  if (const ConsensusState::News& news = core.news; news.ready) {
+    reported_.on_renewal({news.epoch, news.leader_boot, news.asked_ms, news.offset,
+                          news.valid_until - core.times.grant});
+  }
   if (!view.leader_ready || view.replid.empty()) return;
   const Term term{view.epoch, lineage_of(view.replid), view.leader};
   if (term.epoch != last_.epoch) {
@@ -203,8 +209,30 @@ void Observer::state_beginning(const Sight& sight, const Term& term) {
     began.forced = core.lead->forced;
     began.restored = core.restore && core.restore->epoch == term.epoch;
     if (start_run_id_ == core.lead->run_id) began.start = start_;
+    began.keeps_quorum = core.lead->keeps_quorum;
+    began.only_quorum = core.lead->only_quorum;
+    if (began.holds) {
+      const Fork* const earlier = core.fork_of(began.before.epoch);
+      began.holds_earlier = earlier != nullptr && *began.holds >= earlier->begin;
+      began.lacks = span_beyond(sight, began.before, *began.holds);
+    }
   }
   exchange_.state(sight.unix_ms, began);
+}
+
+// Bounds when the primary of `term` can have taken writes beyond `offset`. Its lease had ended when
+// this node won the election, but a side of a split needs no lease.
+std::optional<Span> Observer::span_beyond(const Sight& sight, const Term& term,
+                                          std::uint64_t offset) const {
+  const ConsensusState& core = sight.core;
+  const std::optional<Instant> reported = reported_.last_within(term.epoch, offset);
+  if (!reported || !core.lead || core.settings.splits) return std::nullopt;
+  // The poll of Redis and the datagram have taken time too.
+  Instant from = *reported - core.times.ballot;
+  if (defective(Defect::kDoubtTooShort)) from = core.lead->since - milliseconds(100);
+  const std::int64_t from_unix_ms = sight.unix_ms - (sight.now - from).ms;
+  if (from_unix_ms < 0) return std::nullopt;
+  return Span{from_unix_ms, ms_until(core.lead->since, from)};
 }
 
 void Observer::watch_data(const Sight& sight) {
@@ -255,6 +283,16 @@ void Observer::watch_tail(const Sight& sight) {
                    ? known->whole
                    : lineage_of(tail.merge_id) == led_.lineage && sight.redis.run_id == led_run_id_;
   exchange_.state(sight.unix_ms, tail);
+}
+
+void Observer::watch_aof(const Sight& sight) {
+  if (sight.aof == aof_ || sight.aof.merge_id.empty()) return;
+  AofRead read = aof_ = sight.aof;
+  read.member = sight.core.settings.node;
+  // The tail may also have been stated before a restart of this node.
+  read.has_tail = sight.tail.merge_id == read.merge_id ||
+                  exchange_.facts().find(Tail::kTopic, read.key()) != nullptr;
+  exchange_.state(sight.unix_ms, read);
 }
 
 void Observer::watch_own_end(const Sight& sight) {

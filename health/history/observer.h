@@ -10,6 +10,7 @@
 
 #include "health/history/exchange.h"
 #include "health/history/facts.h"
+#include "health/history/reported_offsets.h"
 #include "health/history/write_watch.h"
 #include "health/leadership/consensus/consensus_state.h"
 #include "session/floor.h"
@@ -32,6 +33,7 @@ class Observer {
     bool merging = false;    // some tail is still to be saved or merged
     MergedTail merged = {};  // the last tail of which no write was left out
     const InfoFields* info = nullptr;  // Redis's last reply to INFO; null without a Redis
+    AofRead aof = {};                  // the id and the result of the last reading of the AOF
   };
 
   // `saved` is the state with which the node starts. `exchange` must outlive this object.
@@ -48,8 +50,10 @@ class Observer {
   void watch_start(const Sight& sight);
   void watch_term(const Sight& sight);
   void state_beginning(const Sight& sight, const Term& term);
+  std::optional<Span> span_beyond(const Sight& sight, const Term& term, std::uint64_t offset) const;
   void watch_data(const Sight& sight);
   void watch_tail(const Sight& sight);
+  void watch_aof(const Sight& sight);
   void watch_own_end(const Sight& sight);
   void watch_members(const Sight& sight);
   void settle_former_primaries(const Sight& sight);
@@ -81,7 +85,10 @@ class Observer {
   // On the primary: when Redis last answered, and since when a hand-over holds writes.
   Instant redis_answered_ = kNever, holding_since_ = kNever;
 
-  Tail tail_;  // Sight::tail of the last round
+  ReportedOffsets reported_;
+
+  Tail tail_;    // Sight::tail of the last round
+  AofRead aof_;  // Sight::aof of the last round
   // The members as they were after the last change that has its record.
   Electorate electorate_;
   std::vector<std::string> with_redis_;

@@ -95,6 +95,9 @@ struct Record {
   bool quorum_kept = false;
   // No acknowledged write was lost, because `quorum_kept` holds and there were no others.
   bool only_quorum = false;
+  // With `only_quorum`: the writes in conflict logs that no client was told of. The other counts
+  // leave them out.
+  std::uint64_t unacknowledged = 0;
   Aof aof = Aof::kNone;
   // When the writes were made that may be lost without a trace. It is set only while there may be
   // such writes, and only if a bound is known.
@@ -103,12 +106,20 @@ struct Record {
   friend bool operator==(const Record&, const Record&) = default;
 };
 
+// Names the lines of one merge in a member's conflict log.
+struct MergeAt {
+  std::string member = {}, merge_id = {};
+
+  friend bool operator==(const MergeAt&, const MergeAt&) = default;
+};
+
 struct Report {
   std::vector<Record> records;  // oldest first
   // By member: the set-aside writes that are neither restored nor dismissed. Members that are down
   // are included. Removed members, and those without such writes, are not.
   SetAsideByMember unresolved;
-  std::uint64_t revision = 0;  // differs whenever `records` differs
+  std::vector<MergeAt> unacknowledged = {};  // the merges, ended or not, of no acknowledged write
+  std::uint64_t revision = 0;                // differs whenever `records` differs
 };
 
 }  // namespace azimuth::history

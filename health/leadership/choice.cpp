@@ -495,7 +495,12 @@ Choice choose_among_present(const Contest& c) {
   const Why doubt = doubt_about(c);
   if (doubt.code == WhyCode::kNonVoterAhead) return invite_or_ask_operator(c, doubt);
   if (!doubt.empty()) return nobody(doubt);
-  return {with_most_writes(c).node, {}, c.whole};
+  const Entrant& winner = with_most_writes(c);
+  Choice choice{winner.node, {}, c.whole};
+  choice.keeps_quorum =
+      (c.whole && winner.intact && is_fit_to_lead(winner) && !lacks_confirmed_write(c, winner)) ||
+      defective(Defect::kAnyElectionKeeps);
+  return choice;
 }
 
 // Returns a Choice without a winner, for an ordinary failover whose best data is stale.

@@ -89,6 +89,8 @@ struct Choice {
   Stake stake = Stake::kNothing;
   // Says for operators why the best data is stale, unless `why` does. Empty, or begins with "; ".
   std::string lack = {};
+  // `whole` holds, and rests on no file, since the winner's Redis is intact. The history says so.
+  bool keeps_quorum = false;
 };
 
 // Returns how many copies a `quorum` write needs, so that every majority of voters includes one.

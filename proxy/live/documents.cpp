@@ -102,7 +102,7 @@ void put_notices(json& document, const Picture& picture) {
 
 // Only an outcome that accounts for every acknowledged write is green.
 Tone tone_of(const history::Record& record) {
-  if (record.back.to != history::Back::To::kNone) return Tone::kWarning;
+  if (record.back.to != history::Back::To::kNone || record.doubt) return Tone::kWarning;
   switch (record.fate) {
     case history::Fate::kNothingLost:
     case history::Fate::kMerged:

@@ -1,14 +1,15 @@
 #!/usr/bin/python3
 """Tests `azimuth history`: its records, their outcomes, and that they outlive restarts and lost files."""
-# load: 55 s, 15 % of a core
+# load: 70 s, 15 % of a core
 import json
 import pathlib
 import re
 import shutil
+import time
 from typing import Any
 
 from backups import azimuth, folder, succeeds
-from disks import OLD_RDB, ask, boot, cut_power, save
+from disks import OLD_RDB, UNBUFFERED_AOF, ask, boot, cut_power, save, shut_down, wait_checkpointed
 from splits import MergingCluster, Split
 
 import harness
@@ -74,6 +75,34 @@ def the_outcome_of_a_failover_is_updated_when_the_former_primary_returns(stage: 
             epoch = wait_record(cluster, kind="failover", to=split.winner.id, outcome="pending")["epoch"]
             split.loser.start()
             wait_record(cluster, epoch=epoch, outcome="merged" if merged else "nothing_lost", merged=merged)
+
+
+@only_azimuth
+def a_crash_is_accounted_for_and_an_orderly_stop_is_no_failover(stage: Stage) -> None:
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+        former = cluster.wait_whole()
+        cluster.write(former, "k", "v")
+        wait_checkpointed(cluster.nodes, former)
+        cut_power([former])
+        crashed_by_ms = time.time() * 1000
+        away = wait_record(cluster, kind="failover", outcome="pending", quorum_kept=True)
+        assert away["doubt_unix_ms"] < crashed_by_ms, away
+        assert away["doubt_unix_ms"] + away["doubt_ms"] <= away["unix_ms"], away
+        boot([former])
+        back = wait_record(cluster, epoch=away["epoch"], outcome="unknown", aof="exact", doubt_ms=away["doubt_ms"])
+        assert f"the AOF of {former.id} holds no write that the data lacks" in back["outcome_text"], back
+
+        # The primary returns from an older file, so that another member wins.
+        primary = cluster.wait_whole()
+        older = folder() / "older"
+        shutil.copytree(primary.redis.dir, older, ignore=shutil.ignore_patterns("*.sock"))
+        wait_checkpointed(cluster.nodes, primary)
+        shut_down([node for node in cluster.nodes if node is not primary])
+        wait_until(lambda: primary.events("stepped_down"), what="the primary misses the others")
+        shut_down([primary])
+        shutil.copytree(older, primary.redis.dir, dirs_exist_ok=True)
+        boot(cluster.nodes)
+        wait_record(cluster, kind="restart", to=cluster.wait_whole().id, quorum_kept=False)
 
 
 @only_azimuth

@@ -64,6 +64,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   for (const past::Record& record : report.records) {
     const bool has_counts = (record.merged | record.superseded | record.set_aside) != 0;
     AZIMUTH_CHECK(record.fate != past::Fate::kNothingLost || !has_counts);
+    AZIMUTH_CHECK(record.fate != past::Fate::kNothingLost || !record.doubt);
+    AZIMUTH_CHECK(record.quorum_kept || !record.only_quorum);
   }
   past::check_archive_file(exchange.archive(), azimuth::fnv1a(bytes));
   past::check_new_node_learns(exchange);

@@ -66,6 +66,21 @@ Choice choose_among(const Promises& promises, std::string_view preferred = {},
 
 }  // namespace
 
+TEST_CASE("only an intact winner is known to keep every quorum write") {
+  const Promise intact = whole({5, 310});
+  CHECK(choose_among({{"a1", intact}, {"b2", whole({5, 320})}}).keeps_quorum);
+  CHECK(choose_among({{"a1", intact}, {"b2", intact}, {"c3", aof({5, 305})}}).keeps_quorum);
+  Promise diverged = intact;
+  diverged.diverged_at = {5, 305};
+  const Promises doubtful = GENERATE_COPY(
+      Promises{{"a1", intact}, {"b2", intact}, {"c3", leaders_aof({5, 320})}},
+      Promises{{"a1", intact}, {"b2", aof({5, 305})}, {"c3", leaders_aof({5, 305})}},
+      Promises{{"a1", aof({5, 305})}, {"b2", aof({5, 305})}, {"c3", leaders_aof({5, 305})}},
+      Promises{{"a1", diverged}, {"b2", diverged}});
+  CHECK_FALSE(choose_among(doubtful).winner.empty());
+  CHECK_FALSE(choose_among(doubtful).keeps_quorum);
+}
+
 TEST_CASE(
     "the highest position wins, by lineage first; ties go to who led, then to the lowest id") {
   CHECK(choose_among({{"a1", whole({5, 310})}, {"b2", whole({5, 320})}}).winner == "b2");

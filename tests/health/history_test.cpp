@@ -6,6 +6,8 @@
 
 #include "health/history/account.h"
 #include "health/history/observer.h"
+#include "health/history/quorum_only.h"
+#include "health/history/reported_offsets.h"
 #include "health/history/write_watch.h"
 #include "health/operations/started_empty.h"
 #include "tests/catch.h"
@@ -61,6 +63,17 @@ struct Crash : Failover {
   }
 
   Held held{of_a, true, {{600, {}, 1000}, {3000, 2000, 91'000}}};
+};
+
+// The election has kept all `quorum` writes. b may lack others from 03:12:04.7 to 03:12:07.05.
+struct Ordinary : Failover {
+  Ordinary() {
+    began.keeps_quorum = began.holds_earlier = true;
+    began.lacks = Span{1'798'859'524'700, 2350};
+    tail.state = Tail::State::kDone;
+  }
+
+  AofRead read{.member = "a", .merge_id = tail.merge_id, .exact = true};
 };
 
 }  // namespace
@@ -174,6 +187,115 @@ TEST_CASE_METHOD(Failover, "history: any gap in the proof rules out `nothing los
   SECTION("b has no majority") { began.term.epoch = next_split_epoch(4, 1); }
   state(began, ended);
   CHECK(last().fate != Fate::kNothingLost);
+}
+
+TEST_CASE_METHOD(Ordinary, "history: an election tells at once what it has kept, and what not") {
+  state(began);
+  CHECK(last().fate == Fate::kPending);
+  CHECK(last().quorum_kept);
+  CHECK(last().doubt == began.lacks);
+  CHECK(last().outcome ==
+        "no quorum write was lost; unknown until a returns: its last async writes may be lost "
+        "(at most 2.4 s, between 03:12:04 and 03:12:08 UTC)");
+}
+
+TEST_CASE_METHOD(Ordinary, "history: an election speaks only of the term that it has ended") {
+  began.only_quorum = true;
+  SECTION("b has no position") { began.holds.reset(); }
+  SECTION("a voter has followed another primary since") { began.last_accepted = 5; }
+  SECTION("another primary is on record") { state(Began{{5, "c", "c"}, of_a}); }
+  SECTION("a's term is not on record") { state(Began{{3, "c", "c"}}); }
+  SECTION("the election was forced") { began.forced = true; }
+  SECTION("voters were given up") { began.term.epoch = kSecondEra + 1; }
+  SECTION("b has no majority") { began.term.epoch = next_split_epoch(4, 1); }
+  state(began, QuorumOnly{of_a});
+  CHECK_FALSE(last().quorum_kept);
+  CHECK_FALSE(last().doubt);
+  CHECK(last().fate != Fate::kNothingLost);
+}
+
+TEST_CASE_METHOD(Ordinary, "history: a term with only quorum writes has lost nothing") {
+  began.only_quorum = true;
+  QuorumOnly told{of_a};
+  bool is_proven = false;
+  SECTION("all is known") { is_proven = true; }
+  SECTION("the election may have lost a quorum write") { began.keeps_quorum = false; }
+  SECTION("a voter has heard of another write") { began.only_quorum = false; }
+  SECTION("a speaks of another term") { told.term.epoch = 3; }
+  SECTION("b lacks writes that a had begun with") { began.holds_earlier = false; }
+  tail.set_aside = 3;
+  state(began, told, tail);
+  CHECK(last().fate == (is_proven ? Fate::kNothingLost : Fate::kSetAside));
+  CHECK(last().set_aside == (is_proven ? 0U : 3U));
+  CHECK(last().unacknowledged == (is_proven ? 3U : 0U));
+  CHECK(last().doubt.has_value() != is_proven);
+  CHECK(account_of(exchange.facts()).unacknowledged.size() == (is_proven ? 1U : 0U));
+  tail.state = Tail::State::kFailed;
+  state(tail);
+  CHECK(last().fate == Fate::kSetAside);
+  CHECK(says("no acknowledged write was lost") == is_proven);
+}
+
+TEST_CASE_METHOD(Ordinary, "history: an AOF shows what it holds, and leaves the doubt") {
+  state(began, Settled{of_a});
+  SECTION("it holds nothing more") {
+    state(read);
+    CHECK(last().fate == Fate::kUnknown);
+    CHECK(last().aof == Aof::kExact);
+    CHECK(says("the AOF of a holds no write that the data lacks; async writes that had not"));
+  }
+  SECTION("it holds writes, whose count arrives later") {
+    read.has_tail = true, tail.set_aside = 5;
+    state(read);
+    CHECK(last().aof == Aof::kNone);
+    state(tail);
+    CHECK(last().aof == Aof::kExact);
+    CHECK(says("5 writes set aside at a; the AOF of a holds no other write"));
+  }
+  SECTION("it cannot be read") {
+    read.exact = false, read.why = "no permission";
+    state(read);
+    CHECK(last().aof == Aof::kInexact);
+    CHECK(says("are not known exactly: no permission"));
+  }
+  SECTION("it is another member's, or of another lineage") {
+    state(AofRead{"c", read.merge_id, true}, AofRead{"a", of_b.lineage + "-900", true});
+    CHECK(last().aof == Aof::kNone);
+  }
+  CHECK(last().doubt == began.lacks);
+  CHECK(says("may be lost (at most 2.4 s"));
+}
+
+TEST_CASE_METHOD(Ordinary, "history: the Redis that led leaves no doubt") {
+  tail.whole = true, tail.set_aside = 1;
+  state(began, tail);
+  CHECK(last().outcome == "no quorum write was lost; 1 write set aside at a");
+  CHECK_FALSE(last().doubt);
+}
+
+TEST_CASE_METHOD(Failover, "history: an orderly stop is a failover only if the successor ran on") {
+  const bool ran_on = GENERATE(false, true);
+  if (ran_on) began.vacant_ms = 900;
+  state(began, Resigned{.term = of_a, .cause = "a was stopped", .stops = true}, Settled{of_a});
+  CHECK(last().kind == (ran_on ? Kind::kFailover : Kind::kRestart));
+  CHECK(last().fate == Fate::kUnknown);
+}
+
+TEST_CASE("history: the time in doubt begins at the last new offset that the successor holds") {
+  ReportedOffsets reported;
+  const auto renew = [&](std::uint64_t asked_ms, std::uint64_t offset, std::int64_t arrived_ms) {
+    reported.on_renewal({4, 1, asked_ms, offset, Instant{arrived_ms}});
+  };
+  renew(200, 100, 5200);
+  renew(400, 300, 5400);
+  renew(600, 300, 5600);
+  renew(500, 400, 5700);  // overtaken
+  CHECK_FALSE(reported.last_within(4, 99));
+  CHECK_FALSE(reported.last_within(5, 300));
+  CHECK(reported.last_within(4, 299) == Instant{5200});
+  CHECK(reported.last_within(4, 450) == Instant{5400});
+  renew(800, 500, 60'000);  // this node was frozen
+  CHECK(reported.last_within(4, 500).value() < Instant{5900});
 }
 
 TEST_CASE_METHOD(Failover, "history: a hand-over is a switchover only if it was completed") {

@@ -1,4 +1,4 @@
-// The text of `azimuth history`, and its option --since.
+// The text of `azimuth history`, and its JSON.
 #include "proxy/control/admin/history_text.h"
 
 #include "tests/catch.h"
@@ -6,17 +6,6 @@
 namespace azimuth::history_text_test {
 
 constexpr std::int64_t kNightMs = 1'798'859'520'000;  // 2027-01-02T03:12:00Z
-
-TEST_CASE("--since takes an age or a UTC time") {
-  CHECK(parse_since("90m", kNightMs) == kNightMs - 5'400'000);
-  CHECK(parse_since("2d", kNightMs) == kNightMs - 172'800'000);
-  CHECK(parse_since("99999d", kNightMs) == 0);
-  CHECK(parse_since("2027-01-02", 0) == kNightMs - 11'520'000);
-  for (const char* same : {"2027-01-02T03:12:00Z", "2027-01-02 03:12"})
-    CHECK(parse_since(same, 0) == kNightMs);
-  for (const char* bad : {"", "d", "5", "-1h", "2027-02-31", "2027-01-02T03:12:00+02:00"})
-    CHECK_FALSE(parse_since(bad, kNightMs));
-}
 
 TEST_CASE("the history's text has long pauses in full, and status names the last failover") {
   history::Report report;
@@ -33,6 +22,18 @@ TEST_CASE("the history's text has long pauses in full, and status names the last
   CHECK(history_since(document, kNightMs + 1)["records"].size() == 1);
   CHECK(history_document(report, 1) == document);
   CHECK(last_change_line(Json()).empty());
+}
+
+TEST_CASE("the history's JSON has the time in doubt only if it is known") {
+  history::Report report;
+  report.records = {{.quorum_kept = true, .aof = history::Aof::kExact, .doubt = {{kNightMs, 2400}}},
+                    {}};
+  const Json records = history_document(report)["records"];
+  CHECK(records[0]["quorum_kept"] == true);
+  CHECK(records[0]["aof"] == "exact");
+  CHECK(records[0]["doubt_unix_ms"] == kNightMs);
+  CHECK(records[0]["doubt_ms"] == 2400);
+  CHECK(records[1]["doubt_ms"].is_null());
 }
 
 }  // namespace azimuth::history_text_test

@@ -6,8 +6,6 @@
 #include <ctime>
 #include <utility>
 
-#include "conf/units.h"
-
 namespace azimuth {
 namespace {
 
@@ -38,7 +36,12 @@ Json history_record_json(const history::Record& record) {
           {"set_aside", record.set_aside},
           {"went_back", to_string(record.back.to)},
           {"back_bytes", record.back.bytes},
-          {"back_ms", record.back.ms}};
+          {"back_ms", record.back.ms},
+          {"quorum_kept", record.quorum_kept},
+          {"unacknowledged", record.unacknowledged},
+          {"aof", to_string(record.aof)},
+          {"doubt_unix_ms", record.doubt ? Json(record.doubt->from_unix_ms) : Json(nullptr)},
+          {"doubt_ms", record.doubt ? Json(record.doubt->ms) : Json(nullptr)}};
 }
 
 // Returns "-" if the pause is unknown, as text_of() does.
@@ -102,27 +105,6 @@ std::string last_change_line(const Json& document) {
   std::string line = text_of(*last, "time") + " " + text_of(*last, "title");
   if (has_outcome(*last)) add_item(line, text_of(*last, "outcome_text"), "; ");
   return line;
-}
-
-std::optional<std::int64_t> parse_since(std::string text, std::int64_t now_unix_ms) {
-  // The settings' units end with the hour.
-  const std::int64_t factor = text.ends_with('d') && !text.ends_with("second") ? 24 : 1;
-  if (factor != 1) text.back() = 'h';
-  if (const std::optional<std::uint64_t> age_ms = count_with_unit("since_ms", text)) {
-    if (std::cmp_greater(*age_ms, now_unix_ms / factor)) return 0;
-    return now_unix_ms - static_cast<std::int64_t>(*age_ms) * factor;
-  }
-  std::ranges::replace(text, ' ', 'T');
-  if (text.ends_with('Z')) text.pop_back();
-  for (const char* omitted : {"Z", ":00Z", "T00:00:00Z"}) {
-    const std::string whole = text + omitted;
-    std::tm parts{};
-    if (::strptime(whole.c_str(), kRecordTimeFormat, &parts) == nullptr) continue;
-    // strptime() accepts February 31, and ignores what follows the time.
-    if (const std::int64_t unix_ms = ::timegm(&parts) * 1000; record_time(unix_ms) == whole)
-      return unix_ms;
-  }
-  return std::nullopt;
 }
 
 }  // namespace azimuth

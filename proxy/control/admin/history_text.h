@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string>
 
 #include "health/history/record.h"
@@ -23,9 +22,5 @@ std::string history_text(const Json& document);
 // Describes in one line the last change of primary in `document`, or else its last record. Returns
 // "" if it has none.
 std::string last_change_line(const Json& document);
-
-// Parses an age such as "12h" or "7d", or a UTC time such as "2027-01-02" or
-// "2027-01-02T03:12:00Z". Returns Unix time in milliseconds, or nothing for any other text.
-std::optional<std::int64_t> parse_since(std::string text, std::int64_t now_unix_ms);
 
 }  // namespace azimuth

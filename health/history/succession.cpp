@@ -1,0 +1,80 @@
+#include "health/history/succession.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace azimuth::history {
+namespace {
+
+// A new primary may have missed a term, or may not know who led it.
+void correct_predecessor(Succession& change, const std::vector<Succession>& earlier) {
+  std::uint64_t latest = 0;
+  for (const Succession& each : earlier) {
+    const Term& known = each.term;
+    if (each.in_split() || known.epoch >= change.term.epoch) continue;
+    const bool missed = known.epoch > change.before.epoch && !change.in_split();
+    if (missed) change.holds.reset();
+    if (missed || (known.epoch == change.before.epoch && known.lineage == change.before.lineage))
+      change.before = known;
+    latest = std::max(latest, known.epoch);
+  }
+  change.follows_gap = latest != 0 && latest < change.before.epoch;
+}
+
+void attach(const Tail& tail, std::vector<Succession>& changes) {
+  const auto to_latest = [&](const auto& fits) {
+    const auto found = std::find_if(changes.rbegin(), changes.rend(), fits);
+    if (found != changes.rend()) found->tails.push_back(tail);
+    return found != changes.rend();
+  };
+  const std::string lineage = lineage_of(tail.merge_id);
+  const auto may_cut = [&](const Succession& each) {
+    return each.term.epoch <= tail.found_in && !each.in_split() && !each.same_process();
+  };
+  const bool of_side = to_latest(
+      [&](const Succession& each) { return each.in_split() && each.term.lineage == lineage; });
+  const bool of_majority = to_latest(
+      [&](const Succession& each) { return may_cut(each) && each.before.lineage == lineage; });
+  if (of_side || of_majority) return;
+  // Data that was loaded from a file may name no lineage.
+  to_latest([&](const Succession& each) {
+    return may_cut(each) && !each.handed_over && each.before.epoch != 0 &&
+           (each.before.primary == tail.member ||
+            (!each.holds && each.term.epoch == tail.found_in));
+  });
+}
+
+// A file that has brought writes counts only together with them, since facts arrive in any order.
+void attach(const AofRead& read, std::vector<Succession>& changes) {
+  for (Succession& change : changes) {
+    const Term& term = change.at_stake();
+    if (term.primary != read.member) continue;
+    const bool has_its_tail = std::ranges::count(change.tails, read.key(), &Tail::key) != 0;
+    const bool is_its_file = term.lineage == lineage_of(read.merge_id) && !change.same_process();
+    if (read.has_tail ? has_its_tail : is_its_file) change.aof = read;
+  }
+}
+
+}  // namespace
+
+std::vector<Succession> successions_in(const FactSet& facts) {
+  std::vector<Succession> changes;
+  for (Began& began : facts_of<Began>(facts)) {
+    Succession change{std::move(began)};
+    correct_predecessor(change, changes);
+    change.resigned = fact_at<Resigned>(facts, change.before.key()).value_or(Resigned{});
+    // A primary that was cut off may be stopped long after it has been replaced.
+    const Resigned& told = change.resigned;
+    if (told.stops && !told.hands_over && told.unix_ms > change.unix_ms) change.resigned = {};
+    changes.push_back(std::move(change));
+  }
+  for (const Tail& tail : facts_of<Tail>(facts)) attach(tail, changes);
+  for (const AofRead& read : facts_of<AofRead>(facts)) attach(read, changes);
+  return changes;
+}
+
+std::string primary_of(const Term& term) {
+  return term.primary.empty() ? "the former primary" : term.primary;
+}
+
+}  // namespace azimuth::history
