@@ -101,7 +101,7 @@ void promise_fields(auto& codec, auto& m) {
   bool keyless = false;
   codec(estimate, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
   codec.list(m.behind, kVotersMax, codec);
-  const bool stale = m.stale != StaleRecord{};
+  const bool stale = m.only_quorum || m.stale != StaleRecord{};
   const bool records = stale || m.writes != WriteRecord{} || m.disk != DiskReport{};
   const bool checkpoints = records || m.checkpoints_from != kNoLimit;
   const bool round = checkpoints || m.round != 0, boot = round || m.boot != 0;
@@ -113,6 +113,7 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more(records)) codec(m.writes, m.disk);
   if (codec.more(stale || m.disk.from_aof)) codec(m.disk.from_aof);
   if (codec.more(stale)) codec(m.stale);
+  if (codec.more(m.only_quorum)) codec(m.only_quorum);
 }
 
 template <class Codec, class M>
@@ -124,7 +125,8 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.source_version), codec.clipped(m.source, kNameBytesMax);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restored);
-    const bool stale = m.stale != StaleRecord{}, writes = stale || m.writes != WriteRecord{};
+    const bool stale = m.only_quorum || m.stale != StaleRecord{};
+    const bool writes = stale || m.writes != WriteRecord{};
     const bool lossless = writes || m.lossless_from != 0;
     const bool checkpoints = lossless || m.checkpoints_from != kNoLimit;
     if (codec.more(m.counted_to != Position{} || !m.committed.empty() || checkpoints))
@@ -133,6 +135,7 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more(lossless)) codec(m.lossless_from);
     if (codec.more(writes)) codec(m.writes);
     if (codec.more(stale)) codec(m.stale);
+    if (codec.more(m.only_quorum)) codec(m.only_quorum);
   } else if constexpr (MaybeConst<M, Grant>) {
     codec(m.epoch, m.leader_boot, m.asked_ms, m.granted, m.forgetful);
     codec(m.boot, m.has_redis, m.in_sync, m.intact, m.offset);
@@ -182,10 +185,14 @@ void message_fields(Codec& codec, M& m) {
     codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.by_hand);
-    const bool past = m.lossless_from != 0 || m.last_accepted != 0;
+    const bool keeps = m.keeps_quorum || m.only_quorum;
+    const bool accepted = m.last_accepted != 0 || keeps;
+    const bool past = m.lossless_from != 0 || accepted;
     if (codec.more(m.boot != 0 || past)) codec(m.boot);
     if (codec.more(past)) codec(m.lossless_from);
-    if (codec.more(m.last_accepted != 0)) codec(m.last_accepted);
+    if (codec.more(accepted)) codec(m.last_accepted);
+    if (codec.more(keeps)) codec(m.keeps_quorum);
+    if (codec.more(m.only_quorum)) codec(m.only_quorum);
   } else if constexpr (MaybeConst<M, Wish>) {
     codec.byte(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.clipped(m.node, kNameBytesMax);
   } else if constexpr (MaybeConst<M, BallotOver>) {
@@ -262,6 +269,7 @@ bool fits(const GroupMessage& message) { return written(message).size() <= kGrou
 void cut_to_fit(Renew& renew) {
   if (renew.electorate.version == 0 && renew.forks.empty()) return;
   if (!fits(renew)) renew.stale = {};
+  if (!fits(renew)) renew.only_quorum = false;
   if (!fits(renew)) renew.lossless_from = 0;
   if (!fits(renew)) renew.forks.clear();
   if (!fits(renew)) renew.committed.clear();

@@ -85,6 +85,8 @@ struct Renew {
   std::uint64_t lossless_from = 0;           // as in GroupView
   WriteRecord writes = {};
   StaleRecord stale = {};  // omitted if it does not fit
+  // So far the epoch has had no write that needs no quorum. It is false if it does not fit.
+  bool only_quorum = false;
 
   friend bool operator==(const Renew&, const Renew&) = default;
 };
@@ -249,6 +251,8 @@ struct Promise {
   WriteRecord writes = {};
   DiskReport disk = {};
   StaleRecord stale = {};  // omitted if it does not fit
+  // This process has got or sent Renews of the epoch `accepted`, and all had `only_quorum`.
+  bool only_quorum = false;
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };
@@ -283,6 +287,9 @@ struct Elected {
   std::uint64_t lossless_from = 0;  // as in GroupView
   // The latest epoch that a voter of this ballot has followed or led. Older releases send 0.
   std::uint64_t last_accepted = 0;
+  bool keeps_quorum = false;  // as in Choice; older releases send none
+  // A majority of the voters has promised with `only_quorum` for the epoch `last_accepted`.
+  bool only_quorum = false;
 
   friend bool operator==(const Elected&, const Elected&) = default;
 };

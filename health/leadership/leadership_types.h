@@ -44,6 +44,8 @@ struct LeadershipSettings {
   Preference prefer = {};
   std::string stateful_set = {};  // this pod's StatefulSet; empty if there is none
   bool expects_quorum = false;    // a listener has `quorum` writes or `strong` reads by default
+  // Whether to begin an epoch with the record that it has only `quorum` writes.
+  bool expects_only_quorum = false;
 };
 
 // The size of the Kubernetes StatefulSet, as far as this pod knows it. A value of 0 means unknown.

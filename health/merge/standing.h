@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -34,6 +35,8 @@ struct StreamRange {
 struct Inheritance {
   std::map<std::string, StreamRange> inherited;  // by the id of the merge that logged the writes
   std::vector<StreamRange> merged;               // oldest first
+  // The merges of whose writes no client got a reply, as the cluster's history has proved.
+  std::set<std::string> unacknowledged = {};
 
   // Whether a former primary has merged the write that `merge_id` logged as inherited.
   bool is_merged(const std::string& merge_id, std::uint64_t offset) const;

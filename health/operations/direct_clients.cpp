@@ -1,6 +1,7 @@
 #include "health/operations/direct_clients.h"
 
 #include <algorithm>
+#include <array>
 #include <vector>
 
 #include "conf/letters.h"
@@ -12,6 +13,19 @@ namespace {
 
 std::string host_of_client(std::string_view address) {
   return std::string(address.substr(0, address.rfind(':')));
+}
+
+// Judges a line of CLIENT LIST by the client's last command. One that has only logged in so far may
+// be a monitor if it is new. Otherwise it is taken for an idle connection of an application's pool.
+bool is_only_watching(std::string_view line, bool is_new) {
+  constexpr std::array<std::string_view, 12> kWatching = {
+      "info",    "config",  "slowlog", "latency", "memory", "dbsize",
+      "command", "monitor", "role",    "psync",   "sync",   "replconf"};
+  constexpr std::array<std::string_view, 5> kGreeting = {"NULL", "auth", "hello", "client", "ping"};
+  std::string_view words = named_part(line, "cmd", ' ');
+  const std::string_view command = take_until(words, '|');
+  return std::ranges::count(kWatching, command) != 0 ||
+         (is_new && std::ranges::count(kGreeting, command) != 0);
 }
 
 std::string and_their_hosts(const std::string& node, const std::string& hosts) {
@@ -38,10 +52,12 @@ DirectClients read_direct_clients(std::string_view list, const std::set<std::str
     // Skip a connection from this machine that is under two seconds old. It may be azimuth's own,
     // opened after the caller collected `own`.
     const std::string_view age = named_part(line, "age", ' ');
-    if (own_hosts.contains(host) && (age == "0" || age == "1")) continue;
+    const bool is_new = age == "0" || age == "1";
+    if (own_hosts.contains(host) && is_new) continue;
     const bool sentinel = named_part(line, "name", ' ').starts_with("sentinel-");
     DirectClients::ByHost& hosts = sentinel ? found.sentinels : found.clients;
     if (hosts.size() < DirectClients::kHostsMax || hosts.contains(host)) ++hosts[host];
+    found.may_write = found.may_write || (!sentinel && !is_only_watching(line, is_new));
   }
   return found;
 }

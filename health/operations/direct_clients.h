@@ -20,6 +20,8 @@ struct DirectClients {
   static constexpr std::size_t kHostsMax = 64;
 
   ByHost clients, sentinels;
+  // Some client is not known to be a monitor or a replica, or Redis's clients cannot be listed.
+  bool may_write = false;
 
   friend bool operator==(const DirectClients&, const DirectClients&) = default;
 };

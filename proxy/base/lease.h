@@ -12,6 +12,7 @@
 #include <cstdint>
 
 #include "proxy/base/applied.h"
+#include "proxy/base/async_gate.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/quorum_count.h"
 #include "proxy/base/read_lease_board.h"
@@ -68,6 +69,7 @@ class Lease {
   // (invariant I12).
   std::atomic<std::uint64_t> users_process{kAnyProcess};
   Standbys standbys;
+  AsyncGate async;
   // The read lease of the local Redis, while it is a replica (invariant I19).
   ReadLeaseBoard reads;
 

@@ -213,6 +213,13 @@ void GroupWiring::mail_relay(const CopyQueue::Outbox::Send& order) const {
 
 void GroupWiring::serve_workers() {
   process_.await_copies = process_.posted([this] { group_.await_copies(); });
+  // The task also ends a worker's turn, in which its relays try the gate again.
+  const auto resume = [](Worker& each) {
+    each.backend().pool().for_each([](Upstream& upstream) { upstream.on_async_admitted(); });
+  };
+  process_.lease.async.set_hooks(
+      {process_.posted(std::bind_front(&Group::on_async_wanted, &group_)),
+       [this, resume] { process_.post_to_workers(resume); }});
   process_.want_read_lease = process_.posted([this] { group_.want_read_lease(); });
   process_.on_reading = process_.posted([this](bool begun) { group_.on_reading(begun); });
   process_.worker_quiet = process_.posted(std::bind_front(&GroupWiring::on_worker_quiet, this));

@@ -35,6 +35,11 @@ GossipTimes gossip_times(const ClusterSettings& cluster) {
           .suspicion = milliseconds(cluster.suspicion_ms)};
 }
 
+// A side of a split goes on from its epoch's last writes, and its own need no quorum.
+bool expects_only_quorum(const Settings& settings) {
+  return has_only_quorum_listeners(settings) && settings.cluster->partition != Partition::kMerge;
+}
+
 LeadershipSettings leadership_settings(const Settings& settings, const NodeRecord& self) {
   LeadershipSettings wanted;
   wanted.cluster = settings.cluster->name;
@@ -56,6 +61,7 @@ LeadershipSettings leadership_settings(const Settings& settings, const NodeRecor
     return listener.durability == Durability::kQuorum ||
            listener.consistency == Consistency::kStrong;
   });
+  wanted.expects_only_quorum = expects_only_quorum(settings);
   return wanted;
 }
 
@@ -107,6 +113,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       announcer_(published_, announcer_hooks(settings)),
       merges_(loop, settings, membership_, hooks_.pipe_to_primary),
       history_(*membership_.file, messenger_, barrier_.state()),
+      quorum_only_(*membership_.file, leadership_, lease),
       config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease,
               [this] {
                 hooks_.config.on_news = [this] { turns_.run(); };
@@ -163,6 +170,7 @@ void Group::run_round(Instant now) {
   if (has_left()) checkpoints_.close();
   messenger_.send_merge_news(merges_.news().on_tick(now));
   messenger_.send_merge_news(merges_.origin_to_tell(now));
+  for (const auto& each : merges_.forks().take_messages(now)) messenger_.send_merge_news(each);
   if (redis_.started()) messenger_.send_merge_news(merges_.set_aside().on_tick(now));
   topology_stale_ |= merges_.news().tails() != topology_->merged;
   publish(now);
@@ -367,6 +375,7 @@ void Group::set_lease() {
     copies_.lead(defective(Defect::kQuorumByOwnView) ? by_gossip(view, gossip_) : view,
                  gossip_.self().id, redis_.reported_facts().offset);
     copies_.on_grants(leadership_.replicas());
+    quorum_only_.lead(view);
     lease_.set(view.epoch, view.lease_until);
   } else if (takeover_.forwards() && has_say()) {
     // No cluster can be founded without this member, so nobody has to grant this one.
@@ -474,7 +483,7 @@ Instant Group::next_wakeup(Instant now) const {
   return std::min({next, leadership_.next_wakeup(), participation_.next_wakeup(now),
                    ports_.next_wakeup(), proofs_.next_wakeup(), takeover_.next_wakeup(),
                    lease_.standbys.next_wakeup(now), merges_.next_wakeup(now),
-                   back_pressure_.next_wakeup()});
+                   quorum_only_.next_wakeup(now), back_pressure_.next_wakeup()});
 }
 
 // --- from outside --------------------------------------------------------------------------------
@@ -487,6 +496,7 @@ void Group::apply(const Settings& settings) {
   probes_.set_avoided(cluster.avoid_impaired);
   leadership_.set_tunnel_tree(clock_now(), cluster.tunnel_tree);
   leadership_.set_preference(clock_now(), {cluster.prefer, milliseconds(cluster.prefer_after_ms)});
+  leadership_.set_expects_only_quorum(expects_only_quorum(settings));
   takeover_.set_settings(settings);
   merges_.apply(settings);
 }

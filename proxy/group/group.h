@@ -38,6 +38,7 @@
 #include "proxy/group/config/config_keeper.h"
 #include "proxy/group/data_dir/stale_mark.h"
 #include "proxy/group/history/history_keeper.h"
+#include "proxy/group/history/quorum_only_keeper.h"
 #include "proxy/group/key/key_change.h"
 #include "proxy/group/leave/leave_driver.h"
 #include "proxy/group/membership.h"
@@ -138,6 +139,8 @@ class Group {
   bool is_short_of_replicas() const;
   // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.
   void await_copies();
+  // Opens the AsyncGate as soon as it may, because a write from `node` waits there.
+  void on_async_wanted(std::uint64_t epoch, const std::string& node);
   // Obtains a read lease and renews it for a while, because reads at the local replica need one.
   void want_read_lease() { read_leases_.want(); }
   // See RedisPilot::expect_aof(). Call it before start().
@@ -334,6 +337,7 @@ class Group {
   Timer announcer_timer_;
   Merges merges_;
   HistoryKeeper history_;
+  QuorumOnlyKeeper quorum_only_;
   ConfigKeeper config_;
   LeaveDriver leave_;
   TakeoverDriver takeover_;

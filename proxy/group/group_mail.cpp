@@ -66,6 +66,7 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset, std::strin
   if (published_.leading) {
     if (replid == published_.replid) checkpoints_.on_stream(offset, bytes);
     history_.on_stream(replid, offset, bytes);
+    if (replid == published_.replid) quorum_only_.on_stream(uv_now(turns_.loop()), offset, bytes);
     announcer_.on_written(replid, offset);
     return copies_.on_written(offset);
   }
@@ -137,6 +138,13 @@ void Group::await_copies() {
   for (const std::string& voter : silent) leadership_.ask_again(clock_now(), voter);
   on_quorum_awaited(clock_now());
   if (!silent.empty() || !published_.allows_quorum) turns_.run();
+}
+
+void Group::on_async_wanted(std::uint64_t epoch, const std::string& node) {
+  if (turns_.closing() || has_left()) return;
+  quorum_only_.on_async(clock_now(), epoch,
+                        node + " has a client with `async` durability, or runs an older release");
+  turns_.run();
 }
 
 void Group::on_quorum_awaited(Instant now) {

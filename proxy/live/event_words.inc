@@ -24,6 +24,7 @@
 {"redis_settings_not_saved", "{} could not save Redis's settings"},
 {"merge_state_not_saved", "{} could not save its record of being the primary"},
 {"divergence_not_saved", "{} could not record that its Redis missed a write"},
+{"quorum_only_not_saved", "{} could not record which kinds of writes it has taken"},
 {"history_not_saved", "{} could not save the cluster's history"},
 {"history_damaged", "{} found its copy of the cluster's history damaged"},
 {"spool_failed", "{} could not store a REST request"},

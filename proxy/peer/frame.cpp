@@ -21,6 +21,7 @@ void fields(auto& codec, MaybeConst<HelloFrame> auto& m) {
   for (auto* name : {&m.cluster, &m.node, &m.zone}) codec.text(*name, kNameBytesMax);
   if (codec.more()) codec(m.packs), codec.text(m.region, kNameBytesMax);
   if (codec.more()) codec(m.window_bytes_max);
+  if (codec.more(m.notes_async)) codec(m.notes_async);
 }
 
 void fields(auto& codec, MaybeConst<OpenFrame> auto& m) {

@@ -68,6 +68,7 @@ struct HelloFrame {
   std::uint32_t packs = 0;             // the formats of packing that its sender reads, as bits
   std::string region;                  // of a release that packs
   std::uint64_t window_bytes_max = 0;  // the most credit that it takes; 0: windows do not grow
+  bool notes_async = false;            // its streams send kAsyncNote in front of `async` writes
 };
 
 struct OpenFrame {

@@ -142,7 +142,8 @@ void Link::greet() {
                          .zone = own.zone,
                          .packs = offered_ ? kPackFormat : 0,
                          .region = own.region,
-                         .window_bytes_max = kTunnelWindowBytesMax};
+                         .window_bytes_max = kTunnelWindowBytesMax,
+                         .notes_async = true};
   // Straight to the channel: what waits in plain_ waits for the answer to this.
   FrameWriter frame;
   frame.put(FrameType::kHello, 0, encode(hello));

@@ -96,6 +96,7 @@ class Stream {
   std::uint64_t epoch() const { return epoch_; }
   // The node that the peer says it is; it has shown that it knows the cluster key.
   const std::string& peer_node() const;
+  bool notes_async() const;  // as in the peer's HelloFrame
   // Its link has ended, and on_stream_end() is to come in a moment.
   bool gone() const { return gone_; }
   // How many replicas must hold a `quorum` write there, as the far side has said; of kCommands it

@@ -95,6 +95,7 @@ void Stream::await_room() {
 }
 
 const std::string& Stream::peer_node() const { return link_->peer().node; }
+bool Stream::notes_async() const { return link_->peer().notes_async; }
 
 RoundTrip Stream::round_trip() const { return gone_ ? RoundTrip() : link_->timeouts_.slower(); }
 

@@ -50,7 +50,8 @@ class Relays::Relay final : public Pipe, private StampListener {
         node(stream.peer_node()),
         shared(stream.shared()),
         owner_(owner),
-        redis_(owner.redis_) {
+        redis_(owner.redis_),
+        is_async_(!stream.notes_async()) {
     stream.set_user(*this);
     join(stream);
     if (kind != StreamKind::kTunnel) return;
@@ -79,6 +80,13 @@ class Relays::Relay final : public Pipe, private StampListener {
       lapse_ = Lapse::kAsks;
       stream()->note(kLeaseBackNote);
     }
+    return true;
+  }
+  // Returns false while the stream still has to wait for the AsyncGate.
+  bool leave_gate() {
+    if (!passes_gate() && has_lease()) return false;
+    at_gate_ = false;
+    on_queued();
     return true;
   }
   void hold() {
@@ -147,6 +155,7 @@ class Relays::Relay final : public Pipe, private StampListener {
       return on_stream_hold();
     }
     if (payload == kHangUpNote) return hang_up();
+    is_async_ = is_async_ || payload == kAsyncNote;
     if (payload == kAwaitsLeaseNote) {
       lapse_ = Lapse::kStops;
       return on_queued();
@@ -232,6 +241,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   enum class Lapse : std::uint8_t { kRefuses, kStops, kStopped, kAsks };
 
   bool has_lease() const { return !owner_.lead_.lapsed && owner_.lease_.holds(epoch); }
+  bool passes_gate() const { return !is_async_ || owner_.lease_.async.admits(epoch, node); }
   bool is_in_use() const {
     return uv_now(owner_.loop_) - used_ms_ < kRelayInUseMs || (stream_full() && !subscribes);
   }
@@ -258,7 +268,12 @@ class Relays::Relay final : public Pipe, private StampListener {
              (owner_.reads_.vacant || uv_now(owner_.loop_) < owner_.lease_.reads_until_ms);
     }
     if (kind == StreamKind::kTunnel || epoch == kNextEpoch) return true;
-    if (!owner_.lead_.broken_off && has_lease()) return true;
+    const bool passes = passes_gate();
+    if (!owner_.lead_.broken_off && has_lease()) {
+      at_gate_ = !passes;
+      if (at_gate_) owner_.at_gate_.push_back(this);
+      return passes;
+    }
     if (lapse_ == Lapse::kStops && !owner_.lead_.holding && !parked && stream() != nullptr) {
       lapse_ = Lapse::kStopped;
       stream()->note(std::string(kStoppedNote) + std::to_string(written()));
@@ -267,7 +282,8 @@ class Relays::Relay final : public Pipe, private StampListener {
     return false;
   }
   bool is_stopped() const override {
-    return lapse_ >= Lapse::kStopped || (standby_ && epoch == kNextEpoch) || winds_down_;
+    return lapse_ >= Lapse::kStopped || (standby_ && epoch == kNextEpoch) || winds_down_ ||
+           at_gate_;
   }
   // What is parked waits for the end of what blocks, which its Redis tells when it is demoted.
   bool may_read() override {
@@ -360,6 +376,8 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   Relays& owner_;
   const SocketAddress redis_;
+  bool is_async_;
+  bool at_gate_ = false;
   bool has_turn_ = false;
   std::uint64_t used_ms_ = uv_now(owner_.loop_);  // when a request or a reply last passed
   std::optional<OpenWork> work_;                  // as its opener has said since the last hold()
@@ -611,6 +629,7 @@ void Relays::flush() {
     connects_.waiting.pop_front();
     next->take_turn();
   }
+  std::erase_if(at_gate_, [](Relay* relay) { return relay->leave_gate(); });
   for (std::size_t i = 0; i < dirty_.size(); ++i) {
     dirty_[i]->dirty = false;
     dirty_[i]->flush();
@@ -626,6 +645,7 @@ void Relays::bury(Relay& relay) {
   tunnels_ -= relay.kind == StreamKind::kTunnel;
   metrics_.relays.add(-1);
   std::erase(kept_back_, &relay);
+  std::erase(at_gate_, &relay);
   std::erase(connects_.waiting, &relay);
   buried_.push_back(relays_.take(relay));
 }

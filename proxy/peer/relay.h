@@ -9,6 +9,7 @@
 //   - Redis's answers are passed back only while the lease holds, too: Redis may have run the
 //     command late, when another node was already leading (I4). A stream that has sent
 //     kWindsDownNote is exempt, since its opener takes only a reply that began under the lease.
+//   - A stream that has sent kAsyncNote, or whose release sends none, waits for the AsyncGate.
 //   - Commands reach only the redis-server that was promoted; each connection asks first (I3).
 //   - A tunnel is let through while this node leads its epoch, or led it last, or follows it with
 //     a Redis that is in sync. A tunnel of an epoch that this node no longer follows ends. Its
@@ -54,6 +55,8 @@ inline constexpr std::size_t kRedisSaysBytesMax = 200;
 inline constexpr std::string_view kStoppedNote = "no lease after ";
 inline constexpr std::string_view kLeaseBackNote = "lease is back";
 inline constexpr std::string_view kAwaitsLeaseNote = "awaits lease";
+// From here on, the stream may bring writes that are acknowledged without a quorum.
+inline constexpr std::string_view kAsyncNote = "async";
 // The opener stops, and asks to close the sending side of the socket to Redis.
 inline constexpr std::string_view kHangUpNote = "hang up";
 
@@ -213,6 +216,7 @@ class Relays final : public StreamHost {
   } connects_;
   std::vector<Relay*> dirty_;
   std::vector<Relay*> kept_back_;  // have something to pass on, and no lease
+  std::vector<Relay*> at_gate_;    // wait for the AsyncGate
   std::vector<std::unique_ptr<Relay>> buried_;
 };
 

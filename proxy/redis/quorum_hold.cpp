@@ -92,6 +92,7 @@ std::optional<size_t> QuorumHold::question_index(Line line) {
 // WAIT gets a short timeout and is repeated as needed, because the number of replicas that a quorum
 // takes may fall while WAIT blocks.
 bool QuorumHold::put_wait(size_t index, unsigned replicas, uint32_t since_us) {
+  wait_asked_ = true;
   const std::string count = std::to_string(replicas);
   const std::string timeout_ms = std::to_string(kQuorumSliceMs);
   return put(index, static_cast<uint16_t>(replicas), since_us,

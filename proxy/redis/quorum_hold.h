@@ -21,6 +21,7 @@
 #include <map>
 #include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "conf/position.h"
@@ -67,6 +68,8 @@ class QuorumHold {
   // the command yet, nothing is queued and due() stays true.
   void ask_offset(Line line, uint32_t now_us);
   void ask_wait(Line line, unsigned replicas, uint32_t now_us);
+  // Whether a WAIT has been queued since the last call.
+  bool take_wait_asked() { return std::exchange(wait_asked_, false); }
   // Returns the byte offset in the queue up to which requests may be sent.
   uint64_t send_limit() { return asking() || stalled() ? find_limit() : RequestQueue::kNoFence; }
 
@@ -136,6 +139,7 @@ class QuorumHold {
   std::vector<Reply> take_replies(size_t count, bool enough);
 
   RequestQueue& queue_;
+  bool wait_asked_ = false;
   bool uncovered_ = false;  // a `quorum` request has no question behind it
   bool awaited_ = false;
   bool has_error_ = false;

@@ -20,15 +20,15 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {29, 28, 26, 25, 24, 18, 16, 15, 11}},
+    {0, {30, 29, 27, 26, 25, 19, 17, 16, 12, 1}},
     {1, {13, 12, 8, 6, 5, 3, 2, 1}},
     {4, {15, 13, 12, 11, 10, 9, 8, 5, 3, 1}},
     {5, {3, 2, 1}},
-    {6, {58, 57, 56, 55, 52, 51, 50, 44, 30, 24, 23, 22, 20, 12, 11}},
-    {8, {6, 5, 4, 3, 2, 1}},
+    {6, {59, 58, 57, 56, 53, 52, 51, 45, 31, 25, 24, 23, 21, 13, 12, 1}},
+    {8, {8, 7, 6, 5, 4, 3, 2, 1}},
     {10, {1}},
     {11, {2}},
-    {15, {29, 28, 26, 25, 24, 18, 16, 15, 11}},
+    {15, {30, 29, 27, 26, 25, 19, 17, 16, 12, 1}},
     {19, {1}},
     {21, {1}}};
 
@@ -45,9 +45,10 @@ std::vector<GroupMessage> one_of_each() {
   renew.lossless_from = 2;
   renew.writes = {2, {2, 9}, 30};
   renew.stale = {{2, 8}, {{"b2", {2, 7}, 60}}, {2, 5}};
+  renew.only_quorum = true;
   Promise promise;
   promise.epoch = 9;
-  promise.known = promise.alive = true;
+  promise.known = promise.alive = promise.only_quorum = true;
   promise.position = {3, 77};
   promise.checkpoint = {2, 55};
   promise.apart = 12;
@@ -73,7 +74,7 @@ std::vector<GroupMessage> one_of_each() {
           Prepare{6, 5, true, false, largest_electorate(), 0, 2},
           promise,
           Reject{6, 7, "c3", RejectReason::kNotReady, 40},
-          Elected{6, "b2", false, largest_electorate(), 0, false, 8, 4, 5},
+          Elected{6, "b2", false, largest_electorate(), 0, false, 8, 4, 5, true, true},
           Wish{Wish::Kind::kForce, 77, "c3"},
           WishResult{77, false, std::string(kReasonBytesMax, 'w')},
           BallotOver{8, "nobody", "c"},

@@ -53,6 +53,9 @@ class Consensus : private ConsensusState {
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
   // Call while a `quorum` write or a `strong` read waits, at this leader or for this voter's copy.
   void on_quorum_awaited(Instant now);
+  // Call when `epoch`, which this node leads or led last, may get a write that needs no quorum.
+  void on_async_write(Instant now, std::uint64_t epoch);
+  void set_expects_only_quorum(bool expects) { settings.expects_only_quorum = expects; }
   // Data that ends before this position is stale (kStaleLagBytes). The owner saves the position now
   // and then, and passes it to raise_stale_below() after a restart.
   Position stale_below() const { return stale_below_; }
@@ -268,6 +271,7 @@ class Consensus : private ConsensusState {
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
+    bool keeps_quorum = false;  // as in Choice
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
@@ -348,6 +352,7 @@ class Consensus : private ConsensusState {
   // --- stakes.cpp ---
 
   void watch_quorum_use(Instant now);
+  void learn_async_use(Instant now, const Renew& renew);
   void note_leader_offset(std::uint64_t offset, std::uint64_t recent_bytes);
   void note_stored_checkpoint(Instant now);
   void inherit_stale_record();

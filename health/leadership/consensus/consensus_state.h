@@ -113,6 +113,8 @@ struct ConsensusState {
     bool claimed = false;
     std::uint64_t lossless_from = 0;  // as in GroupView
     std::uint64_t last_accepted = 0;  // as in Elected
+    bool keeps_quorum = false;        // as in Choice
+    bool only_quorum = false;         // as in Elected, so about the epoch `last_accepted`
     bool forced = false;
     // The position of the winning Redis before its promotion.
     std::optional<Position> from;
@@ -130,6 +132,7 @@ struct ConsensusState {
     bool invited = false;  // this node is no voter, and won only because it held the most data
     bool allows_quorum = false;  // as in GroupView
     Instant checkpoints_ceased = kLongAgo;
+    Instant async_since = kNever;  // later Renews lack Renew::only_quorum
     OffsetTrail offsets;  // of the last kStaleLag
     OffsetTrail stored;   // LocalRedis::stored_checkpoint, over the same time
     OffsetTrail writes;   // the changes of LocalRedis::last_write, over kStaleSpan
@@ -174,6 +177,7 @@ struct ConsensusState {
     // `quorum` writes count this node's copy only up to this position. {} means no limit.
     Position counted_to;
     std::uint64_t leader_boot = 0, asked_ms = 0;
+    std::uint64_t offset = 0;  // as in Renew
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
     std::uint64_t told_offset_to_keep = 0;
@@ -202,6 +206,13 @@ struct ConsensusState {
     bool hands_over = false, stops = false;
   };
 
+  // Whether this process has heard of a write of `epoch` that needs no quorum. It is not saved, so
+  // a restarted node can only repeat what the leader says afterwards.
+  struct AsyncUse {
+    std::uint64_t epoch = 0;
+    bool heard = true;
+  };
+
   LeadershipSettings settings;
   const LeaseTimes times{settings.lease};
   GroupState state;
@@ -219,6 +230,7 @@ struct ConsensusState {
   std::optional<Change> change;
   std::optional<HandOver> hand_over;
   Resignation resignation;
+  AsyncUse async_use;
   News news;
   std::optional<Restore> restore;
   std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0
@@ -256,6 +268,11 @@ struct ConsensusState {
   bool is_pledged() const { return pledged_epoch != 0 && pledged_epoch == state.promised; }
   bool is_restoring() const { return restore && restore->epoch == 0; }
   bool holds_backup() const;
+  bool knows_only_quorum(std::uint64_t epoch) const {
+    return async_use.epoch == epoch && !async_use.heard;
+  }
+  // Whether this node leads, and a majority of the voters has heard of on_async_write().
+  bool has_told_async() const;
   const std::vector<Fork>& history() const { return history_of(state, redis); }
   std::optional<Position> own_position() const { return position_of(history(), redis); }
   const Fork* fork_of(std::uint64_t epoch) const;

@@ -257,6 +257,7 @@ void Consensus::ballot_progress(Instant now) {
     if (rival_may_know(choice.whole)) return try_again_or_yield(now);
     if ((all_heard() && !waits) || now >= decides_at(waits)) {
       if (!choice.absent.empty()) event("elect_without", without_in_words(choice), LogLevel::kWarn);
+      ballot_->keeps_quorum = choice.keeps_quorum;
       return announce(now, choice.winner);
     }
   } else if (hopeless()) {
@@ -424,6 +425,12 @@ Elected Consensus::result_of_ballot() const {
   // may have followed any earlier epoch, and a majority that needs them is a result of that force.
   const bool after_force = accepted != 0 && ballot_->epoch >= accepted + kForcedStep;
   const bool needs_blank = remembering < ballot_->electorate.majority();
+  const auto unaware = std::ranges::count_if(ballot_->promises, [&](const auto& one) {
+    const auto& [voter, its] = one;
+    return its.only_quorum && its.accepted == accepted && ballot_->electorate.has(voter);
+  });
+  const bool only_quorum = !after_force && ballot_->forced.empty() &&
+                           std::cmp_greater_equal(unaware, ballot_->electorate.majority());
   return {.epoch = ballot_->epoch,
           .winner = ballot_->winner,
           .forced = !ballot_->forced.empty() || (after_force && needs_blank),
@@ -432,7 +439,9 @@ Elected Consensus::result_of_ballot() const {
           .by_hand = ballot_->by_hand && ballot_->winner == ballot_->preferred,
           .boot = ballot_->promises.at(ballot_->winner).boot,
           .lossless_from = winner_lacks_nothing() ? ballot_->lossless_from : 0,
-          .last_accepted = after_force ? ballot_->epoch - 1 : accepted};
+          .last_accepted = after_force ? ballot_->epoch - 1 : accepted,
+          .keeps_quorum = ballot_->keeps_quorum,
+          .only_quorum = only_quorum};
 }
 
 void Consensus::announce(Instant now, const std::string& winner) {
@@ -476,6 +485,9 @@ void Consensus::become_leader(Instant now, const Elected& elected) {
   lead->forced_while = std::move(awaited);
   lead->lossless_from = elected.lossless_from;
   lead->last_accepted = elected.last_accepted;
+  lead->keeps_quorum = elected.keeps_quorum;
+  lead->only_quorum = elected.only_quorum;
+  async_use = {elected.epoch, !settings.expects_only_quorum};
   lead->forced = elected.forced;
   lead->invited = !elected.forced && !state.electorate.has(settings.node);
 }

@@ -264,6 +264,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
     renew.checkpoints_from = state.members.checkpoints_from;
     renew.writes = writes_so_far(now);
     renew.stale = stale_record_;
+    renew.only_quorum = knows_only_quorum(lead->epoch);
   }
   cut_to_fit(renew);
   if (in_split()) return send(node, SplitRenew{std::move(renew)});
@@ -410,6 +411,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (Position& own = state.members.checkpoints_from; is_newest && !in_split())
     own = std::max(std::min(own, {renew.epoch, 0}), renew.checkpoints_from);
   if (!in_split()) learn_writes(renew, is_newest);
+  learn_async_use(now, renew);
   if (state.forgetful && renew.readmitted == boot_) {
     state.forgetful = false;
     event("readmitted", "votes again from epoch " + std::to_string(renew.epoch));
@@ -419,6 +421,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   news.epoch = renew.epoch;
   news.valid_until = now + times.grant;
   news.ready = renew.ready;
+  news.offset = renew.offset;
   news.lossless_from = renew.lossless_from;
   news.quorum_copies = renew.quorum_copies;
   take_source(now, renew);

@@ -286,8 +286,10 @@ Promise Consensus::stated(bool shown) const {
   promise.boot = boot_;
   promise.writes = {state.members.quorum_epoch, stale_below_, recent_bytes_};
   promise.stale = stale_record_;
+  promise.only_quorum = knows_only_quorum(state.accepted);
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
   if (!fits(promise)) promise.stale = {};
+  if (!fits(promise)) promise.only_quorum = false;
   if (!fits(promise)) promise.writes = {}, promise.disk = {};
   if (!fits(promise)) promise.boot = 0;
   if (!fits(promise)) promise.behind.clear();

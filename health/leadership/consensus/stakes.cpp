@@ -75,6 +75,33 @@ void Consensus::learn_writes(const Renew& renew, bool is_newest) {
     stale_record_.confirmed = std::max(confirmed, renew.stale.confirmed);
 }
 
+// --- whether an epoch has only `quorum` writes (health/history/quorum_only.md) -------------------
+
+void Consensus::on_async_write(Instant now, std::uint64_t epoch) {
+  if (!knows_only_quorum(epoch)) return;
+  async_use.heard = true;
+  if (!lead) return;
+  // A Grant names its Renew by the millisecond, and one may have been sent in this one.
+  lead->async_since = now;
+  lead->next_round = earlier_of(lead->next_round, now + milliseconds(1));
+  settle(now);
+}
+
+bool ConsensusState::has_told_async() const {
+  if (!lead || lead->async_since == kNever) return false;
+  const auto told = std::ranges::count_if(state.electorate.voters, [&](const std::string& voter) {
+    return is_self(voter) || known_of(voter).granted > lead->async_since;
+  });
+  return std::cmp_greater_equal(told, state.electorate.majority());
+}
+
+void Consensus::learn_async_use(Instant now, const Renew& renew) {
+  // Just after a restart, this Renew may be older than one that the previous process has granted.
+  const bool may_be_late = now < resting_until && renew.epoch <= promised_before_start_;
+  if (renew.only_quorum && (may_be_late || async_use.epoch == renew.epoch)) return;
+  async_use = {renew.epoch, !renew.only_quorum};
+}
+
 // --- which data is stale -------------------------------------------------------------------------
 
 void Consensus::note_leader_offset(std::uint64_t offset, std::uint64_t recent_bytes) {

@@ -28,6 +28,8 @@ constexpr uint64_t kNamePollMs = 100;
 // would then be made to reconnect over and over.
 constexpr Duration kWatchStays = seconds(2);
 
+DirectClients unlisted() { return {{}, {}, true}; }
+
 int small_int(const ParsedReply& reply) {
   constexpr int64_t kMost = 1 << 20;
   return static_cast<int>(std::clamp(reply.integer, -kMost, kMost));
@@ -290,9 +292,9 @@ void RedisWatch::ask_clients() {
   // chooses a new pause according to the reply's size.
   list_clients_at_ = now() + pause_after_list(kReplyBytesMax);
   std::optional<std::set<std::string>> own = own_connections_to(found_);
-  if (!own) return;
+  if (!own) return hooks_.on_direct_clients(unlisted());
   client_.ask({{"CLIENT", "LIST"}}, [this, ours = std::move(*own)](const ParsedReply& reply) {
-    if (reply.kind != ParsedReply::Kind::kText) return;
+    if (reply.kind != ParsedReply::Kind::kText) return hooks_.on_direct_clients(unlisted());
     list_clients_at_ = now() + pause_after_list(reply.text.size());
     hooks_.on_direct_clients(read_direct_clients(reply.text, ours, found_.family() == AF_UNIX));
   });

@@ -122,6 +122,10 @@ class Upstream : public ServerConnection, protected StreamUser {
   void on_quorum_count(unsigned replicas);
   // Releases the withheld replies if the voters have caught up, or the time is over.
   void check_voters();
+  // This node's AsyncGate has opened.
+  void on_async_admitted() {
+    if (async_queued_) mark_dirty();
+  }
 
   // --- memory
   bool withholds() const { return quorum_.bytes() + intake_.kept_bytes() != 0; }
@@ -218,6 +222,10 @@ class Upstream : public ServerConnection, protected StreamUser {
     return traits_.leased && socket_.parked_since_ms == 0 && !winds_down();
   }
   bool may_use_redis();
+  // Whether the request may change data, and be answered before a quorum has that change.
+  bool is_async_write(const Entry& entry);
+  // Call if `async_queued_`. False: nothing may be sent until on_async_admitted().
+  bool announce_async();
   void choose_copies();
   void keep_leased_reads(const Client& client, const Entry& entry);
   virtual Unfinished unfinished() { return {}; }
@@ -330,6 +338,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   const uint8_t seat_;
   SocketState socket_;
   bool one_at_a_time_ = traits_.one_at_a_time;
+  bool async_queued_ = false;  // an `async` write has been queued since announce_async()
   uint64_t read_by_ms_ = 0;  // at a replica: whatever it has answered ran before this
 
   RequestQueue queue_;

@@ -297,6 +297,9 @@ void Upstream::become_ready() {
   positions_.tags().set_epoch(backend_.target().epoch);
   // The time spent waiting for a connection is not Redis's latency.
   for (size_t i = 0; i < queue_.size(); ++i) queue_[i].start_us = worker_.now_us();
+  // Requests that an earlier connection has announced may have stayed in the queue.
+  const auto is_async = [this](const Entry& entry, uint64_t) { return is_async_write(entry); };
+  async_queued_ = queue_.find(is_async).index != queue_.size();
   mark_dirty();
   backend_.on_upstream_ready(*this);
 }

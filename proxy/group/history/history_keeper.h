@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "health/history/observer.h"
+#include "health/history/quorum_only.h"
 #include "health/history/record.h"
 #include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/network/messenger.h"
@@ -28,6 +29,9 @@ class HistoryKeeper {
 
   // Sets how much set-aside data at this member still needs an operator.
   void set_unresolved(SetAside open) { unresolved_ = open; }
+  void state(std::int64_t unix_ms, const history::QuorumOnly& fact) {
+    exchange_.state(unix_ms, fact);
+  }
   // Call at the end of each round of the Group, and at least once a second.
   void on_round(const history::Observer::Sight& sight);
   // Takes the next `bytes` of the primary's replication stream, which end at `offset`.

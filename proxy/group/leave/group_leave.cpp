@@ -130,6 +130,7 @@ void Group::follow_leave() {
     // A member that has not heard of the leave may still use its read lease.
     if (clock_now() >= read_leases_.grantor().all_ended())
       lease_.safe.set({plan.epoch, kEveryOffset});
+    lease_.async.open(plan.epoch);
     lease_.set(plan.epoch, kNever);
   }
   if (!redis_.started()) return;

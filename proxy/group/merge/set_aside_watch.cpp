@@ -63,6 +63,11 @@ void SetAsideWatch::on_saved(const merge::Split& split) {
           : merge::StreamRange{split.shared_replid, split.fork, split.shared_end};
 }
 
+void SetAsideWatch::on_unacknowledged(const std::string& merge_id) {
+  if (!seen_.writes || seen_.inheritance.unacknowledged.contains(merge_id)) return;
+  due_ |= news_.unacknowledged.insert(merge_id).second;
+}
+
 std::optional<SetAside> SetAsideWatch::open() const {
   if (!seen_.writes) return std::nullopt;
   return SetAside{*seen_.writes, seen_.files.size()};
@@ -79,6 +84,8 @@ void SetAsideWatch::advance(Instant now) {
                   [&](auto& each) { return std::ranges::count(kept.inherited, each) != 0; });
     std::erase_if(news_.merged,
                   [&](auto& each) { return std::ranges::count(kept.merged, each) != 0; });
+    std::erase_if(news_.unacknowledged,
+                  [&](auto& each) { return kept.unacknowledged.contains(each); });
     // A large log that keeps changing is read for at most half of the time.
     look_at_ = now + std::max(kRecountPause, now - began_);
   }

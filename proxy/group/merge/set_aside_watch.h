@@ -35,6 +35,8 @@ class SetAsideWatch {
   void recount() { due_ = true; }
   // Call when the writes of `split` have been saved.
   void on_saved(const merge::Split& split);
+  // Closes the writes of a merge, because no client got a reply to them. Call in each round.
+  void on_unacknowledged(const std::string& merge_id);
 
   // Returns nothing until the files have been read once.
   std::optional<SetAside> open() const;
