@@ -6,6 +6,7 @@ its transaction (I6 and I10 in session/invariants.md)."""
 # full: release --server valkey-9
 import pathlib
 import signal
+from collections.abc import Sequence
 
 from disks import UNBUFFERED_AOF, boot, copy_of, cut_power, force, put_back, wait_appending, wait_checkpointed
 from splits import (Bookkeeper, MergingCluster, Split, ask, at_redis, filed, losers_of, read_books, wait_merge,
@@ -80,38 +81,103 @@ def i6_a_second_crash_with_a_shorter_file_merges_nothing_again(stage: Stage) -> 
         assert filed(loser) <= {("n", b"1", "unverified"), ("a", b"1", "unverified")}
 
 
+def with_small_backlog(stage: Stage) -> Cluster:
+    return MergingCluster(stage, redis=(*UNBUFFERED_AOF, "--repl-backlog-size", "1mb"),
+                          text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576\n")
+
+
+def records_of(node: ClusterNode) -> pathlib.Path:
+    return pathlib.Path(node.data_dir, "merge.forks")
+
+
+def wait_recorded(nodes: Sequence[ClusterNode], replid: str) -> None:
+    wait_until(lambda: all(records_of(node).exists() and replid in records_of(node).read_text() for node in nodes), 60,
+               "the record of the fork")
+
+
+def replicate_after_last_checkpoint(cluster: Cluster, primary: ClusterNode, *commands: str) -> None:
+    """Keeps the primary from writing another checkpoint, so that none marks the end of `commands`."""
+    offset = at_redis(primary, "ACL SETUSER default -function -set -eval", *commands, "ROLE")[-1][1]
+    wait_until(lambda: all(int(node.redis_info("master_repl_offset")) >= offset for node in cluster.nodes), 60, "copies")
+
+
+def stay_away(split: Split) -> list[ClusterNode]:
+    """Restarts the loser's Redis, and overwrites the backlogs of the other members. Returns those, winner first."""
+    others = sorted((node for node in split.cluster.nodes if node is not split.loser),
+                    key=lambda node: node is not split.winner)
+    wait_recorded(others, split.loser.redis_info("master_replid"))
+    end = int(split.loser.redis_info("master_repl_offset"))
+    split.loser.redis.kill()
+    split.loser.redis.restart()
+    ask(split.winner, *[["SET", "ballast", bytes(100_000)]] * 30)
+    wait_until(lambda: all(int(node.redis_info("repl_backlog_first_byte_offset")) > end for node in others), 60,
+               "an overflow")
+    return others
+
+
+def restart_without_records(nodes: Sequence[ClusterNode], forgetful: Sequence[ClusterNode]) -> None:
+    for node in nodes:
+        node.kill()
+    for node in forgetful:
+        records_of(node).unlink()
+    for node in nodes:
+        node.start()
+
+
+def increments_of(node: ClusterNode) -> list[tuple[str, int, str]]:
+    """Returns all lines of the conflict log. The increment is 0 for other writes."""
+    return sorted((line["key"], int(line.get("increment", 0)), line["reason"]) for line in losers_of(node))
+
+
+@only_azimuth
+def i10_a_late_return_is_exact_after_restarts_and_another_election(stage: Stage) -> None:
+    """The last shared writes follow the last checkpoint, and look like the lost ones."""
+    with with_small_backlog(stage) as cluster:
+        primary = settled_primary(cluster, "SET old 1")
+        replicate_after_last_checkpoint(cluster, primary, "INCRBY n 1", "SETEX session 9999 1", "INCRBY n 2")
+        split = Split(cluster, primary).write(loser=["MULTI", "INCRBY n 4", "DECRBY m 4", "EXEC"], winner=["DEL session"])
+        maker, other = stay_away(split)
+        restart_without_records([maker, other], forgetful=[maker])
+        if cluster.wait_primary(among=[maker, other]) is maker:
+            cluster.switch_over(maker, other.id)
+        wait_merge(primary.start(), "done", "failed")
+        assert ask(wait_settled(cluster), "MGET n m session") == [[b"3", None, None]]
+        assert increments_of(primary) == [("m", -4, "unmerged"), ("n", 4, "unmerged")]
+        assert len({line["unit"] for line in losers_of(primary)}) == 1
+
+
 @only_azimuth
 @needs((7, 0))
-def i10_without_the_primarys_backlog_only_the_last_keys_are_filed_as_values(stage: Stage) -> None:
-    with MergingCluster(stage, redis=(*UNBUFFERED_AOF, "--repl-backlog-size", "1mb"),
-                        text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576\n") as cluster:
+def i10_without_a_record_and_a_backlog_the_last_writes_are_unverified(stage: Stage) -> None:
+    """That is so if the other members ran release 0.6.0 at the election."""
+    with with_small_backlog(stage) as cluster:
         settled_primary(cluster, "SET old 1")
-        split = Split(cluster, settled_primary(cluster, "INCR n"))
-        split.write(loser=["INCR n"], winner=["SET old 2", *[["SET", "ballast", bytes(100_000)]] * 30])
-        wait_until(lambda: int(split.winner.redis_info("repl_backlog_histlen")) < 2_000_000, 60, "an overflow")
-        split.loser.redis.kill()
-        split.loser.redis.restart()
-        split.heal("failed")
-        assert ask(split.loser, "GET n") == [b"1"] and filed(split.loser) == {("n", b"2", "unverified")}
-        assert not losers_of(split.loser)[0].get("increment")
+        split = Split(cluster, settled_primary(cluster, "INCR n")).write(loser=["INCRBY lost 4"], winner=["SET old 2"])
+        others = stay_away(split)
+        restart_without_records(others, forgetful=others)
+        wait_merge(split.loser.start(), "done", "failed")
+        assert ask(wait_settled(cluster), "MGET n lost") == [[b"1", None]]
+        assert increments_of(split.loser) in ([("lost", 4, "unverified")], [("lost", 4, "unverified"), ("n", 1, "unverified")])
 
 
 @only_azimuth
 @needs((7, 0))
-def i10_after_an_election_from_files_the_last_keys_are_filed_and_no_snapshot(stage: Stage) -> None:
+def i10_after_an_election_from_files_the_winners_file_shows_the_fork(stage: Stage) -> None:
     with MergingCluster(stage, redis=UNBUFFERED_AOF) as cluster:
-        primary = settled_primary(cluster, "SET old 1", "INCR n")
+        primary = settled_primary(cluster, "SET old 1")
         others = [node for node in cluster.nodes if node is not primary]
+        replicate_after_last_checkpoint(cluster, primary, "INCRBY n 1")
         primary.process.send_signal(signal.SIGSTOP)
         cut_power(others)
-        at_redis(primary, "CONFIG SET min-replicas-to-write 0", "INCR n")
+        at_redis(primary, "CONFIG SET min-replicas-to-write 0", "INCRBY n 2")
         cut_power([primary])
         boot(others)
         force(others[0], others[0])
         cluster.wait_primary(among=others)
         boot([primary])
-        wait_merge(primary, "failed")
-        assert ask(wait_settled(cluster), "GET n") == [b"1"] and filed(primary) == {("n", b"2", "unverified")}
+        wait_merge(primary, "done", "failed")
+        assert ask(wait_settled(cluster), "GET n") == [b"1"]
+        assert increments_of(primary) == [("n", 2, "unmerged")]
         assert not list(pathlib.Path(primary.data_dir).glob("merge-*.rdb"))
 
 
