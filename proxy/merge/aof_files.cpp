@@ -149,7 +149,7 @@ AppendedFiles open_appended(Redis& redis) {
     const AofLook look(redis.info(), settings, files);
     std::uint64_t cut_max = UINT64_MAX;
     AofAccess access = look.verdict(redis.info(), cut_max);
-    if (access.is_readable()) return {std::move(access), std::move(files)};
+    if (access.is_readable()) return {std::move(access), std::move(files), look.bytes()};
     if (looks == kLooksMax || access.state != State::kChanging) return {std::move(access)};
   }
 }

@@ -54,6 +54,7 @@ class AofLook {
   // `after` is an INFO reply from after the look. Use the files only if the result is readable.
   // `cut_max` is as in AofSizes, and is lowered for the next look at the same Redis process.
   AofAccess verdict(const InfoFields& after, std::uint64_t& cut_max) const;
+  std::uint64_t bytes() const { return sizes_.found; }
 
  private:
   bool add(JoinedFiles& files, const std::filesystem::path& path);
@@ -70,6 +71,9 @@ struct AppendedFiles {
   // The commands since the last finished rewrite. The single file of Redis 6 begins with its RDB
   // preamble. Holds no file unless `access` is readable, which must not be taken for "no writes".
   JoinedFiles files = {};
+  // The size of all files with the base file, as Redis counts it in aof_current_size. That count is
+  // higher by a write that Redis has cut off at its start.
+  std::uint64_t bytes = 0;
 };
 
 // Throws Failure if Redis does not answer.
