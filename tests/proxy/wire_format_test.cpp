@@ -17,6 +17,7 @@
 #include "health/gossip/gossip_packet.h"
 #include "health/history/exchange.h"
 #include "health/history/facts.h"
+#include "health/history/quorum_only.h"
 #include "health/impairment/prober.h"
 #include "health/leadership/leadership_messages.h"
 #include "health/operations/leave.h"
@@ -137,7 +138,7 @@ std::vector<GroupMessage> group_messages(Values v) {
     return Renew{v.n(), v.n(), v.n(), v.n(), v.flag(), v.n(), v.electorate(),
                  {{v.n(), v.text(), v.n()}}, v.n(), v.n(), v.text(), v.n(), v.flag(), v.position(),
                  {{v.n(), v.n(), v.n()}}, v.position(), v.n(), {v.n(), v.position(), v.n()},
-                 stale};
+                 stale, true};
   };
   add(renew());
   add(SplitRenew{renew()});
@@ -156,9 +157,10 @@ std::vector<GroupMessage> group_messages(Values v) {
               {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten},
               v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
               v.flag(), v.n(), v.n(), v.position(), {v.n(), v.position(), v.n()},
-              {v.flag(), v.flag(), v.flag(), v.flag(), true}, stale});
+              {v.flag(), v.flag(), v.flag(), v.flag(), true}, stale, true});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
-  add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n(), v.n(), v.n()});
+  add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n(), v.n(), v.n(),
+              true, true});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
   add(WishResult{v.n(), v.flag(), v.text(), WishStanding::kNotYet});
   add(BallotOver{v.n(), v.text(), v.text()});
@@ -512,6 +514,8 @@ TEST_CASE("the history's datagrams, file and facts keep their bytes") {
     history::Began began{term(v), term(v),  v.n(),    v.n(),   v.n(),
                          v.n(),   v.flag(), v.flag(), v.flag()};
     began.start = {history::Start::From::kCheckpoint, v.position(), v.text(), v.flag()};
+    began.keeps_quorum = v.flag(), began.holds_earlier = v.flag(), began.only_quorum = v.flag();
+    began.lacks = history::Span{v.n(), v.n()};
     return began;
   });
   pin_fact([&](Values v) {
@@ -526,11 +530,15 @@ TEST_CASE("the history's datagrams, file and facts keep their bytes") {
   pin_fact([](Values v) { return history::MembersChanged{v.n(), v.n(), v.text()}; });
   pin_fact([](Values v) { return history::Unresolved{v.text(), {v.n(), v.n()}}; });
   pin_fact([&](Values v) { return history::Held{term(v), v.flag(), {{v.n(), v.n(), v.n()}}}; });
+  pin_fact([&](Values v) { return history::QuorumOnly{term(v)}; });
+  pin_fact(
+      [](Values v) { return history::AofRead{v.text(), v.text(), v.flag(), v.flag(), v.text()}; });
 }
 
 TEST_CASE("the frames and notes of a link keep their bytes") {
   const auto hello = [](Values v) {
-    return HelloFrame{v.n(), v.n(), v.n(), v.text(), v.text(), v.text(), v.n(), v.text(), v.n()};
+    return HelloFrame{v.n(),    v.n(), v.n(),    v.text(), v.text(),
+                      v.text(), v.n(), v.text(), v.n(),    true};
   };
   const auto open = [](Values v) {
     return OpenFrame{StreamKind::kReads, v.n(), v.text(), v.flag()};

@@ -24,6 +24,12 @@ history::Tail tail_for_history(const merge::MergeStatus& status) {
 }  // namespace
 
 void Group::keep_history(Instant now) {
+  if (redis_.bypass().found().may_write) quorum_only_.on_direct_client(now);
+  if (const auto ended = quorum_only_.on_round(barrier_.state().promised))
+    history_.state(history_unix_ms(now), *ended);
+  for (const history::MergeAt& each : history_.report()->unacknowledged) {
+    if (each.member == gossip_.self().id) merges_.set_aside().on_unacknowledged(each.merge_id);
+  }
   if (const auto open = merges_.set_aside().open()) history_.set_unresolved(*open);
   merge::MergeReport merges = merges_.report();
   const NodeRecord* const primary = gossip_.find(published_.leader);
@@ -37,7 +43,10 @@ void Group::keep_history(Instant now) {
                      .tail = tail_for_history(merges.last),
                      .merging = merges_.pending() || merges.last.under_way(),
                      .merged = std::move(merges.merged),
-                     .info = pilot() != nullptr ? &pilot()->last_info() : nullptr});
+                     .info = pilot() != nullptr ? &pilot()->last_info() : nullptr,
+                     .aof = {.merge_id = std::move(merges.aof.id),
+                             .exact = merges.aof.exact,
+                             .why = std::move(merges.aof.why)}});
 }
 
 }  // namespace azimuth
