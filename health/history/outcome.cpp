@@ -47,13 +47,22 @@ std::string count_of_writes(std::uint64_t count) {
   return std::to_string(count) + (count == 1 ? " write" : " writes");
 }
 
-// Adds the counts of `tails` to `record`, and returns them in words. Sets the fate if there are
+// Whether the merge of `tail` has ended, and has counted every write. A merge of an exact tail also
+// fails if it comes too late, and then sets all its writes aside.
+bool is_counted(const Tail& tail, const Succession& change) {
+  const bool is_exact = change.aof && change.aof->exact && change.aof->key() == tail.key();
+  return tail.state == Tail::State::kDone ||
+         (tail.state == Tail::State::kFailed && is_exact && tail.set_aside != 0);
+}
+
+// Adds the counts of the tails to `record`, and returns them in words. Sets the fate if there are
 // any.
 std::vector<std::string> count_tails(const Succession& change, Record& record) {
   std::vector<std::string> parts;
   for (const Tail& tail : change.tails) {
     record.merged += tail.merged;
-    if (tail.state != Tail::State::kFailed && is_unacknowledged(tail, change, record)) {
+    const bool keeps_more = tail.state == Tail::State::kFailed && !is_counted(tail, change);
+    if (!keeps_more && is_unacknowledged(tail, change, record)) {
       record.unacknowledged += tail.superseded + tail.set_aside;
       continue;
     }
@@ -84,7 +93,7 @@ std::string judge_aof(const Succession& change, Record& record) {
   bool has_counts = false;
   for (const Tail& tail : change.tails) {
     if (tail.member != read.member) continue;
-    if (tail.state != Tail::State::kDone) return {};
+    if (!is_counted(tail, change)) return {};
     has_counts = has_counts || (tail.merged | tail.superseded | tail.set_aside) != 0;
   }
   record.aof = Aof::kExact;

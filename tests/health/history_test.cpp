@@ -246,11 +246,17 @@ TEST_CASE_METHOD(Ordinary, "history: an AOF shows what it holds, and leaves the 
   }
   SECTION("it holds writes, whose count arrives later") {
     read.has_tail = true, tail.set_aside = 5;
+    tail.state = GENERATE(Tail::State::kDone, Tail::State::kFailed);
     state(read);
     CHECK(last().aof == Aof::kNone);
     state(tail);
     CHECK(last().aof == Aof::kExact);
     CHECK(says("5 writes set aside at a; the AOF of a holds no other write"));
+  }
+  SECTION("its merge has failed without a count") {
+    read.has_tail = true, tail.state = Tail::State::kFailed;
+    state(read, tail);
+    CHECK(last().aof == Aof::kNone);
   }
   SECTION("it cannot be read") {
     read.exact = false, read.why = "no permission";
