@@ -259,6 +259,14 @@ def one_value_turns_quorum_on(stage: Any) -> None:
 
 
 @test
+def azimuth_may_only_read_the_volume_of_redis(_: Any) -> None:
+    mounts = [mount for each in containers(render({})) for mount in each["volumeMounts"]
+              if mount["name"] == "redis-data"]
+    assert sorted((each["mountPath"], each.get("readOnly", False)) for each in mounts) == [
+        ("/data", False), ("/data", True)]
+
+
+@test
 def the_number_of_replicas_is_not_in_the_pods(stage: Any) -> None:
     one, five = render({"replicas": 1}), render({"replicas": 5})
     check_settings(stage, one)
