@@ -184,7 +184,8 @@ class EntryWriter {
       for (const DbCommand& command : line.commands) loaded.keys.merge(keys_written_by(command));
       has_value |= !line.commands.empty();
       line.is_unwritable = line.commands.empty() && write.kind == Kind::kStream && write.value;
-      loaded.hold_if(line.is_unwritable && entry.is_unit && !wanted_.keep_existing, kOnlyAdditions);
+      const bool must_be_whole = entry.is_unit && wanted_.on_existing() == OnExisting::kHoldBack;
+      loaded.hold_if(line.is_unwritable && must_be_whole, kOnlyAdditions);
       if (!loaded.obstacle.empty()) line.commands.clear();
     }
     keep_distinct(loaded.ids);

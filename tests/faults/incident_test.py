@@ -1,6 +1,7 @@
 """Follows examples/manual/incident.md on a real cluster, and interrupts `azimuth conflicts --apply` (I10)."""
 # load: 55 s, 20 % of a core
 # checks: release
+import base64
 import json
 import pathlib
 import re
@@ -8,6 +9,7 @@ import re
 from splits import MergingCluster, Split, ask, at_redis, restore, wait_settled
 
 import harness
+import resp
 from cluster import Cluster, ClusterNode
 from conflicts import begin, output_of, wait_open
 from harness import Stage, only_azimuth, wait_until
@@ -105,14 +107,15 @@ def check_leaving_out(cluster: Cluster, holder: ClusterNode, primary: ClusterNod
     assert "--" not in output_of(holder, "conflicts --apply --merge keep", 1)
 
     at_redis(primary, "ACL SETUSER hasty on nopass ~* +@all -wait")
-    assert "Run the command again" in output_of(holder, "conflicts --apply --merge keep --keep-existing --user hasty", 1)
+    keeping = "conflicts --apply --merge keep --keep-existing"
+    assert "Run the command again" in output_of(holder, keeping + " --user hasty", 1)
     assert actions(holder, "--merge keep --keep-existing") == ["close"] + ["leave-out"] * 3
     for applied in ("1 write", "0 writes"):
-        said = output_of(holder, "conflicts --apply --merge keep --keep-existing")
+        said = output_of(holder, keeping)
         assert "key=old: the present value stays" in said and "key=hash, in part" in said, said
         assert said.endswith(f"applied {applied} of {holder.id}; left out 2\n"), said
     assert at_redis(primary, *read) == [[b"1", b"2"], [b"2", None], b"1"]
-    wait_open(cluster, holder, 8)
+    wait_open(cluster, holder, 10)
     assert "applied 1 write" in output_of(holder, "conflicts --apply --merge keep --overwrite")
     assert at_redis(primary, *read, "KEYS azimuth:m*") == [[b"1", b"1"], [b"2", None], b"1", []]
 
@@ -126,19 +129,25 @@ def trying_tears_nothing_and_repeats_nothing(stage: Stage) -> None:
         keep = {"merge": "keep", "unit": 1}
         field = {**keep, "key": "hash", "type": "hash", "offset": 2}
         compared = {"merge": "compared", "reason": "unverified", "increment": "", "offset": 9}
+        acking = {"merge": "ack", "unit": 1, "increment": ""}
+        ack = base64.b64encode(resp.encode("XACK s group 1-1".split())).decode()
         restart_with_log(holder, {**keep, "key": "n"}, {**keep, "key": "old", "increment": ""},
                          {**field, "field": "old", "increment": ""}, {**field, "field": "count"},
                          {**compared, "key": "bob"}, {**compared, "key": "ann"},
                          {"merge": "twice", "key": "k", "unit": 1, "increment": ""},
                          {"merge": "twice", "key": "k", "unit": 2, "increment": ""},
+                         {**acking, "key": "done"}, {**acking, "key": "s", "type": "stream", "value": ack},
                          {"key": "piped"}, {"key": "printed", "formerly": "unverified"})
         primary = cluster.wait_whole()
-        wait_open(cluster, holder, 9)
+        wait_open(cluster, holder, 11)
         check_leaving_out(cluster, holder, primary)
 
         # The second transaction meets the value of the first.
         assert actions(holder, "--merge twice", 1) == ["write", "hold-back"]
-        assert output_of(holder, "conflicts --apply --merge twice", 1).endswith(f"1 write of {holder.id}; held back 1\n")
+        assert f"1 write of {holder.id}; held back 1" in output_of(holder, "conflicts --apply --merge twice", 1)
+
+        assert actions(holder, "--merge ack", 1) == ["hold-back"] * 2
+        assert actions(holder, "--merge ack --overwrite") == ["write", "leave-out"]
 
         # Release 0.6.0 logged the halves of a transfer without a unit.
         for options in ("", "--reason unverified"):
