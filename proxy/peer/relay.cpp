@@ -51,7 +51,7 @@ class Relays::Relay final : public Pipe, private StampListener {
         shared(stream.shared()),
         owner_(owner),
         redis_(owner.redis_),
-        is_async_(!stream.notes_async()) {
+        async_(stream.notes_async() ? Async::kNone : Async::kPossible) {
     stream.set_user(*this);
     join(stream);
     if (kind != StreamKind::kTunnel) return;
@@ -85,7 +85,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   // Returns false while the stream still has to wait for the AsyncGate.
   bool leave_gate() {
     if (!passes_gate() && has_lease()) return false;
-    at_gate_ = false;
+    async_ = Async::kPossible;
     on_queued();
     return true;
   }
@@ -155,7 +155,7 @@ class Relays::Relay final : public Pipe, private StampListener {
       return on_stream_hold();
     }
     if (payload == kHangUpNote) return hang_up();
-    is_async_ = is_async_ || payload == kAsyncNote;
+    if (payload == kAsyncNote) async_ = std::max(async_, Async::kPossible);
     if (payload == kAwaitsLeaseNote) {
       lapse_ = Lapse::kStops;
       return on_queued();
@@ -224,7 +224,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   // It hears the rest with the answer, so a thousand such readers cost nothing while a replica
   // stalls.
   void on_floor(std::uint64_t applied) {
-    if (told_floor_ <= applied || uv_now(owner_.loop_) - answered_ms_ < kReaderIdleMs) tell_floor();
+    if (told_.floor <= applied || uv_now(owner_.loop_) - told_.at_ms < kReaderIdleMs) tell_floor();
   }
 
   const StreamKind kind;
@@ -239,9 +239,13 @@ class Relays::Relay final : public Pipe, private StampListener {
   // What a write without the lease leads to. Once the opener knows how much Redis has got, that
   // must stay true until the opener itself says to go on (I6).
   enum class Lapse : std::uint8_t { kRefuses, kStops, kStopped, kAsks };
+  // Whether the stream may bring `async` writes, and waits with them for the AsyncGate.
+  enum class Async : std::uint8_t { kNone, kPossible, kAtGate };
 
   bool has_lease() const { return !owner_.lead_.lapsed && owner_.lease_.holds(epoch); }
-  bool passes_gate() const { return !is_async_ || owner_.lease_.async.admits(epoch, node); }
+  bool passes_gate() const {
+    return async_ == Async::kNone || owner_.lease_.async.admits(epoch, node);
+  }
   bool is_in_use() const {
     return uv_now(owner_.loop_) - used_ms_ < kRelayInUseMs || (stream_full() && !subscribes);
   }
@@ -252,13 +256,13 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void tell_floor() {
     const Position floor = owner_.reads_.floor;
-    if (kind != StreamKind::kReads || floor.epoch != epoch || floor.offset <= told_floor_) return;
-    told_floor_ = floor.offset;
+    if (kind != StreamKind::kReads || floor.epoch != epoch || floor.offset <= told_.floor) return;
+    told_.floor = floor.offset;
     if (stream() != nullptr) stream()->note(floor_note(floor));
   }
   void end_turn() { owner_.connects_.unanswered -= std::exchange(has_turn_, false); }
   void before_answer() {
-    answered_ms_ = uv_now(owner_.loop_);
+    told_.at_ms = uv_now(owner_.loop_);
     tell_floor();
   }
   // A replica may read on while the lease is being renewed: what it gets is of its own epoch.
@@ -270,9 +274,10 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (kind == StreamKind::kTunnel || epoch == kNextEpoch) return true;
     const bool passes = passes_gate();
     if (!owner_.lead_.broken_off && has_lease()) {
-      at_gate_ = !passes;
-      if (at_gate_) owner_.at_gate_.push_back(this);
-      return passes;
+      if (passes) return true;
+      async_ = Async::kAtGate;
+      owner_.waiting_.at_gate.push_back(this);
+      return false;
     }
     if (lapse_ == Lapse::kStops && !owner_.lead_.holding && !parked && stream() != nullptr) {
       lapse_ = Lapse::kStopped;
@@ -283,13 +288,13 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   bool is_stopped() const override {
     return lapse_ >= Lapse::kStopped || (standby_ && epoch == kNextEpoch) || winds_down_ ||
-           at_gate_;
+           async_ == Async::kAtGate;
   }
   // What is parked waits for the end of what blocks, which its Redis tells when it is demoted.
   bool may_read() override {
     return kind != StreamKind::kCommands || parked || epoch == kNextEpoch || has_lease();
   }
-  void on_kept_back() override { owner_.kept_back_.push_back(this); }
+  void on_kept_back() override { owner_.waiting_.kept_back.push_back(this); }
   void on_connected() override {
     // A standby's connection ends with its process, so that is the one which will be promoted. Any
     // answer shows that Redis has accepted it.
@@ -376,8 +381,7 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   Relays& owner_;
   const SocketAddress redis_;
-  bool is_async_;
-  bool at_gate_ = false;
+  Async async_;
   bool has_turn_ = false;
   std::uint64_t used_ms_ = uv_now(owner_.loop_);  // when a request or a reply last passed
   std::optional<OpenWork> work_;                  // as its opener has said since the last hold()
@@ -388,8 +392,9 @@ class Relays::Relay final : public Pipe, private StampListener {
   FrameCount standby_frames_;
   bool winds_down_ = false;
   // Of a stream of reads.
-  std::uint64_t told_floor_ = 0;
-  std::uint64_t answered_ms_ = 0;
+  struct {
+    std::uint64_t floor = 0, at_ms = 0;  // the last floor that it was told; its last answer
+  } told_;
   // Of a stream that wants stamps.
   std::shared_ptr<PositionAsker> asker_;
   FrameCount frames_;
@@ -629,13 +634,13 @@ void Relays::flush() {
     connects_.waiting.pop_front();
     next->take_turn();
   }
-  std::erase_if(at_gate_, [](Relay* relay) { return relay->leave_gate(); });
+  std::erase_if(waiting_.at_gate, [](Relay* relay) { return relay->leave_gate(); });
   for (std::size_t i = 0; i < dirty_.size(); ++i) {
     dirty_[i]->dirty = false;
     dirty_[i]->flush();
   }
   dirty_.clear();
-  std::erase_if(kept_back_, [](Relay* relay) { return relay->go_on(); });
+  std::erase_if(waiting_.kept_back, [](Relay* relay) { return relay->go_on(); });
   buried_.clear();
 }
 
@@ -644,8 +649,8 @@ void Relays::bury(Relay& relay) {
   commands_ -= relay.kind == StreamKind::kCommands && !relay.parked;
   tunnels_ -= relay.kind == StreamKind::kTunnel;
   metrics_.relays.add(-1);
-  std::erase(kept_back_, &relay);
-  std::erase(at_gate_, &relay);
+  std::erase(waiting_.kept_back, &relay);
+  std::erase(waiting_.at_gate, &relay);
   std::erase(connects_.waiting, &relay);
   buried_.push_back(relays_.take(relay));
 }

@@ -215,8 +215,10 @@ class Relays final : public StreamHost {
     std::size_t unanswered = 0;
   } connects_;
   std::vector<Relay*> dirty_;
-  std::vector<Relay*> kept_back_;  // have something to pass on, and no lease
-  std::vector<Relay*> at_gate_;    // wait for the AsyncGate
+  struct {
+    std::vector<Relay*> kept_back;  // have something to pass on, and no lease
+    std::vector<Relay*> at_gate;    // wait for the AsyncGate
+  } waiting_;
   std::vector<std::unique_ptr<Relay>> buried_;
 };
 

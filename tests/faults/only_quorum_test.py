@@ -1,11 +1,12 @@
-"""Tests the record that an epoch had only `quorum` writes (health/history/quorum_only.md): that it ends the doubt after a
-crash, that each write without a quorum ends it, and that such a write waits for neither a split nor a hung disk."""
-# load: 35 s, 20 % of a core
+"""Tests the record that an epoch had only `quorum` writes (health/history/quorum_only.md): that it ends the doubt
+after a crash, that each write without a quorum ends it, and that neither a split nor a hung disk holds such a write."""
+# load: 45 s, 20 % of a core
 # checks: release
 # checks: tsan --only each_write
 import contextlib
 import json
 import pathlib
+import urllib.request
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -16,7 +17,7 @@ from splits import at_redis, losers_of, run_all, wait_settled
 import netns
 from cluster import Cluster, ClusterNode
 from conflicts import wait_open
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, free_port, only_azimuth, wait_until
 from netns import PlacedCluster, PlacedNode
 
 QUORUM = 'durability = "quorum"'
@@ -115,7 +116,7 @@ def an_async_write_is_answered_while_the_disk_hangs_and_leaves_a_doubt(stage: St
 
 @only_azimuth
 def each_write_without_a_quorum_ends_the_record(stage: Stage) -> None:
-    with Cluster(stage, listen=QUORUM) as cluster:
+    with Cluster(stage, listen=QUORUM, redis=("--user", "app", "on", ">app", "~*", "+@all")) as cluster:
         @contextlib.contextmanager
         def ends_the_record(way: str) -> Iterator[ClusterNode]:
             cluster.switch_over(cluster.nodes[0])
@@ -143,10 +144,15 @@ def each_write_without_a_quorum_ends_the_record(stage: Stage) -> None:
                     assert "`async` durability" in primary.events("writes_without_quorum")[-1]
 
         cluster.listen = ""
-        sidecar = cluster.add("s1", member=False).start()
+        sidecar, port = cluster.add("s1", member=False), free_port()
+        sidecar.more_text = f'[[listen]]\naddress = "127.0.0.1:{port}"\nprotocol = "rest"'
+        sidecar.start()
         with ends_the_record("a sidecar without the setting") as primary:
             cluster.write(primary, "k", "v")
             cluster.write(sidecar, "k", "v")
+        with ends_the_record("a REST request") as primary:
+            cluster.write(primary, "k", "v")
+            urllib.request.urlopen(f"http://127.0.0.1:{port}/set/k/v?_token=app:app", timeout=60).close()
 
 
 if __name__ == "__main__":

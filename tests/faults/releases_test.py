@@ -801,6 +801,21 @@ def i4_a_read_behind_a_confirmation_is_fresh_behind_an_earlier_primary(stage: St
                 assert worker.cmd("PUBLISH", "k", "second") == 1 and subscriber.read()[2] == b"second"
 
 
+@only_azimuth
+def a_node_of_an_earlier_release_ends_the_record_of_only_quorum_writes(stage: Stage) -> None:
+    previous = admitted_release(stage)
+    if version_of(previous) >= (0, 7):
+        raise Skipped("that release tells the primary of its `async` writes")
+    with cluster_of(stage, members=1, sidecars=1, listen='durability = "quorum"') as cluster:
+        primary, sidecar = cluster.nodes
+        record = pathlib.Path(primary.start().data_dir, "quorum.only")
+        wait_until(lambda: record.exists() and record.read_text().startswith("1 "), what="the epoch is on record")
+        sidecar.binary = previous
+        cluster.write(sidecar.start(), "k", "v")
+        wait_until(lambda: record.read_text() == "none\n", what="the record ends")
+        assert f"{sidecar.id} has a client" in primary.events("writes_without_quorum")[0]
+
+
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--previous", help="an earlier release: `last`, a commit, or a binary's path with a slash")
 

@@ -101,6 +101,7 @@ TEST_CASE("payloads read back; what a newer release appends is skipped, what is 
   hello.packs = 5;
   hello.region = "us-east-1";
   hello.window_bytes_max = 100;
+  hello.notes_async = true;
   const std::string text = encode(hello);
   const auto back = decode_hello(text + "more");
   REQUIRE(back);
@@ -112,8 +113,10 @@ TEST_CASE("payloads read back; what a newer release appends is skipped, what is 
   CHECK(back->packs == 5);
   CHECK(back->region == "us-east-1");
   CHECK(back->window_bytes_max == 100);
+  CHECK(back->notes_async);
   // What older releases say ends before that.
-  const std::size_t fixed = text.size() - 1;
+  CHECK_FALSE(decode_hello(text.substr(0, text.size() - 1)).value_or(hello).notes_async);
+  const std::size_t fixed = text.size() - 2;
   REQUIRE(decode_hello(text.substr(0, fixed)));
   CHECK(decode_hello(text.substr(0, fixed))->window_bytes_max == 0);
   const std::size_t older = fixed - 2 - hello.region.size();

@@ -109,6 +109,36 @@ TEST_CASE("commands of many streams run on the far Redis and are answered in ord
   REQUIRE(group.loop.until([&] { return group.relays.open_commands() == 0; }));
 }
 
+TEST_CASE("a stream that has noted async writes waits at the gate, and no other does") {
+  RedisServer redis;
+  Group group(redis.address());
+  std::string wanted_by;
+  group.lease.async.set_hooks({[&](std::uint64_t, const std::string& node) { wanted_by += node; }});
+  group.lease.async.close(kEpoch);
+  User waits, other;
+  group.open(waits);
+  group.open(other);
+  REQUIRE(group.loop.until([&] { return waits.opens == 1; }));
+  waits.stream->note(kAsyncNote);
+  waits.say(bulk_command({"INCR", "n"}));
+  REQUIRE(group.loop.until([&] { return !wanted_by.empty(); }));
+  other.say(bulk_command({"EXISTS", "n"}));
+  REQUIRE(group.loop.until([&] { return other.heard == ":0\r\n"; }));
+  CHECK(wanted_by == "near");
+  SECTION("until the gate opens") {
+    group.lease.async.open(kEpoch);
+    other.say(bulk_command({"PING"}));  // begins a turn, as the gate's hook does in a node
+    CHECK(group.loop.until([&] { return waits.heard == ":1\r\n"; }));
+  }
+  SECTION("until the lease ends, and then nothing has run") {
+    group.lease.drop();
+    other.say(bulk_command({"PING"}));
+    REQUIRE(group.loop.until([&] { return waits.ends == 1; }));
+    CHECK(waits.end == StreamEnd::kRefused);
+    CHECK(waits.delivered == 0);
+  }
+}
+
 TEST_CASE("I4: reads pass while this node's Redis is a replica in their epoch, without a lease") {
   RedisServer redis;
   Group group(redis.address());
