@@ -1,5 +1,5 @@
 // Decides what azimuth advises about the writes that a merge has set aside. It advises no step that
-// may tear a transaction, destroy a newer value or repeat a write.
+// may tear a transaction, destroy a newer value or repeat a write. Owned by the calling thread.
 #pragma once
 
 #include <filesystem>

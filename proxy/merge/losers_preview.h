@@ -1,4 +1,4 @@
-// Formats the lines that `azimuth conflicts --apply --dry-run` prints.
+// Formats the lines that `azimuth conflicts --apply --dry-run` prints. Pure.
 #pragma once
 
 #include <cstdint>
