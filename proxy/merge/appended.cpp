@@ -16,13 +16,13 @@ constexpr std::uint64_t kPortionGrowth = 4;
 constexpr std::uint64_t kAofPortionBytesMax = 256 * kMiB;
 constexpr std::uint64_t kLoadedEndBytesMax = 16 * kMiB;
 
-// Returns a lower bound for the deletions that Redis itself has appended since its start. One HDEL
-// may stand for many fields, and the latest deletions may still be in Redis's buffer.
-std::uint64_t appended_expiries(const Info& info) {
+// Returns a lower bound for the deletions that Redis itself has appended between its start and
+// `info`, without the last `unwritten` bytes. One HDEL may stand for many fields.
+std::uint64_t appended_expiries(const Info& info, std::uint64_t unwritten) {
   const bool of_fields = info.number("expired_subkeys") + info.number("expired_fields") != 0;
   const std::uint64_t all =
       info.number("expired_keys") + info.number("evicted_keys") + (of_fields ? 1 : 0);
-  return all - std::min(all, info.number("aof_buffer_length") / encode({"DEL", ""}).size());
+  return all - std::min(all, unwritten / encode({"DEL", ""}).size());
 }
 
 // The primary's backlog serves if no member has a record, as after an election under release 0.6.0.
@@ -40,12 +40,20 @@ bool is_late(const FormerPrimary& loser) {
   return !Redis(*loser.primary).info().backlog_reaches(loser.recorded->offset);
 }
 
-// Calls `search` with more and more of the end of `files`, until it returns something.
-auto search_files(JoinedFiles& files, std::uint64_t bytes_max, AofEnd file, const auto& search) {
+// Calls `search` with more and more of the end of `aof`, until it returns something. `info` is from
+// before `aof` was opened. What Redis has appended since is left out: `info` does not count those
+// expiries, so as many earlier ones could pass for the deletions of clients.
+auto search_files(AppendedFiles& aof, const Info& info, std::uint64_t bytes_max, AofEnd file,
+                  const auto& search) {
+  const std::uint64_t buffered = info.number("aof_buffer_length");
+  const std::uint64_t said = info.number("aof_current_size") + buffered;
+  const std::uint64_t common = std::min(said, aof.bytes);
+  const std::uint64_t end = aof.files.size() - std::min(aof.files.size(), aof.bytes - common);
+  file.expiries = appended_expiries(info, std::min(buffered, said - common));
   for (auto count = kFirstPortionBytes;; count *= kPortionGrowth) {
-    const std::string bytes = files.last(count);
+    const std::string bytes = aof.files.read(end - std::min(end, count), std::min(end, count));
     file.bytes = bytes;
-    file.has_more = bytes.size() == count && count < bytes_max;
+    file.has_more = count < end && count < bytes_max;
     auto found = search(file);
     if (found || !file.has_more) return found;
   }
@@ -69,12 +77,12 @@ std::string why_inexact(const std::optional<AofTail>& tail, const AppendedFiles&
 std::optional<SharedEnd> read_loaded_end(const Server& server, const std::string& run_id,
                                          const Checkpoint& checkpoint) {
   Redis redis(server);
-  const AofEnd end{.checkpoint = checkpoint, .expiries = appended_expiries(redis.info())};
+  const Info before = redis.info();
   AppendedFiles aof = open_appended(redis);
   const Info after = redis.info();
   if (after.text("run_id") != run_id || after.text("repl_backlog_active") != "0")
     return std::nullopt;
-  return search_files(aof.files, kLoadedEndBytesMax, end, loaded_end_of);
+  return search_files(aof, before, kLoadedEndBytesMax, {checkpoint}, loaded_end_of);
 }
 
 std::optional<std::string> appended_between(Redis& redis, const Info& before, const Info& now) {
@@ -110,9 +118,8 @@ AofFinding read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& i
   const std::optional<SharedEnd> shared = shared_end_for(loser);
   const AofEnd end{.checkpoint = loser.checkpoint,
                    .verbatim = !info.text("redis_version").starts_with("6."),
-                   .expiries = appended_expiries(info),
                    .last_seen = loser.last_seen};
-  auto tail = search_files(aof.files, kAofPortionBytesMax, end, [&](const AofEnd& file) {
+  auto tail = search_files(aof, info, kAofPortionBytesMax, end, [&](const AofEnd& file) {
     return find_aof_tail(file, loser.split.fork, shared);
   });
   if (tail && !tail->commands.empty()) tail->is_late = is_late(loser);
