@@ -15,6 +15,7 @@
 #include "health/leadership/group_state.h"
 #include "health/leadership/loaded_data.h"
 #include "proxy/base/log.h"
+#include "proxy/group/history/quorum_only_keeper.h"
 #include "proxy/merge/tail_file.h"
 #include "proxy/net/socket.h"
 
@@ -55,15 +56,6 @@ merge::Reign load_reign(const StateFile& directory) {
                  {"effect", "writes that this node took during a split may not be merged"}});
   }
   return {};
-}
-
-bool is_quorum_only(const Settings& settings) {
-  const auto has = [&](Durability durability) {
-    return std::any_of(settings.listen.begin(), settings.listen.end(), [&](const auto& listener) {
-      return listener.protocol != Protocol::kSentinel && listener.durability == durability;
-    });
-  };
-  return has(Durability::kQuorum) && !has(Durability::kAsync);
 }
 
 // Whether `quorum` writes cannot complete without this member, because too few other voters are in
@@ -169,7 +161,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
 }
 
 void Merges::apply(const Settings& settings) {
-  quorum_only_ = is_quorum_only(settings);
+  quorum_only_ = has_only_quorum_listeners(settings);
   keys_ = defective(Defect::kMergedUnasked) ? std::vector<std::string>{"*"} : merged_keys(settings);
 }
 
