@@ -78,7 +78,7 @@ def i6_a_second_crash_with_a_shorter_file_merges_nothing_again(stage: Stage) -> 
         put_back(shorter, loser.redis.dir)
         boot([loser])
         held(ask(wait_settled(cluster), "MGET n a") == [[b"2", b"2"]], "a write was merged again")
-        assert filed(loser) <= {("n", b"1", "unverified"), ("a", b"1", "unverified")}
+        assert not filed(loser)
 
 
 def with_small_backlog(stage: Stage) -> Cluster:
@@ -97,7 +97,7 @@ def wait_recorded(nodes: Sequence[ClusterNode], replid: str) -> None:
 
 def replicate_after_last_checkpoint(cluster: Cluster, primary: ClusterNode, *commands: str) -> None:
     """Keeps the primary from writing another checkpoint, so that none marks the end of `commands`."""
-    offset = at_redis(primary, "ACL SETUSER default -function -set -eval", *commands, "ROLE")[-1][1]
+    offset = at_redis(primary, "ACL SETUSER default -@scripting -set", *commands, "ROLE")[-1][1]
     wait_until(lambda: all(int(node.redis_info("master_repl_offset")) >= offset for node in cluster.nodes), 60, "copies")
 
 
@@ -144,6 +144,7 @@ def i10_a_late_return_is_exact_after_restarts_and_another_election(stage: Stage)
         assert ask(wait_settled(cluster), "MGET n m session") == [[b"3", None, None]]
         assert increments_of(primary) == [("m", -4, "unmerged"), ("n", 4, "unmerged")]
         assert len({line["unit"] for line in losers_of(primary)}) == 1
+        assert losers_of(primary, "--reason", "unverified") == losers_of(primary, "--reason", "unmerged")
 
 
 @only_azimuth
