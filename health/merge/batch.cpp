@@ -59,12 +59,12 @@ void BatchPlanner::plan_unit(Items unit) {
 
 std::string_view BatchPlanner::reason_to_file(Items unit) const {
   // Withheld deletions that the winner has made too, as of keys that have expired, need no line.
-  // Nor do writes in doubt whose values the winner has.
+  // Nor do writes in doubt whose values the winner has, which only a complete plan can tell.
   const auto is_void = [&](const Item& item) {
     const Change& change = item.change;
     const bool may_be_void = change.type == Kind::kNone || change.maybe_same;
     return may_be_void && !change.withheld.empty() && needs_reading(change) &&
-           item.plan.verdict != Verdict::kSetAside;
+           (!item.plan.complete || item.plan.verdict != Verdict::kSetAside);
   };
   if (std::ranges::all_of(unit, is_void)) return {};
   const bool atomic = unit[0].change.share.atomic;

@@ -82,6 +82,11 @@ void write_snapshot(const FormerPrimary& loser, const std::filesystem::path& pat
   const std::filesystem::path draft = path.parent_path() / "merge.rdb.draft";
   std::error_code ignored;
   std::filesystem::remove(draft, ignored);
+  // An interrupted save may have left a spare snapshot, which no merge will ever delete.
+  for (const std::filesystem::path& spare : merge_files(path.parent_path(), ".spare")) {
+    if (!exists(std::filesystem::path(spare).replace_extension(".tail"), ignored))
+      std::filesystem::remove(spare, ignored);
+  }
   try {
     OutputFile file(draft);
     copy_to(loser, file);

@@ -398,6 +398,10 @@ void Winner::compare(Items items) {
   }
   for (Item& item : items) {
     if (item.plan.conflict) planner_.file(unit, reason::kConflict);
+    // The primary's own write explains a difference, so the former primary's value may be old.
+    std::string& why = item.change.withheld;
+    if (touch_of(item).written != 0 && (why.empty() || why == reason::kUnmerged))
+      why = reason::kUnverified;
     item.done = item.plan.complete && item.plan.verdict == Verdict::kUnchanged;
     item.present = {};
     item.plan = {};

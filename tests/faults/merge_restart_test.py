@@ -5,14 +5,16 @@ The fork is the replication offset at which the histories of the former and the 
 
 A merge applies the former primary's writes since the fork at the new primary.
 """
-# load: 20 s, 25 % of a core
+# load: 28 s, 25 % of a core
 import os
 import pathlib
 import signal
 import subprocess
 
-from disks import save, wait_appending
-from splits import MergingCluster, Split, ask, filed, wait_settled
+from disks import UNBUFFERED_AOF, save, wait_appending, wait_checkpointed
+from kept import in_snapshot, snapshots
+from splits import (MergingCluster, Split, ask, at_redis, azimuth_losers, filed, losers_of, next_checkpoint,
+                    wait_settled)
 
 import harness
 from harness import RedisServer, needs, only_azimuth, wait_until
@@ -73,6 +75,38 @@ def an_append_only_file_that_may_be_older_is_only_filed(stage):
         wait_appending([split.loser])
         restarted(split, signal.SIGTERM).heal()
         assert ask(split.loser, "GET k") == [b"shared"] and filed(split.loser) == {("k", b"loser", "unverified")}
+        assert not snapshots(split.loser)
+
+        # A missing key may have been deleted, or may be newer than the file.
+        split = Split(cluster, wait_settled(cluster)).write(loser=["DEL same", "BGREWRITEAOF"])
+        wait_appending([split.loser])
+        assert "may have deleted" in restarted(split, signal.SIGTERM).heal("failed")["reason"]
+        assert ask(split.loser, "GET same") == [b"1"] and in_snapshot(split.loser, "MGET k same") == [b"shared", None]
+
+
+@only_azimuth
+@needs((7, 0))
+def only_the_writes_before_the_next_checkpoint_stay_in_doubt(stage):
+    """A script keeps a write from the replicas, so that the file cannot be matched with their stream."""
+    unreplicated = ["EVAL", "redis.set_repl(redis.REPL_AOF) redis.call('MSET', 'own', 1)", 0]
+    with MergingCluster(stage, redis=UNBUFFERED_AOF) as cluster:
+        primary = cluster.wait_whole()
+        wait_appending(cluster.nodes)
+        ask(primary, "SET old 1")
+        wait_checkpointed(cluster.nodes, primary)
+        # The ACL keeps azimuth from writing another checkpoint.
+        at_redis(primary, "ACL SETUSER default -function -set", unreplicated, "MSET same 1",
+                 "MULTI", "INCRBY n 1", "RPUSH list shared", "EXEC")
+        split = Split(cluster, primary)
+        at_redis(primary, "ACL SETUSER default +@all")
+        restarted(split.write(loser=[*next_checkpoint(primary), "INCRBY n 4", "RPUSH list lost"])).heal()
+        doubtful = {("own", b"1", "unverified"), ("n", b"5", "unverified"), ("list", b"shared", "unverified")}
+        assert filed(primary) == doubtful | {("n", b"5", "unmerged"), ("list", b"lost", "unmerged")}
+        lines = losers_of(primary, "--reason", "unverified")
+        assert len(lines) == 5 and len({line["unit"] for line in lines}) == 4
+        for reason in ("unmerged", "unverified"):
+            azimuth_losers(primary, "--apply", "--reason", reason, check=False)
+        assert ask(primary, "MGET own n", "LRANGE list 0 -1") == [[b"1", b"5"], [b"shared", b"lost"]]
 
 
 @only_azimuth

@@ -259,15 +259,16 @@ def beyond_the_backlogs_nothing_later_is_overwritten(stage):
 
 @only_azimuth
 def beyond_its_own_backlog_the_losers_data_is_compared_and_counts_as_one_unit(stage):
-    turns = (([], ["SET new winner"], set()),
-             (["SET both loser"], ["SET both winner"], {"own:1", "both"}),
-             (["DEL new"], [], {"own:2"}))
+    turns = (([], ["SET new winner"], {}),
+             (["SET both loser"], ["SET both winner"], {"own:1": "conflict", "both": "unverified"}),
+             (["DEL new"], [], {"own:2": "conflict", "new": "conflict"}))
     with cluster_with_small_backlogs(stage) as cluster:
         for turn, (loser, winner, unit) in enumerate(turns):
             split = Split(cluster, wait_settled(cluster)).write([f"SET own:{turn} loser", *loser, *FILLER], winner)
             split.heal()
             assert ask(split.loser, f"MGET own:{turn} new") == [[None if unit else b"loser", b"winner"]]
-            assert {line["key"] for line in losers_of(split.loser, "--key", f"own:{turn}")} == unit
+            assert {line["key"]: line["reason"] for line in losers_of(split.loser, "--key", f"own:{turn}")} == unit
+            assert not glob.glob(f"{split.loser.data_dir}/merge-*")
 
 
 @only_azimuth

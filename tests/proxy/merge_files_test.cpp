@@ -8,6 +8,7 @@
 #include <functional>
 #include <iterator>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -114,6 +115,24 @@ TEST_CASE("merge: the advice names the reason that --apply needs, and never appl
   CHECK(advice("quorum-listeners", 2).find("--reason quorum-listeners --apply") != kNowhere);
   CHECK(advice("quorum-listeners", 1).find("--apply") == kNowhere);
   CHECK(advice("unverified", 1).find("--apply") == kNowhere);
+}
+
+TEST_CASE("merge: a line names the reason that release 0.6.0 gave, if that differs") {
+  const auto formerly = [](const char* why, Evidence evidence, const std::optional<Names>& keys) {
+    const MergeFolder folder;
+    LosersFile log(folder.path, "m");
+    log.set_formerly_compared({.replid = "a", .evidence = evidence}, keys);
+    log.add(0, "k", 1, {some_loss().write, why});
+    log.sync();
+    std::string line;
+    std::getline(std::ifstream(folder.path / kLosersName), line);
+    return loser_from(line).value_or(Loser{}).formerly;
+  };
+  CHECK(formerly("unmerged", Evidence::kLog, std::nullopt) == "unverified");
+  CHECK(formerly("excluded", Evidence::kNone, Names{}) == "unverified");
+  CHECK(formerly("unverified", Evidence::kLog, Names{}) == "excluded");
+  CHECK(formerly("excluded", Evidence::kLog, Names{}).empty());
+  CHECK(formerly("quorum-listeners", Evidence::kNone, std::nullopt).empty());
 }
 
 TEST_CASE("merge: the file of losers survives a torn line and repeats none") {
