@@ -151,8 +151,7 @@ Doubt doubt_about(const Succession& change, const FactSet& facts, const Record& 
        former + " stopped in order, so only " + writes + " that its files lacked can be lost"},
       {has_file, kUnknown, writes + " that had not reached the disk of " + former + " may be lost",
        true},
-      {true, kUnknown, "unknown: no member has found a write that the data lacks, but " + the_last,
-       true},
+      {true, kUnknown, "no member has found a write that the data lacks, but " + the_last, true},
   }};
   return *std::ranges::find_if(rows, &Doubt::applies);
 }
