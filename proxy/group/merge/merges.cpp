@@ -161,8 +161,9 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
 }
 
 void Merges::apply(const Settings& settings) {
-  quorum_only_ = has_only_quorum_listeners(settings);
-  keys_ = defective(Defect::kMergedUnasked) ? std::vector<std::string>{"*"} : merged_keys(settings);
+  settings_.quorum_only = has_only_quorum_listeners(settings);
+  settings_.keys =
+      defective(Defect::kMergedUnasked) ? std::vector<std::string>{"*"} : merged_keys(settings);
 }
 
 RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
@@ -175,7 +176,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   if (has_begun) keep_custody(wanted, sight);
   note_past(wanted, has_begun, sight);
   forks_.on_round(sight.now, sight.state, past_.origin, sight.gossip, sight.redis);
-  sight.redis.pilot().keep_backlog_for_merges(keys_ && !keys_->empty());
+  sight.redis.pilot().keep_backlog_for_merges(settings_.keys && !settings_.keys->empty());
   if (sides_.go_on && !closed_) prepare_for_merge(sight);
   // Retry the merge as soon as the local Redis follows the primary. The merge keeps a copy of the
   // primary's replication stream (the spool). A full resync restarts this Redis's backlog, so there
@@ -379,8 +380,8 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   const bool reads_aof = data.log != LoadedData::Log::kNone && split->may_be_in_aof();
   if (reads_aof && awaits_primary(sight, rejoin_.found) && !opener_of_primary(sight)) return false;
   if (data.from_aof && forks_.awaits(sight.now, fork_of(*split, past_.origin))) return false;
-  const bool will_merge =
-      !failures_.any() && !quorum_only_ && (reads_aof || split->evidence != merge::Evidence::kNone);
+  const bool will_merge = !failures_.any() && !settings_.quorum_only &&
+                          (reads_aof || split->evidence != merge::Evidence::kNone);
   const merge::SaveEffort effort{sight.now - rejoin_.found, thread_.valid(), is_needed(sight),
                                  will_merge};
   if (redis.master && split->evidence == merge::Evidence::kUnplaced) {
@@ -444,7 +445,7 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       server_at("the local Redis", sight.redis.settings(), stop_.get_token(), sight.redis.opener()),
       sight.redis.pilot().facts().run_id,
       split,
-      quorum_only_,
+      settings_.quorum_only,
       last_epochs(split, custody_.reign()),
       {sight.forks.back().epoch, sight.forks.back().begin},
       loaded_data(sight.state, sight.redis.pilot().facts(), custody_.reign().forks).checkpoint,
@@ -454,7 +455,7 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   if (past_.origin.follows(custody_.reign().forks) && !sight.files_changed)
     loser.origin = past_.origin;
   if (notes_.fenced.replid == split.replid) loser.fenced_at = notes_.fenced.offset;
-  loser.keys = keys_;
+  loser.keys = settings_.keys;
   loser.recorded = forks_.find(fork_of(split, loser.origin));
   const std::optional<Opener> open = opener_of_primary(sight);
   if (open && (!failures_.any() || awaits_primary(sight, rejoin_.found))) {
@@ -490,7 +491,7 @@ void Merges::start_applying(const Sight& sight) {
   stop_ = {};
   merge::Primary primary{server_at("the primary", sight.redis.settings(), stop_.get_token(), *open),
                          sight.forks, std::max<std::size_t>(sight.view.quorum_copies, 1) - 1,
-                         keys_};
+                         settings_.keys};
   start(Job::kApply, sight, [this, primary = std::move(primary), last = failures_.exhausted()] {
     for (const auto& file : merge::pending_tails(data_dir_)) {
       merge::apply_tail(file, primary, last, progress_);

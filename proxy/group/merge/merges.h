@@ -155,14 +155,16 @@ class Merges {
 
   const std::filesystem::path data_dir_;
   const StateFile& directory_;
-  bool quorum_only_ = false;  // see FormerPrimary::quorum_only
+  struct {
+    bool quorum_only = false;                      // see FormerPrimary::quorum_only
+    std::optional<std::vector<std::string>> keys;  // see merge::Primary::keys
+  } settings_;
   struct {
     // True with the setting partition = "merge", which lets each side of a split take writes.
     bool go_on;
     Instant apart_since = kNever;
   } sides_;
   const PipeToPrimary pipe_;
-  std::optional<std::vector<std::string>> keys_;  // see merge::Primary::keys
   ClockRecordFeed clock_records_;
   merge::Progress progress_;
   merge::News news_;
