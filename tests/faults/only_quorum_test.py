@@ -12,7 +12,7 @@ from typing import Any
 
 from disks import UNBUFFERED_AOF, boot, cut_power, wait_checkpointed
 from sick_zone import SlowDisk
-from splits import at_redis, losers_of, run_all, wait_settled
+from splits import Split, at_redis, losers_of, run_all, wait_settled
 
 import netns
 from cluster import Cluster, ClusterNode
@@ -91,6 +91,17 @@ def a_crash_loses_nothing_unless_an_async_write_came_in_the_split_before_it(stag
         former = wait_recorded(cluster)
         write_unreplicated(cluster, former, "async")
         crash_and_return(cluster, former)
+        wait_open(cluster, former, 1)
+        assert final_outcome(former)["outcome"] == "set_aside"
+
+
+@only_azimuth
+def a_redis_that_has_outlived_its_node_may_have_had_direct_clients(stage: Stage) -> None:
+    with Cluster(stage, listen=QUORUM) as cluster:
+        former = wait_recorded(cluster)
+        cluster.write(former, "k", "v")
+        Split(cluster, former).write(loser=["SET direct v"]).heal()
+        wait_until(lambda: recorded_epoch(former) == "none", what="the record ends")
         wait_open(cluster, former, 1)
         assert final_outcome(former)["outcome"] == "set_aside"
 

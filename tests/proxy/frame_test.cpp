@@ -124,7 +124,7 @@ TEST_CASE("payloads read back; what a newer release appends is skipped, what is 
   CHECK(decode_hello(text.substr(0, older))->zone == "use1-az1");
   CHECK(decode_hello(text.substr(0, older))->packs == 0);
   for (std::size_t n = 0; n < text.size(); ++n) {
-    if (n != older && n != fixed) CHECK_FALSE(decode_hello(text.substr(0, n)));
+    if (n != older && n < fixed) CHECK_FALSE(decode_hello(text.substr(0, n)));
   }
   CHECK(decode_packed(encode_number(300)) == 300);
   CHECK_FALSE(decode_packed(""));

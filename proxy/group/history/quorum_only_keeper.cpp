@@ -35,7 +35,8 @@ QuorumOnlyKeeper::QuorumOnlyKeeper(const StateFile& directory, Leadership& leade
       file_(directory, saved::kQuorumOnly, kQuorumOnlyNotSavedEvent, Duration{}) {
   std::istringstream text(directory.read(saved::kQuorumOnly));
   history::Term term{.primary = leadership.core().settings.node};
-  if (text >> term.epoch >> term.lineage && term.lineage.size() == history::kLineageBytes)
+  if (text >> term.epoch >> term.lineage >> unwatched_run_id_ &&
+      term.lineage.size() == history::kLineageBytes)
     term_ = std::move(term);
 }
 
@@ -52,12 +53,21 @@ void QuorumOnlyKeeper::lead(const GroupView& view) {
   if (stage_ != Stage::kOnlyQuorum || term_ || !view.leader_ready || fork == nullptr) return;
   begin_.offset = fork->begin;
   term_ = {view.epoch, history::lineage_of(fork->replid), core.settings.node};
-  file_.replace(fmt::format("{} {}\n", term_->epoch, term_->lineage));
+  file_.replace(fmt::format("{} {} {}\n", term_->epoch, term_->lineage, core.state.intact_run_id));
 }
 
 void QuorumOnlyKeeper::erase_term() {
   term_.reset();
+  unwatched_run_id_.clear();
   file_.replace("none\n");
+}
+
+// Nobody has looked for direct clients of a Redis that has outlived its node. An operator may even
+// have lifted its fence meanwhile.
+void QuorumOnlyKeeper::judge_saved_term() {
+  const LocalRedis& redis = leadership_.core().redis;
+  if (unwatched_run_id_.empty() || !redis.alive || redis.run_id.empty()) return;
+  if (std::exchange(unwatched_run_id_, {}) == redis.run_id) erase_term();
 }
 
 void QuorumOnlyKeeper::on_async(Instant now, std::uint64_t epoch, std::string_view cause) {
@@ -95,7 +105,8 @@ std::optional<history::QuorumOnly> QuorumOnlyKeeper::on_round(std::uint64_t prom
     stage_ = Stage::kSettled;
     lease_.async.open(begin_.epoch);
   }
-  if (!term_ || promised <= term_->epoch) return std::nullopt;
+  judge_saved_term();
+  if (!term_ || promised <= term_->epoch || !unwatched_run_id_.empty()) return std::nullopt;
   history::QuorumOnly ended{*term_};
   term_.reset();
   return ended;

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "conf/settings.h"
@@ -47,13 +48,16 @@ class QuorumOnlyKeeper {
   enum class Stage : std::uint8_t { kSettled, kOnlyQuorum, kRecording };
 
   void erase_term();
+  void judge_saved_term();
 
   Leadership& leadership_;
   Lease& lease_;
   BackgroundFile file_;
   std::optional<history::Term> term_;  // what the file says, or is about to say
-  Position begin_;                     // of the last epoch that this process has led
-  Stage stage_ = Stage::kSettled;      // of that epoch
+  // The Redis process of the term that was read from the file, until Redis has answered.
+  std::string unwatched_run_id_;
+  Position begin_;                 // of the last epoch that this process has led
+  Stage stage_ = Stage::kSettled;  // of that epoch
 };
 
 }  // namespace azimuth
