@@ -416,7 +416,7 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   last_ack_ = world_.scheduler.now();
   ++acked_;
   write.acked = true;
-  world_.outcomes.on_acked(id);
+  world_.outcomes.on_acked(id, quorum);
   stale_.on_acked(id, write.epoch, quorum);
   if (world_.plan.checks_merges()) world_.merges.on_acked(id);
   if (!quorum) return;

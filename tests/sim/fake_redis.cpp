@@ -16,6 +16,7 @@ constexpr std::uint64_t kPublishBytes = 50;
 }  // namespace
 
 void DataSet::add(WriteId id, bool deletes, std::uint64_t size) {
+  changes.push_back({id});
   bytes += size;
   if (has.size() <= id) has.resize(id + 1, false);
   if (!has[id]) ++count;

@@ -36,6 +36,13 @@ constexpr std::size_t key_of(WriteId id) { return id % kKeys; }
 using Values = std::array<WriteId, kKeys>;  // by key
 
 struct DataSet {
+  // A client's write, or else the bytes of a command that stores or deletes a checkpoint.
+  struct Change {
+    WriteId write = 0;
+    std::shared_ptr<const std::string> command = {};
+  };
+
+  std::vector<Change> changes;  // in their order
   std::vector<bool> has;  // by write id
   Values values{};
   std::bitset<kKeys> present;
@@ -158,6 +165,7 @@ class FakeRedis {
   bool restoring() const { return port_ == kRestorePort; }
   bool linked() const { return link_ == Link::kConnected; }
   const DataSet& data() const { return data_; }
+  bool has_backlog() const { return has_backlog_; }
   const std::deque<StreamItem>& backlog() const { return backlog_; }
   const std::string& run_id() const { return run_id_; }
   const std::string& replid() const { return replid_; }

@@ -21,6 +21,7 @@ void DataSet::run(const std::string& command) {
   } else {
     return;
   }
+  changes.push_back({0, std::make_shared<const std::string>(command)});
   bytes += command.size();
 }
 

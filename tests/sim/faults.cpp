@@ -99,6 +99,18 @@ void Faults::split(Time how_long) {
   part_sides(side, how_long);
 }
 
+void Faults::lose_async_write(Time down) {
+  const auto leader = world_.leader();
+  if (!leader) return;
+  const Time lives_for = world_.random.between(ms(2), ms(700));
+  std::vector<bool> side(world_.size());
+  side[*leader] = true;
+  part_sides(side, lives_for);
+  world_.writers.write(*leader, false, 100);
+  world_.pass(lives_for - 1);
+  crash_machine(*leader, down, false);
+}
+
 void Faults::cut_off_region(const std::string& region, Time how_long) {
   std::vector<bool> side(world_.size());
   for (std::size_t i = 0; i < side.size(); ++i) side[i] = world_.node(i).setup().region == region;

@@ -37,6 +37,9 @@ class Faults {
   void crash_at_save(std::size_t machine, Time down);
   // One voter no longer hears the leader, and another one restarts, at once.
   void undermine();
+  // The primary is cut off, gets an `async` write, and loses power within its lease. Time passes in
+  // here.
+  void lose_async_write(Time down);
 
   // Time passes in here, until all of `machines` have ended. A Redis that azimuth runs never stays.
   enum class RedisEnd : std::uint8_t { kStays, kSaves, kKilled };

@@ -43,6 +43,7 @@ struct Totals {
                 full_syncs = 0, reads = 0, replica_reads = 0, told = 0, told_in_vain = 0,
                 lost_reads = 0, lost_region = 0, cuts = 0, fresh_reads = 0, ordered = 0;
   OutcomeJudge::Claims claims;
+  AofJudge::Returns aof_returns;
   StartCounts starts;
   Ceilings ceilings;
 };
@@ -96,8 +97,9 @@ std::uint64_t run_one(const RunOptions& options, Totals& totals) {
   totals.lost_reads += result.lost_reads;
   totals.told_in_vain += result.told_in_vain;
   totals.lost_region += result.lost_region ? 1 : 0;
-  totals.claims.all += result.claims.all;
-  totals.claims.failovers += result.claims.failovers;
+  totals.claims += result.claims;
+  totals.aof_returns.all += result.aof_returns.all;
+  totals.aof_returns.recorded += result.aof_returns.recorded;
   totals.starts.parked += result.starts.parked;
   totals.starts.before_aof += result.starts.before_aof;
   totals.starts.snapshot_as_aof += result.starts.snapshot_as_aof;
@@ -149,6 +151,14 @@ int run_all(const std::vector<RunOptions>& runs) {
       count(totals.claims.all), count(totals.claims.failovers), count(totals.fresh_reads),
       count(totals.ordered), count(totals.starts.parked), count(totals.starts.before_aof),
       count(totals.starts.snapshot_as_aof));
+  const OutcomeJudge::Claims& claims = totals.claims;
+  std::printf(
+      "%llu failovers: %llu ended exact (%llu without the proof from quorum writes), %llu more "
+      "exact but for a stated time, %llu with all quorum writes kept; %llu of %llu returning AOFs "
+      "had the record of their fork\n",
+      count(claims.shown), count(claims.exact), count(claims.exact_without_quorum),
+      count(claims.exact_but_for_span), count(claims.quorum_kept),
+      count(totals.aof_returns.recorded), count(totals.aof_returns.all));
   const bool ceilings_hold = totals.ceilings.report();
   if (totals.failures > 0) return 1;
   return ceilings_hold ? 0 : 3;

@@ -4,16 +4,40 @@
 #include <string>
 #include <string_view>
 
+#include "health/merge/rules.h"
 #include "tests/sim/os/program.h"
 #include "tests/sim/os/thread.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {
+namespace {
+
+std::string tail_name(const merge::Split& split) { return "merge-" + split.id() + ".tail"; }
+
+}  // namespace
 
 void Merges::step() {
   if (!Program::current->killed()) Thread::current->sleep(world_.random.between(ms(1), ms(30)));
   if (Program::current->killed() || world_.random.chance(failing))
     throw merge::Failure("a step has failed");
+}
+
+std::optional<merge::SharedEnd> Merges::read_shared_end(std::size_t machine,
+                                                        const std::string& replid,
+                                                        std::uint64_t fork) {
+  step();
+  const FakeRedis* const redis = world_.server(machine).redis();
+  if (redis == nullptr || redis->replid() != replid) throw merge::Failure("another history");
+  return shared_end_in(*redis, fork);
+}
+
+std::optional<merge::SharedEnd> Merges::read_loaded_end(std::size_t machine,
+                                                        const std::string& run_id,
+                                                        const Checkpoint& checkpoint) {
+  step();
+  const RedisServer& server = world_.server(machine);
+  if (server.redis() == nullptr || server.redis()->run_id() != run_id) return std::nullopt;
+  return loaded_end_in(server, checkpoint);
 }
 
 // --- at the former primary -----------------------------------------------------------------------
@@ -36,13 +60,14 @@ void Merges::file_all(const FakeRedis& redis) {
 void Merges::save(std::size_t machine, const merge::FormerPrimary& loser,
                   merge::Progress& progress) {
   const merge::Split& split = loser.split;
-  const std::string name = "merge-" + split.id() + ".tail";
   const FakeRedis& redis = read_loser(machine, loser);
-  if (world_.node(machine).disk().inodes.contains(name)) return;
-  if (split.evidence != merge::Evidence::kProcess) return file_all(redis);
+  if (world_.node(machine).disk().inodes.contains(tail_name(split))) return;
+  if (split.evidence == merge::Evidence::kCopied) return file_all(redis);
+  if (split.evidence != merge::Evidence::kProcess) return save_restarted(machine, loser, progress);
   if (!redis.backlog().empty() && redis.backlog().front().begin > split.begin)
     throw merge::LastingFailure("the backlog no longer has the unreplicated writes");
-  Tail tail{split, {}};
+  read_.insert(redis.run_id());
+  Tail tail{split, {}, !loser.quorum_only};
   for (const StreamItem& item : redis.backlog()) {
     if (item.write == 0 || item.end <= split.fork || original_of_.contains(item.write)) continue;
     if (item.end > split.begin) {
@@ -56,15 +81,50 @@ void Merges::save(std::size_t machine, const merge::FormerPrimary& loser,
   });
   if (is_quiet && split.fork == split.begin && !split.shared_replid.empty())
     progress.update([&](auto& report) { report.merged = {loser.history, loser.successor}; });
+  keep_tail(machine, std::move(tail), progress);
+}
+
+void Merges::keep_tail(std::size_t machine, Tail tail, merge::Progress& progress) {
   if (tail.writes.empty()) return;
-  progress.update([&](auto& report) { report.last = {merge::Stage::kWaiting, split.id()}; });
+  const std::string name = tail_name(tail.split);
+  progress.update([&](auto& report) { report.last = {merge::Stage::kWaiting, tail.split.id()}; });
   world_.trace(machine, "saves " + std::to_string(tail.writes.size()) + " writes as " + name);
   world_.node(machine).disk().put(name, std::to_string(tails_.size()));
   tails_.push_back(std::move(tail));
 }
 
-void Merges::keep_snapshot(std::size_t machine, const merge::FormerPrimary& loser) {
-  file_all(read_loser(machine, loser));
+// Unless the AOF shows the tail, all data is kept, and that counts as a failed merge.
+void Merges::save_restarted(std::size_t machine, const merge::FormerPrimary& loser,
+                            merge::Progress& progress) {
+  const std::string id = loser.split.id();
+  const std::optional<AofJudge::Found> found = world_.aofs.read(machine, loser);
+  if (!found) {
+    file_all(*world_.server(machine).redis());
+    return progress.update([&](merge::MergeReport& report) {
+      report.last = {merge::Stage::kFailed, id};
+      report.aof = {id, false};
+    });
+  }
+  Tail tail{loser.split, found->doubtful};
+  tail.writes.insert(tail.writes.end(), found->sure.begin(), found->sure.end());
+  const bool is_exact = tail.writes.empty() || (found->doubtful.empty() && !loser.has_saved);
+  tail.may_merge = is_exact && !loser.quorum_only && loser.split.may_be_in_aof();
+  std::erase_if(tail.writes, [this](WriteId each) { return original_of_.contains(each); });
+  keep_tail(machine, std::move(tail), progress);
+  progress.update([&](merge::MergeReport& report) { report.aof = {id, is_exact}; });
+}
+
+void Merges::keep_snapshot(std::size_t machine, const merge::FormerPrimary& loser,
+                           merge::Progress& progress) {
+  const FakeRedis& redis = read_loser(machine, loser);
+  if (loser.shares_origin()) {
+    const auto [epoch, offset] = loser.origin.known;
+    merge::FormerPrimary placed = loser;
+    placed.split = {epoch, loser.origin.replid, offset, offset, "", offset, loser.split.evidence};
+    return save(machine, placed, progress);
+  }
+  file_all(redis);
+  progress.update([&](auto& report) { report.last = {merge::Stage::kFailed, loser.split.id()}; });
   world_.trace(machine, "keeps the snapshot " + loser.split.id());
 }
 
@@ -119,10 +179,15 @@ void Merges::apply(std::size_t machine, const std::string& file, const merge::Pr
                    bool last_attempt, merge::Progress& progress) {
   step();
   const Tail tail = tails_.at(std::stoul(world_.node(machine).disk().read(file)));
-  if (!primary.keys || last_attempt || !merge::fork_in(primary.forks, tail.split)) {
-    if (!merge::is_included(tail.split, primary.forks))
+  merge::MergeStatus done{merge::Stage::kDone, tail.split.id()};
+  if (!primary.keys || !tail.may_merge || last_attempt ||
+      !merge::fork_in(primary.forks, tail.split)) {
+    if (!merge::is_included(tail.split, primary.forks)) {
       filed_.insert(tail.writes.begin(), tail.writes.end());
+      done.missing = tail.writes.size();
+    }
   } else {
+    done.counts[static_cast<std::size_t>(merge::Verdict::kTaken)] = tail.writes.size();
     write_copies(reach_primary(machine, primary), tail);
     progress.update([](auto& report) { report.last.stage = merge::Stage::kConfirming; });
     for (std::size_t holders = 0, polls = 0; holders <= primary.replicas; ++polls) {
@@ -134,7 +199,7 @@ void Merges::apply(std::size_t machine, const std::string& file, const merge::Pr
           }));
     }
   }
-  progress.update([&](auto& report) { report.last = {merge::Stage::kDone, tail.split.id()}; });
+  progress.update([&](auto& report) { report.last = done; });
   world_.node(machine).disk().inodes.erase(file);
 }
 

@@ -11,6 +11,7 @@
 
 #include <filesystem>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -27,9 +28,14 @@ class Merges {
  public:
   explicit Merges(World& world) : world_(world) {}
 
-  // --- stand-ins for save_tail(), keep_snapshot(), apply_tail() and pending_tails()
+  // --- stand-ins for the functions of proxy/merge
+  std::optional<merge::SharedEnd> read_shared_end(std::size_t machine, const std::string& replid,
+                                                  std::uint64_t fork);
+  std::optional<merge::SharedEnd> read_loaded_end(std::size_t machine, const std::string& run_id,
+                                                  const Checkpoint& checkpoint);
   void save(std::size_t machine, const merge::FormerPrimary& loser, merge::Progress& progress);
-  void keep_snapshot(std::size_t machine, const merge::FormerPrimary& loser);
+  void keep_snapshot(std::size_t machine, const merge::FormerPrimary& loser,
+                     merge::Progress& progress);
   void apply(std::size_t machine, const std::string& file, const merge::Primary& primary,
              bool last_attempt, merge::Progress& progress);
   std::vector<std::filesystem::path> pending(std::size_t machine) const;
@@ -45,11 +51,14 @@ class Merges {
   // Whether any write has been repeated at a primary, or kept in a file.
   bool has_merged() const { return !original_of_.empty(); }
   bool has_filed() const { return !filed_.empty(); }
+  // Whether the Redis process `run_id` has given a tail from its backlog.
+  bool has_read_backlog_of(const std::string& run_id) const { return read_.contains(run_id); }
 
  private:
   struct Tail {
     merge::Split split;
     std::vector<WriteId> writes;
+    bool may_merge = true;  // if false, the writes are filed
   };
   struct Origin {
     std::size_t machine = 0;
@@ -63,6 +72,9 @@ class Merges {
   std::size_t reach_primary(std::size_t machine, const merge::Primary& primary);
 
   void file_all(const FakeRedis& redis);
+  void keep_tail(std::size_t machine, Tail tail, merge::Progress& progress);
+  void save_restarted(std::size_t machine, const merge::FormerPrimary& loser,
+                      merge::Progress& progress);
   bool is_merged_in(std::size_t machine, const Tail& tail, WriteId id);
   void write_copies(std::size_t leader, const Tail& tail);
 
@@ -76,6 +88,7 @@ class Merges {
   std::map<std::pair<std::string, WriteId>, std::vector<WriteId>> copies_;
   std::vector<WriteId> acked_;
   std::set<WriteId> filed_;
+  std::set<std::string> read_;
 };
 
 }  // namespace azimuth::sim

@@ -19,6 +19,7 @@ Settings node_settings(World& world, std::size_t index, const NodeSetup& setup) 
   const Plan& plan = world.plan;
   Settings settings = draw_settings(world, index);
   if (plan.has_single_workers) settings.node.workers = 1;
+  if (setup.listens_for_quorum) settings.listen.front().durability = Durability::kQuorum;
   settings.node.id = setup.id;
   settings.node.zone = setup.zone;
   settings.node.region = setup.region;
@@ -147,6 +148,7 @@ void Node::keep_control_busy(Time until) {
 void Node::prepare_to_stop() {
   tell([this](Group& group) {
     world_.trace(index_, "stops in order");
+    world_.outcomes.on_stop(index_);
     group.prepare_to_stop();
     if (group.leading()) group.step_down([](const OperationResult&) {});
   });

@@ -37,6 +37,7 @@ struct NodeSetup {
   std::uint32_t bootstrap_expect = 3;
   Duration lease = seconds(1);
   std::vector<std::string> prefer = {};
+  bool listens_for_quorum = false;  // its listener's durability is `quorum`
 };
 
 class Node {
@@ -83,6 +84,7 @@ class Node {
   bool paused() const;
   std::uint64_t boot() const { return generation_; }
   Instant now() const;
+  const NodeClock& clock() const { return clock_; }
   const NodeSetup& setup() const { return setup_; }
   const GroupView& view() const;
   const LocalRedis& facts() const;

@@ -1,6 +1,7 @@
 #include "tests/sim/outcome_judge.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "conf/split_epoch.h"
@@ -16,19 +17,50 @@ constexpr Time kKeysNoticedAfter = seconds_of(1);
 
 }  // namespace
 
+OutcomeJudge::Claims& OutcomeJudge::Claims::operator+=(const Claims& other) {
+  all += other.all;
+  failovers += other.failovers;
+  shown += other.shown;
+  exact += other.exact;
+  exact_without_quorum += other.exact_without_quorum;
+  exact_but_for_span += other.exact_but_for_span;
+  quorum_kept += other.quorum_kept;
+  return *this;
+}
+
 void OutcomeJudge::on_turn(std::size_t machine) {
   if (!world_.node(machine).running()) return;
+  note_restart(machine);
   note_term(machine);
   note_claims(machine);
 }
 
 void OutcomeJudge::on_executed(std::size_t machine, WriteId id) {
+  executed_at_[id] = world_.scheduler.now();
   TrueTerm* const term = latest_term_at(machine);
   const FakeRedis& redis = *world_.server(machine).redis();
   if (term == nullptr || term->replid != redis.replid()) return;
   term->executed.emplace(id, redis.data().checkpoint());
   term->had_keys = term->had_keys || redis.data().present.any();
   if (redis.data().present.none()) term->keyless_at = world_.scheduler.now();
+}
+
+void OutcomeJudge::on_stop(std::size_t machine) {
+  if (TrueTerm* const term = latest_term_at(machine)) term->stopped = true;
+}
+
+std::vector<history::Record> OutcomeJudge::shown() const {
+  std::vector<history::Record> records;
+  if (const auto leader = world_.leader())
+    world_.node(*leader).look([&](Group& group) { records = group.history_report().records; });
+  return records;
+}
+
+const DataSet* OutcomeJudge::began_with(std::uint32_t founding, std::uint64_t epoch) const {
+  const auto found = std::ranges::find_if(terms_, [&](const TrueTerm& each) {
+    return each.founding == founding && each.epoch == epoch;
+  });
+  return found == terms_.end() ? nullptr : &found->began_with;
 }
 
 OutcomeJudge::TrueTerm* OutcomeJudge::latest_term_at(std::size_t machine) {
@@ -75,12 +107,28 @@ void OutcomeJudge::note_term(std::size_t machine) {
         !followers_.contains(term.run_id) && (last == nullptr || last->run_id != term.run_id);
     term.from_offset = std::ranges::count(terms_, redis->former_replid(), &TrueTerm::replid) != 0;
     term.keyless_at = world_.scheduler.now();
+    term.clock = node.clock();
     terms_.push_back(std::move(term));
   }
   TrueTerm& term = *latest_term_at(machine);
   term.led_at = world_.scheduler.now();
   term.had_keys = term.had_keys || redis->data().present.any();
   if (redis->data().present.none()) term.keyless_at = term.led_at;
+}
+
+void OutcomeJudge::note_restart(std::size_t machine) {
+  const RedisServer& server = world_.server(machine);
+  const FakeRedis* const redis = server.redis();
+  if (redis == nullptr) return;
+  const bool is_new = run_ids_[machine] != redis->run_id();
+  if (is_new) run_ids_[machine] = redis->run_id();
+  const bool follows =
+      redis->linked() && world_.node(machine).state()->leader != world_.name_of(machine);
+  for (TrueTerm& term : terms_) {
+    if (term.machine != machine || term.has_followed) continue;
+    term.has_followed = follows;
+    if (is_new && server.is_aof_on()) term.reloaded = redis->data();
+  }
 }
 
 void OutcomeJudge::note_claims(std::size_t machine) {
@@ -91,21 +139,47 @@ void OutcomeJudge::note_claims(std::size_t machine) {
   for (const history::Record& record : report->records) {
     TrueTerm* const term = term_of(record, node.state()->founding);
     if (term == nullptr) continue;
+    if (std::ranges::count(term->records, record) == 0) {
+      term->records.push_back(record);
+      world_.say(machine, "shows in its history: " + record.title + ", " + record.outcome);
+    }
     if (record.back.to != history::Back::To::kNone && record.back != term->back) {
       term->back = record.back;
-      world_.say(machine, "shows in its history: " + record.title + ", " + record.outcome);
       expect_went_back(*term, record);
     }
     if (record.fate != history::Fate::kNothingLost || !term->claim.empty()) continue;
     term->claim = record.title + ", " + record.outcome;
-    world_.say(machine, "shows in its history: " + term->claim);
     ++claims_.all;
     claims_.failovers += record.kind == history::Kind::kFailover ? 1 : 0;
   }
 }
 
+void OutcomeJudge::count_exact() {
+  using history::Fate;
+  const auto leader = world_.leader();
+  if (!leader) return;
+  for (const history::Record& record : shown()) {
+    if (record.kind != history::Kind::kFailover) continue;
+    const TrueTerm* const term = term_of(record, world_.node(*leader).state()->founding);
+    const TrueTerm* const before = term != nullptr ? term_before(*term, record.from) : nullptr;
+    const bool is_counted = record.fate == Fate::kMerged || record.fate == Fate::kSetAside;
+    const bool has_survived = is_counted && !record.doubt && before != nullptr &&
+                              world_.merges.has_read_backlog_of(before->run_id);
+    const bool is_proven = record.fate == Fate::kNothingLost && !record.only_quorum;
+    const bool is_exact = has_survived || is_proven || record.only_quorum;
+    ++claims_.shown;
+    claims_.exact += is_exact ? 1 : 0;
+    claims_.exact_without_quorum += has_survived || is_proven ? 1 : 0;
+    claims_.exact_but_for_span +=
+        !is_exact && record.aof == history::Aof::kExact && record.doubt ? 1 : 0;
+    claims_.quorum_kept += record.quorum_kept ? 1 : 0;
+  }
+}
+
 void OutcomeJudge::audit() {
+  count_exact();
   for (const TrueTerm& term : terms_) {
+    for (const history::Record& record : term.records) expect_true(term, record);
     const TrueTerm *const before = term_before(term), *heir = nullptr;
     if (before != nullptr) expect_shown(*before, term);
     if (term.claim.empty()) continue;
@@ -175,15 +249,57 @@ void OutcomeJudge::expect_shown(const TrueTerm& before, const TrueTerm& term) {
   });
 }
 
+std::vector<OutcomeJudge::Acked> OutcomeJudge::lost_between(const TrueTerm& from,
+                                                            const TrueTerm& to) const {
+  std::vector<Acked> lost;
+  std::ranges::copy_if(acked_, std::back_inserter(lost), [&](const Acked& write) {
+    return !to.began_with.holds(write.id) &&
+           (from.began_with.holds(write.id) || from.executed.contains(write.id));
+  });
+  return lost;
+}
+
 void OutcomeJudge::expect_carried(const TrueTerm& from, const TrueTerm& to,
                                   const TrueTerm& claimed) {
-  for (const WriteId id : acked_) {
-    if (to.began_with.holds(id) || !(from.began_with.holds(id) || from.executed.contains(id)))
-      continue;
-    return world_.fail(to.machine, "loss",
-                       "epoch " + std::to_string(to.epoch) + " lacks the acknowledged write " +
-                           std::to_string(id) + ", and the history says: " + claimed.claim);
+  const std::vector<Acked> lost = lost_between(from, to);
+  if (lost.empty()) return;
+  world_.fail(to.machine, "loss",
+              "epoch " + std::to_string(to.epoch) + " lacks the acknowledged write " +
+                  std::to_string(lost.front().id) + ", and the history says: " + claimed.claim);
+}
+
+void OutcomeJudge::expect_true(const TrueTerm& term, const history::Record& record) {
+  const TrueTerm* const before = term_before(term);
+  if (before == nullptr || is_split_epoch(term.epoch)) return;
+  const std::string flaw = flaw_of(record, term, lost_between(*before, term));
+  if (flaw.empty()) return;
+  world_.fail(term.machine, "loss",
+              "epoch " + std::to_string(term.epoch) + " " + flaw +
+                  ", and the history says: " + record.title + ", " + record.outcome);
+}
+
+std::string OutcomeJudge::flaw_of(const history::Record& record, const TrueTerm& term,
+                                  const std::vector<Acked>& lost) const {
+  for (const auto& [id, quorum] : lost) {
+    const std::string lacks = "lacks the acknowledged write " + std::to_string(id);
+    if (record.only_quorum) return lacks;
+    if (record.quorum_kept && quorum) return lacks + ", which is a quorum write";
+    if (!record.doubt || !executed_at_.contains(id)) continue;
+    const std::int64_t into = term.clock.at(executed_at_.at(id)).ms - record.doubt->from_unix_ms;
+    if (into < 0 || std::cmp_greater(into, record.doubt->ms))
+      return lacks + ", which ran " + std::to_string(into) + " ms into the doubtful time";
   }
+  // A node that has missed a term speaks of an earlier primary.
+  const TrueTerm* const named = term_before(term, record.from);
+  if (named == nullptr) return {};
+  if (record.kind == history::Kind::kRestart && !named->stopped) return "follows no orderly stop";
+  if (record.aof != history::Aof::kExact) return {};
+  if (!named->reloaded) return "follows a primary that has loaded no AOF";
+  const auto in_file = std::ranges::count_if(lost_between(*named, term), [&](const Acked& write) {
+    return named->reloaded->holds(write.id);
+  });
+  if (std::cmp_less_equal(in_file, record.merged + record.superseded + record.set_aside)) return {};
+  return "lacks " + std::to_string(in_file) + " acknowledged writes of that AOF";
 }
 
 }  // namespace azimuth::sim

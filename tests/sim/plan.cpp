@@ -196,6 +196,22 @@ void add_far_regions(Plan& plan) {
   if (random.chance(0.3)) add("ap", 1);
 }
 
+void prefer_quorum(Plan& plan) {
+  plan.prefers_quorum = true;
+  for (MachinePlan& machine : plan.machines) machine.node.listens_for_quorum = true;
+}
+
+void draw_durability(Plan& plan) {
+  Random random(plan.seed * 11 + 0xd07a);
+  if (!random.chance(0.4)) return;
+  prefer_quorum(plan);
+  plan.turns_async = random.chance(0.5);
+  for (MachinePlan& machine : plan.machines) {
+    if (plan.turns_async && machine.node.sidecar())
+      machine.node.listens_for_quorum = random.chance(0.5);
+  }
+}
+
 Plan draw_plan(std::uint64_t seed, unsigned nodes) {
   Plan plan = draw_one_site(seed, nodes);
   if (nodes == 0 && seed % 10 == 8) add_far_regions(plan);
@@ -231,6 +247,7 @@ std::string describe(const Plan& plan) {
   for (const Procedure each : plan.procedures) text.append(", ").append(name_of(kProcedureNames, each));
   if (plan.changes_members) text += ", members change";
   if (plan.merges_all) text += ", all keys are merged";
+  if (plan.prefers_quorum) text += plan.turns_async ? ", mostly quorum" : ", only quorum";
   if (plan.limits_silence) text += ", silence is limited";
   if (plan.machines[0].redis.is_visible) text += ", processes are visible";
   if (plan.tries_disks) text += ", disks are tried";

@@ -69,6 +69,8 @@ struct Plan {
   bool refuses_checkpoints = false;  // at times, in one form or in all
   bool leases_differ = false;
   bool has_quorum_writers = true;  // if false, they begin only when the trouble has ended
+  bool prefers_quorum = false;     // see prefer_quorum()
+  bool turns_async = false;        // with `prefers_quorum`: a few writes are `async` all the same
   bool has_strong_reads = false;
   bool has_stateful_sessions = false;
   bool has_single_workers = false;
@@ -86,6 +88,11 @@ Duration draw_lease(Random& random);
 
 // Adds one or two regions of readers and sidecars, 80 to 600 ms away, with up to 5 % loss.
 void add_far_regions(Plan& plan);
+
+// Makes all listeners and all steady writers use `quorum` durability.
+void prefer_quorum(Plan& plan);
+// Does that for four seeds in ten, and lets half of those have some `async` writes.
+void draw_durability(Plan& plan);
 
 // `nodes`: how many machines; 0: as the seed will have it. A seed that ends in 8 has far regions.
 Plan draw_plan(std::uint64_t seed, unsigned nodes);

@@ -29,7 +29,8 @@ void RedisDisk::flush(const DataSet& memory, Time now) {
 
 void RedisDisk::end_rewrite(const DataSet& memory, Time now) {
   const std::size_t keys = memory.present.count() + (memory.checkpoint() != Position{} ? 1 : 0);
-  written_ = flushed_ = {memory, static_cast<std::uint32_t>(keys), memory.bytes, now};
+  written_ = flushed_ = {memory, static_cast<std::uint32_t>(keys), memory.bytes,
+                         memory.changes.size(), now};
   switched_on_at_.reset();
   appends_ = true;
   rewrites_ = false;

@@ -16,11 +16,12 @@ namespace azimuth::sim {
 
 struct AppendOnlyFile {
   DataSet data;
-  // `base_keys` and `base_bytes` describe the AOF's base, which is the snapshot that the last
-  // rewrite put at the start of the file. Azimuth's checkpoint (a replication position stored in
-  // the data) counts as one key in `base_keys`.
+  // The next three fields describe the AOF's base, which is the snapshot that the last rewrite
+  // put at the start of the file. Azimuth's checkpoint (a replication position stored in the data)
+  // counts as one key in `base_keys`.
   std::uint32_t base_keys = 0;
   std::uint64_t base_bytes = 0;
+  std::size_t base_changes = 0;
   Time changed_at = 0;  // up to a second late
 
   // Whether INFO can tell this file from the empty AOF that Redis creates when it finds none.

@@ -28,9 +28,11 @@ class Run {
     has_begun_ = plan_.has_source || expect_whole("at the start");
     if (has_begun_) trouble();
     if (going() && !stage_.has_ended) finish();
+    if (going()) world_.aofs.audit();
     if (going()) world_.outcomes.audit();
     RunResult result = result_of(world_);
     result.claims = world_.outcomes.claims();
+    result.aof_returns = world_.aofs.returns();
     result.plan = describe(plan_);
     result.elections = world_.checker.elections();
     result.quorum_acked = world_.checker.quorum_acked();
@@ -64,6 +66,14 @@ class Run {
     start_sessions();
     if (plan_.empties) delete_at_times();
     if (plan_.refuses_checkpoints) refuse_checkpoints_at_times();
+    if (plan_.turns_async) write_async_at_times();
+  }
+
+  void write_async_at_times() {
+    world_.scheduler.after(world_.random.between(0, seconds_of(20)), [this] {
+      if (stage_.writing) world_.writers.write(world_.random.below(world_.size()), false, 100);
+      write_async_at_times();
+    });
   }
 
   void refuse_checkpoints_at_times() {
@@ -125,7 +135,7 @@ class Run {
         const auto bytes = static_cast<std::uint64_t>(random.between(30, static_cast<Time>(most)));
         const std::size_t origin = stage_.origin ? *stage_.origin : random.below(world_.size());
         const bool quorum = random.chance(0.5) && (plan_.has_quorum_writers || healed_);
-        world_.writers.write(origin, quorum, bytes);
+        world_.writers.write(origin, quorum || plan_.prefers_quorum, bytes);
       }
       next_write();
     });
@@ -293,6 +303,8 @@ class Run {
         faults_.split(world_.random.between(seconds_of(3), seconds_of(12)));
       else if (plan_.has_far_regions && world_.random.chance(0.3))
         any_region_trouble(stage_, world_.random.between(ms(100), seconds_of(12)));
+      else if (plan_.turns_async && world_.random.chance(0.1))
+        faults_.lose_async_write(world_.random.mostly_little(ms(20), seconds_of(6)));
       else if (plan_.restarts_often && world_.random.chance(0.25))
         faults_.any_restart();
       else if (plan_.tries_disks && world_.random.chance(0.35))
@@ -463,6 +475,8 @@ RunResult run(const RunOptions& options) {
     plan.has_stateful_sessions = true;
     plan.sessions = 1;
     plan.trouble_for = kStatefulTroubleFor;
+  } else if (scenario == nullptr) {
+    draw_durability(plan);
   }
   return Run(plan, options).go();
 }

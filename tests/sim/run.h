@@ -33,6 +33,7 @@ struct RunResult {
   StartCounts starts;
   Checker::ForgivenLosses losses;
   OutcomeJudge::Claims claims;
+  AofJudge::Returns aof_returns;
   bool majority_forgot = false;  // a majority of the voters lost its state
   bool unrecovered = false;      // the cluster stayed down, or an operator had to reset nodes
   bool went_back = false;        // to data with writes that a failover had lost

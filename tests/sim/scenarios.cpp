@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tests/sim/absence_scenarios.h"
+#include "tests/sim/account_scenarios.h"
 #include "tests/sim/busy_scenarios.h"
 #include "tests/sim/client_scenarios.h"
 #include "tests/sim/defect_scenarios.h"
@@ -576,6 +577,7 @@ const std::vector<Scenario>& scenarios() {
     std::ranges::copy(stale_scenarios(), std::back_inserter(joined));
     std::ranges::copy(fresh_scenarios(), std::back_inserter(joined));
     std::ranges::copy(busy_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(account_scenarios(), std::back_inserter(joined));
     std::ranges::copy(start_scenarios(), std::back_inserter(joined));
     std::ranges::copy(defect_scenarios(), std::back_inserter(joined));
     return joined;

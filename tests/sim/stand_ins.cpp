@@ -4,8 +4,10 @@
 // neither. Nor are its Redis processes in /proc.
 #include "proxy/base/process_sight.h"
 #include "proxy/group/scale/scale_question.h"
+#include "proxy/merge/appended.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/save.h"
+#include "proxy/merge/shared_end.h"
 #include "proxy/merge/tail_file.h"
 #include "proxy/peer/questions.h"
 #include "tests/sim/os/program.h"
@@ -25,8 +27,18 @@ void merge::save_tail(const FormerPrimary& loser, const std::filesystem::path&,
 }
 
 void merge::keep_snapshot(const FormerPrimary& loser, const std::filesystem::path&,
-                          const std::string&, Progress&) {
-  calling_world().merges.keep_snapshot(calling_machine(), loser);
+                          const std::string&, Progress& progress) {
+  calling_world().merges.keep_snapshot(calling_machine(), loser, progress);
+}
+
+std::optional<merge::SharedEnd> merge::read_shared_end(const Server&, const std::string& replid,
+                                                       std::uint64_t fork) {
+  return calling_world().merges.read_shared_end(calling_machine(), replid, fork);
+}
+
+std::optional<merge::SharedEnd> merge::read_loaded_end(const Server&, const std::string& run_id,
+                                                       const Checkpoint& checkpoint) {
+  return calling_world().merges.read_loaded_end(calling_machine(), run_id, checkpoint);
 }
 
 void merge::apply_tail(const std::filesystem::path& file, const Primary& primary, bool last_attempt,

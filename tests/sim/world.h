@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "tests/sim/aof_judge.h"
 #include "tests/sim/checker.h"
 #include "tests/sim/fresh_judge.h"
 #include "tests/sim/members.h"
@@ -43,6 +44,7 @@ class World final : public Simulation {
 
   Checker checker;
   const Plan& plan;
+  AofJudge aofs{*this};
   FreshJudge fresh_reads{*this};
   Members members{*this};
   Merges merges{*this};
