@@ -69,7 +69,7 @@ Report account_of(const FactSet& facts) {
     record.pause_ms = pause_of(change);
     add_outcome(change, changes, facts, record);
     for (const Tail& tail : change.tails) {
-      if (is_unacknowledged(tail, change, record))
+      if (is_unacknowledged(tail, change, changes))
         report.unacknowledged.push_back({tail.member, tail.merge_id});
     }
     const bool is_trifle = record.kind == Kind::kReelection && record.fate == Fate::kNothingLost &&

@@ -9,7 +9,6 @@
 
 #include "conf/defects.h"
 #include "conf/text.h"
-#include "health/history/quorum_only.h"
 #include "health/history/went_back.h"
 
 namespace azimuth::history {
@@ -57,12 +56,13 @@ bool is_counted(const Tail& tail, const Succession& change) {
 
 // Adds the counts of the tails to `record`, and returns them in words. Sets the fate if there are
 // any.
-std::vector<std::string> count_tails(const Succession& change, Record& record) {
+std::vector<std::string> count_tails(const Succession& change, const std::vector<Succession>& all,
+                                     Record& record) {
   std::vector<std::string> parts;
   for (const Tail& tail : change.tails) {
     record.merged += tail.merged;
     const bool keeps_more = tail.state == Tail::State::kFailed && !is_counted(tail, change);
-    if (!keeps_more && is_unacknowledged(tail, change, record)) {
+    if (!keeps_more && is_unacknowledged(tail, change, all)) {
       record.unacknowledged += tail.superseded + tail.set_aside;
       continue;
     }
@@ -187,10 +187,6 @@ void add_doubt(const Succession& change, const FactSet& facts, Record& record,
 
 }  // namespace
 
-bool is_unacknowledged(const Tail& tail, const Succession& change, const Record& record) {
-  return record.only_quorum && lineage_of(tail.merge_id) == change.before.lineage;
-}
-
 void add_outcome(const Succession& change, const std::vector<Succession>& all, const FactSet& facts,
                  Record& record) {
   if (record.kind == Kind::kFounding) return;
@@ -203,11 +199,10 @@ void add_outcome(const Succession& change, const std::vector<Succession>& all, c
   record.quorum_kept = (change.keeps_quorum && change.continues()) ||
                        (change.keeps_quorum && defective(Defect::kAnyElectionKeeps)) ||
                        (!proof.empty() && !change.in_split());
-  record.only_quorum = proof.empty() && record.quorum_kept && change.holds_earlier &&
-                       change.only_quorum && had_only_quorum_writes(facts, change.before);
+  record.only_quorum = proof.empty() && change.keeps_acknowledged;
   if (record.only_quorum)
     proof = "every acknowledged write was a quorum write, and " + record.to + " had them all";
-  std::vector<std::string> parts = count_tails(change, record);
+  std::vector<std::string> parts = count_tails(change, all, record);
   if (!proof.empty() && parts.empty()) {
     record.fate = Fate::kNothingLost;
     record.outcome = "nothing lost: " + proof;

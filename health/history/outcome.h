@@ -14,7 +14,4 @@ namespace azimuth::history {
 void add_outcome(const Succession& change, const std::vector<Succession>& all, const FactSet& facts,
                  Record& record);
 
-// Whether no write of `tail` was acknowledged. `record` is that of `change`, with its outcome.
-bool is_unacknowledged(const Tail& tail, const Succession& change, const Record& record);
-
 }  // namespace azimuth::history

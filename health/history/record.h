@@ -95,8 +95,8 @@ struct Record {
   bool quorum_kept = false;
   // No acknowledged write was lost, because `quorum_kept` holds and there were no others.
   bool only_quorum = false;
-  // With `only_quorum`: the writes in conflict logs that no client was told of. The other counts
-  // leave them out.
+  // The writes in conflict logs that certainly got no acknowledgement. The other counts leave them
+  // out.
   std::uint64_t unacknowledged = 0;
   Aof aof = Aof::kNone;
   // When the writes were made that may be lost without a trace. It is set only while there may be

@@ -1,7 +1,10 @@
 #include "health/history/succession.h"
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
+
+#include "health/history/quorum_only.h"
 
 namespace azimuth::history {
 namespace {
@@ -21,10 +24,40 @@ void correct_predecessor(Succession& change, const std::vector<Succession>& earl
   change.follows_gap = latest != 0 && latest < change.before.epoch;
 }
 
+// Returns the offset at which a tail begins, which ends its id (Split::id), or else 0.
+std::uint64_t begin_of(const Tail& tail) {
+  const std::string& id = tail.merge_id;
+  std::uint64_t begin = 0;
+  if (id.size() > kLineageBytes + 1)
+    std::from_chars(id.data() + kLineageBytes + 1, id.data() + id.size(), begin);
+  return begin;
+}
+
+// Whether `later` is a change of the majority's primary after `change`, and before `tail` was
+// found.
+bool is_between(const Succession& later, const Succession& change, const Tail& tail) {
+  return !later.in_split() && later.term.epoch > change.term.epoch &&
+         later.term.epoch <= tail.found_in;
+}
+
+// Whether the new primary began with all that the former one had begun with.
+bool passes_on(const Succession& change) {
+  return change.holds && (change.handed_over || (change.continues() && change.holds_earlier));
+}
+
+// If `change` has lost no acknowledged write, those of a tail are the loss of a later change.
+Succession& answering_for(const Tail& tail, Succession& change, std::vector<Succession>& all) {
+  if (!change.keeps_acknowledged) return change;
+  const auto later = std::ranges::find_if(all, [&](const Succession& each) {
+    return is_between(each, change, tail) && !passes_on(each);
+  });
+  return later != all.end() ? *later : change;
+}
+
 void attach(const Tail& tail, std::vector<Succession>& changes) {
   const auto to_latest = [&](const auto& fits) {
     const auto found = std::find_if(changes.rbegin(), changes.rend(), fits);
-    if (found != changes.rend()) found->tails.push_back(tail);
+    if (found != changes.rend()) answering_for(tail, *found, changes).tails.push_back(tail);
     return found != changes.rend();
   };
   const std::string lineage = lineage_of(tail.merge_id);
@@ -66,11 +99,27 @@ std::vector<Succession> successions_in(const FactSet& facts) {
     // A primary that was cut off may be stopped long after it has been replaced.
     const Resigned& told = change.resigned;
     if (told.stops && !told.hands_over && told.unix_ms > change.unix_ms) change.resigned = {};
+    change.keeps_acknowledged = change.keeps_quorum && change.continues() && change.holds_earlier &&
+                                change.only_quorum && had_only_quorum_writes(facts, change.before);
     changes.push_back(std::move(change));
   }
   for (const Tail& tail : facts_of<Tail>(facts)) attach(tail, changes);
   for (const AofRead& read : facts_of<AofRead>(facts)) attach(read, changes);
   return changes;
+}
+
+bool is_unacknowledged(const Tail& tail, const Succession& change,
+                       const std::vector<Succession>& all) {
+  if (!change.keeps_acknowledged || lineage_of(tail.merge_id) != change.before.lineage ||
+      begin_of(tail) < change.holds.value_or(UINT64_MAX))
+    return false;
+  std::uint64_t reached = change.term.epoch;
+  for (const Succession& each : all) {
+    if (!is_between(each, change, tail)) continue;
+    if (each.before.epoch != reached || !passes_on(each)) return false;
+    reached = each.term.epoch;
+  }
+  return reached == tail.found_in;
 }
 
 std::string primary_of(const Term& term) {

@@ -19,6 +19,8 @@ struct Succession : Began {
   // No fact says that `before` began, although earlier terms are known. Its primary may have
   // crashed before it led, and then no other record covers the term that it followed.
   bool follows_gap = false;
+  // `before` had only `quorum` writes, and the new primary began with all that were acknowledged.
+  bool keeps_acknowledged = false;
 
   bool in_split() const { return is_split_epoch(term.epoch); }
   bool same_process() const { return term.lineage == before.lineage; }
@@ -41,6 +43,11 @@ struct Succession : Began {
 
 // Returns the changes of primary, oldest first.
 std::vector<Succession> successions_in(const FactSet& facts);
+
+// Whether no write of `tail` was acknowledged. A tail is what the primary lacked when its member
+// returned, so that also needs each change of `all` between `change` and then.
+bool is_unacknowledged(const Tail& tail, const Succession& change,
+                       const std::vector<Succession>& all);
 
 // Names the primary of `term` in a sentence, even if it is unknown.
 std::string primary_of(const Term& term);

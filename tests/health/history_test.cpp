@@ -236,6 +236,24 @@ TEST_CASE_METHOD(Ordinary, "history: a term with only quorum writes has lost not
   CHECK(says("no acknowledged write was lost") == is_proven);
 }
 
+TEST_CASE_METHOD(Ordinary, "history: a tail may hold what a later election has lost") {
+  began.only_quorum = true;
+  Began later{.term = {8, std::string(kLineageBytes, 'c'), "c"}, .before = of_b, .holds = 900};
+  later.holds_earlier = true;
+  tail.set_aside = 5, tail.found_in = 8;
+  bool is_harmless = false;
+  SECTION("that election has kept what b began with") { is_harmless = true; }
+  SECTION("it was forced") { later.forced = true; }
+  SECTION("its winner was behind") { later.holds_earlier = false; }
+  SECTION("one more election is not on record yet") { tail.found_in = 9; }
+  SECTION("the tail begins within b's data") { tail.merge_id = of_a.lineage + "-499"; }
+  state(began, QuorumOnly{of_a}, later, tail);
+  const Report report = account_of(exchange.facts());
+  CHECK(report.unacknowledged.size() == (is_harmless ? 1U : 0U));
+  CHECK(report.records.front().set_aside + last().set_aside == (is_harmless ? 0U : 5U));
+  if (later.forced) CHECK(last().set_aside == 5);
+}
+
 TEST_CASE_METHOD(Ordinary, "history: an AOF shows what it holds, and leaves the doubt") {
   state(began, Settled{of_a});
   SECTION("it holds nothing more") {
