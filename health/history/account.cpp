@@ -69,7 +69,8 @@ Report account_of(const FactSet& facts) {
     record.pause_ms = pause_of(change);
     add_outcome(change, changes, facts, record);
     for (const Tail& tail : change.tails) {
-      if (is_unacknowledged(tail, change, changes))
+      // A merge counts its lines that are open, so they must not be closed before its end.
+      if (tail.state != Tail::State::kMerging && is_unacknowledged(tail, change, changes))
         report.unacknowledged.push_back({tail.member, tail.merge_id});
     }
     const bool is_trifle = record.kind == Kind::kReelection && record.fate == Fate::kNothingLost &&

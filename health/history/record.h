@@ -118,7 +118,7 @@ struct Report {
   // By member: the set-aside writes that are neither restored nor dismissed. Members that are down
   // are included. Removed members, and those without such writes, are not.
   SetAsideByMember unresolved;
-  std::vector<MergeAt> unacknowledged = {};  // the merges, ended or not, of no acknowledged write
+  std::vector<MergeAt> unacknowledged = {};  // the ended merges of no acknowledged write
   std::uint64_t revision = 0;                // differs whenever `records` differs
 };
 

@@ -230,6 +230,9 @@ TEST_CASE_METHOD(Ordinary, "history: a term with only quorum writes has lost not
   CHECK(last().unacknowledged == (is_proven ? 3U : 0U));
   CHECK(last().doubt.has_value() != is_proven);
   CHECK(account_of(exchange.facts()).unacknowledged.size() == (is_proven ? 1U : 0U));
+  tail.state = Tail::State::kMerging;
+  state(tail);
+  CHECK(account_of(exchange.facts()).unacknowledged.empty());
   tail.state = Tail::State::kFailed;
   state(tail);
   CHECK(last().fate == Fate::kSetAside);
