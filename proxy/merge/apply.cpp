@@ -402,6 +402,7 @@ class Applier {
   void publish() {
     progress_.update([&](MergeReport& report) {
       report.last = status_;
+      if (report.aof.id.empty() && reader_.header().is_exact_aof) report.aof = {status_.id, true};
       report.losers += losers_.added() - std::exchange(losers_published_, losers_.added());
     });
   }

@@ -22,9 +22,9 @@
 #include "proxy/merge/command_filer.h"
 #include "proxy/merge/losers.h"
 #include "proxy/merge/losers_advice.h"
-#include "proxy/merge/losers_ledger.h"
 #include "proxy/merge/survey.h"
 #include "proxy/merge/tail_file.h"
+#include "proxy/merge/tail_source.h"
 
 namespace azimuth::merge {
 namespace {
@@ -33,11 +33,6 @@ constexpr std::size_t kKeysPerRead = 200;
 // A collection with more elements than this is read by DUMP, because reading it element by element
 // takes about 700 bytes of memory per element.
 constexpr std::int64_t kBulkyAbove = 50'000;
-// If neither the backlog nor an AOF has the tail, the whole data set is compared. These constants
-// limit the size of that data set, because the member cannot rejoin the cluster while its data is
-// being read.
-constexpr std::uint64_t kComparedKeysMax = 250'000;
-constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
 
 // One key of the tail.
 struct Source {
@@ -73,25 +68,19 @@ class Saver {
  public:
   Saver(const FormerPrimary& loser, const std::filesystem::path& data_dir, Progress& progress)
       : loser_(loser),
-        split_(loser.split),
         data_dir_(data_dir),
         progress_(progress),
         redis_(loser.server),
         info_(loser.verified_info(redis_)),
-        finding_(read_aof_tail(loser, redis_, info_)),
-        has_tail_(aof_ ||
-                  (split_.evidence == Evidence::kProcess && info_.backlog_reaches(split_.begin))),
+        source_(loser, redis_, info_),
         losers_(data_dir, split_.id()) {
     losers_.set_cache(info_.is_cache());
-    if (aof_)
-      place_aof_tail(*aof_);
-    else if (has_tail_)
-      split_.end = info_.number("master_repl_offset");
+    if (source_.was_formerly_compared()) losers_.set_formerly_compared(split_, loser.keys);
   }
 
   void run() {
     if (aof_ && aof_->commands.empty()) return report_reading(true);
-    if (aof_ && was_merged_before()) return;
+    if (source_.was_merged(data_dir_)) return;
     try {
       save_or_file();
     } catch (const LastingFailure&) {
@@ -100,7 +89,7 @@ class Saver {
       throw;
     }
     progress_.update([&](MergeReport& report) { report.losers += losers_.added(); });
-    report_reading(is_exact());
+    report_reading(true);
   }
 
  private:
@@ -109,63 +98,23 @@ class Saver {
       if (split_.evidence == Evidence::kCopied)
         file_copied();
       else
-        save(has_tail_ ? read_tail() : list_all_keys());
+        save(has_tail_ ? read_tail() : source_.list_all_keys(redis_, info_));
     } catch (const LastingFailure& failure) {
-      if (!is_exact()) throw;
+      if (!source_.is_exact()) throw;
       file_commands(split_.begin, split_.end, first_db_, all_as(reason::kUnmerged));
       report_failure(progress_, split_.id(), failure.what(), data_dir_ / kLosersName);
     }
   }
 
-  // --- how much is known -------------------------------------------------------------------------
-
-  void place_aof_tail(const AofTail& tail) {
-    const auto end_of = [&](std::string_view commands) {
-      return replay_aof(commands, split_.begin, [](const Words&, std::uint64_t) {});
-    };
-    // An earlier save may have covered any part of this tail, and its merge may have written that.
-    const std::size_t doubtful_bytes = loser_.has_saved ? tail.commands.size() : tail.doubtful;
-    if (loser_.has_saved) finding_.why = "some of its last writes were saved once before";
-    split_.end = end_of(tail.commands);
-    if (doubtful_bytes != 0) doubt_ends_ = end_of(tail.commands.substr(0, doubtful_bytes));
-    formerly_compared_ =
-        tail.is_late || doubtful_bytes != 0 || split_.evidence == Evidence::kUnplaced;
-    if (formerly_compared_) losers_.set_formerly_compared(split_, loser_.keys);
-  }
-
-  // Whether all writes beyond the fork are known, one by one.
-  bool is_exact() const { return has_tail_ && doubt_ends_ == 0; }
-
-  // Whether a finished merge has dealt with this whole tail, before the member crashed again.
-  bool was_merged_before() const {
-    const LosersLedger ledger(data_dir_);
-    return std::ranges::any_of(ledger.inheritance().merged, [&](const StreamRange& range) {
-      return range.replid == split_.replid && range.begin == split_.begin &&
-             range.holds(split_.end);
-    });
-  }
-
-  bool has_restarted() const {
-    return split_.evidence != Evidence::kProcess && split_.evidence != Evidence::kCopied;
-  }
-
-  void report_reading(bool exact) {
-    if (!has_restarted()) return;
-    exact = exact && aof_ && !aof_->by_offsets;
-    progress_.update([&](MergeReport& report) {
-      report.aof = {split_.id(), exact, exact ? "" : why_inexact()};
-    });
-  }
-
-  std::string why_inexact() const {
-    if (!finding_.why.empty()) return finding_.why;
-    return has_tail_ ? "its last writes are too many to list" : "its backlog lacks the last writes";
+  void report_reading(bool saved) {
+    if (const std::optional<AofReading> reading = source_.reading(saved))
+      progress_.update([&](MergeReport& report) { report.aof = *reading; });
   }
 
   // --- which keys --------------------------------------------------------------------------------
 
   Touches read_tail() {
-    const Survey survey = survey_of(split_.begin, split_.end);
+    const Survey survey = source_.survey(split_.begin, split_.end);
     timed_ = !survey.timeline().empty();
     std::optional<int> db = survey.find_database(loser_.server, aof_ ? 0 : split_.begin);
     if (aof_ && aof_->db != kUnknownDb) db = aof_->db;
@@ -181,53 +130,16 @@ class Saver {
     }
 
     Touches touches = Touches::of_loser(first_db_, keys_by(loser_.server));
-    if (!is_exact()) touches.number_all_writes();
+    if (!source_.is_exact()) touches.number_all_writes();
     const Timestamp untimed = std::min(split_.epoch, kBeforeClockRecords - 1);
-    each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
+    source_.each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
       // A Redis that refuses writes deletes only keys that expire, or that it evicts.
       const bool is_fenced = !aof_ && offset > loser_.fenced_at.value_or(UINT64_MAX);
       if (is_fenced && is_deletion(words) && !has_key(touches, words.back())) return;
       touches.add(words, offset, survey.timeline().at(offset, untimed));
-      if (offset <= doubt_ends_) doubtful_units_ = touches.last_unit();
+      if (offset <= source_.doubt_ends()) doubtful_units_ = touches.last_unit();
       if (touches.bytes() > kTouchesBytesMax)
         throw LastingFailure("there are too many unreplicated writes");
-    });
-    if (doubtful_units_ == 0) doubt_ends_ = 0;
-    return touches;
-  }
-
-  Survey survey_of(std::uint64_t begin, std::uint64_t end) {
-    Survey survey;
-    each_command(begin, end, [&](const Words& words, std::uint64_t) { survey.add(words); });
-    return survey;
-  }
-
-  void each_command(std::uint64_t begin, std::uint64_t end, const TakeCommand& take) {
-    if (aof_)
-      replay_aof(aof_->commands, begin, take);
-    else
-      Feed(loser_.server, split_.replid, begin).read_commands(end, take);
-  }
-
-  // Lists the keys to compare if nothing shows which of them were written.
-  Touches list_all_keys() {
-    if (split_.evidence == Evidence::kUnplaced)
-      throw LastingFailure("the written keys are unknown");
-    // Redis computes used_memory_dataset by subtracting an estimate of its overhead. For a small
-    // data set the result can wrap around to a huge number, so cap it at used_memory.
-    const std::uint64_t bytes =
-        std::min(info_.number("used_memory_dataset"), info_.number("used_memory"));
-    if (info_.keys() > kComparedKeysMax || bytes > kComparedBytesMax) {
-      throw LastingFailure("the local Redis has too much data to compare, and " + why_inexact());
-    }
-    Touches touches = Touches::of_loser(0);
-    redis_.scan([&](int db, const std::string& key) {
-      // The key counts as replaced. The lowest timestamp keeps its value from overriding a known
-      // write of the new primary.
-      Touch& touch = touches.track(db, key);
-      touch.written = touch.replaced = touch.ttl = 1;
-      touch.offset = split_.end;
-      return true;
     });
     return touches;
   }
@@ -240,8 +152,9 @@ class Saver {
     TailHeader header{.split = split_,
                       .timed = timed_,
                       .has_deletions = has_tail_,
-                      .formerly_compared = formerly_compared_,
-                      .doubtful_units = doubtful_units_};
+                      .formerly_compared = source_.was_formerly_compared(),
+                      .doubtful_units = doubtful_units_,
+                      .is_exact_aof = source_.reading(true).value_or(AofReading{}).exact};
     // An AOF may have lost its last second, so sessions are not told that all writes are merged.
     if (has_tail_ && !aof_ && split_.fork == split_.begin && touches.is_complete()) {
       header.history = loser_.history;
@@ -294,8 +207,8 @@ class Saver {
                                 {"from", !has_tail_ ? "data"
                                          : aof_     ? "aof"
                                                     : "backlog"}});
-    if (!is_exact())
-      log_warning("merge_inexact", {{"merge", split_.id()}, {"reason", why_inexact()}});
+    if (!source_.is_exact())
+      log_warning("merge_inexact", {{"merge", split_.id()}, {"reason", source_.why_inexact()}});
     progress_.update([&](MergeReport& report) {
       report.last = {Stage::kSaving, split_.id(), bytes, keys, keys};
     });
@@ -401,9 +314,9 @@ class Saver {
 
   // Skips reading the key's value. The commands that wrote the key go to the conflict log instead.
   void leave_unread(Change& change, const Source& source, std::string_view why) {
-    if (!is_exact()) {
+    if (!source_.is_exact()) {
       throw LastingFailure("a key is too large to compare, or azimuth's login may not read it; " +
-                           why_inexact());
+                           source_.why_inexact());
     }
     change.withheld = why;
     if (why == reason::kForbidden) change.did = {};
@@ -417,7 +330,7 @@ class Saver {
       if (is_deletion(words) && has_key(touches, words.back())) expired_.emplace(words.back());
     };
     if (aof_) {
-      replay_aof(std::exchange(aof_->expiries, {}), split_.end, note);
+      if (!std::exchange(knows_aof_expiries_, true)) replay_aof(aof_->expiries, split_.end, note);
       return;
     }
     if (!behind_tail_)
@@ -494,13 +407,13 @@ class Saver {
   // selected at `begin`.
   void file_commands(std::uint64_t begin, std::uint64_t end, int db, const LabelOf& label_of) {
     CommandFiler filer(losers_, db, label_of);
-    each_command(begin, end, std::bind_front(&CommandFiler::add, &filer));
+    source_.each_command(begin, end, std::bind_front(&CommandFiler::add, &filer));
     losers_.sync();
   }
 
   // Like file_commands(), but first finds out which database is selected at `begin`.
   void file_all(std::uint64_t begin, std::uint64_t end, std::string_view why) {
-    const std::optional<int> db = survey_of(begin, end).find_database(loser_.server, begin);
+    const std::optional<int> db = source_.survey(begin, end).find_database(loser_.server, begin);
     file_commands(begin, end, db.value_or(kUnknownDb), all_as(why));
   }
 
@@ -527,19 +440,16 @@ class Saver {
   }
 
   const FormerPrimary& loser_;
-  Split split_;
   const std::filesystem::path& data_dir_;
   Progress& progress_;
   Redis redis_;
   std::unique_ptr<Redis> second_;
   const Info info_;
-  AofFinding finding_;
-  std::optional<AofTail>& aof_ = finding_.tail;  // if set, it gives the commands, not the backlog
-  const bool has_tail_;                          // the unreplicated commands can be read
-  // The primary may have the commands up to this offset, and the units up to this number; or 0.
-  std::uint64_t doubt_ends_ = 0;
-  UnitId doubtful_units_ = 0;
-  bool formerly_compared_ = false;
+  const TailSource source_;
+  const Split& split_ = source_.split();
+  const std::optional<AofTail>& aof_ = source_.aof();
+  const bool has_tail_ = source_.has_commands();
+  UnitId doubtful_units_ = 0;  // as in TailHeader
   const bool fields_expire_ = info_.has_field_ttls();
   LosersFile losers_;
   int first_db_ = kUnknownDb;
@@ -547,6 +457,7 @@ class Saver {
   // in that case, because a wrong guess would remove elements from another database's list.
   bool pops_are_sure_ = false;
   bool timed_ = false;
+  bool knows_aof_expiries_ = false;
   std::unique_ptr<Feed> behind_tail_;
   std::set<std::string, std::less<>> expired_;  // keys that have expired since the tail's end
   std::map<std::pair<int, std::string>, Label> unread_;

@@ -70,7 +70,8 @@ TailWriter::TailWriter(const std::filesystem::path& data_dir, const TailHeader& 
   RecordWriter writer;
   writer(format_of(kRecordVersion));
   header_fields(writer, header);
-  writer(header.has_deletions, header.formerly_compared, header.doubtful_units);
+  writer(header.has_deletions, header.formerly_compared, header.doubtful_units,
+         header.is_exact_aof);
   compress(encode(writer.record), ZSTD_e_continue);
 }
 
@@ -110,7 +111,8 @@ TailReader::TailReader(const std::filesystem::path& path)
   reader(format);
   header_fields(reader, header_);
   if (!reader.at_end()) reader(header_.has_deletions);  // release 0.5.0 lacks this field
-  if (!reader.at_end()) reader(header_.formerly_compared, header_.doubtful_units);  // since 0.7.0
+  if (!reader.at_end())                                 // and 0.6.0 lacks these
+    reader(header_.formerly_compared, header_.doubtful_units, header_.is_exact_aof);
   while (version_ >= kOldestVersion && format != format_of(version_)) --version_;
   if (!reader.ok() || version_ < kOldestVersion) fail();
 }

@@ -39,6 +39,7 @@ struct TailHeader {
   // The units up to this number may have been replicated, so that nothing can be merged. 0 if all
   // writes are known to lie beyond the fork.
   UnitId doubtful_units = 0;
+  bool is_exact_aof = false;  // `AofReading::exact`, for a merge that goes on after a restart
 };
 
 struct DamagedFile : LastingFailure {
