@@ -98,6 +98,20 @@ TEST_CASE_METHOD(Cluster, "an epoch that goes on after its leader's restart has 
   CHECK_FALSE(vouches_after_crash());
 }
 
+TEST_CASE_METHOD(Cluster, "an async write also counts in the next epoch of the same Redis") {
+  const bool has_async = GENERATE(false, true);
+  begin();
+  if (has_async) write_async();
+  const std::uint64_t before = epoch();
+  cut("b2", "c3"), isolate("a1");
+  run(5000);
+  heal();
+  REQUIRE(run_until_settled());
+  REQUIRE((leader() == "a1" && epoch() > before));
+  run(2000);
+  CHECK(vouches_after_crash() == !has_async);
+}
+
 TEST_CASE_METHOD(Cluster, "a voter of an older release does not vouch") {
   begin();
   rewrite = [](GroupMessage& message) {

@@ -211,6 +211,7 @@ struct ConsensusState {
   struct AsyncUse {
     std::uint64_t epoch = 0;
     bool heard = true;
+    std::string own_run_id = {};  // the Redis process, if this node has led that epoch
   };
 
   LeadershipSettings settings;

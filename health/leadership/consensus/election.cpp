@@ -481,13 +481,15 @@ void Consensus::become_leader(Instant now, const Elected& elected) {
     state.electorate.version += kForcedStep;
     state.members.committed.clear();
   }
+  // A blocked `async` pop stays in a Redis that leads on, and may run in the new epoch.
+  const bool follows_async = async_use.heard && async_use.own_run_id == redis.run_id;
+  async_use = {elected.epoch, follows_async || !settings.expects_only_quorum};
   start_leading(now, elected.epoch, redis.run_id, elected.by_hand);
   lead->forced_while = std::move(awaited);
   lead->lossless_from = elected.lossless_from;
   lead->last_accepted = elected.last_accepted;
   lead->keeps_quorum = elected.keeps_quorum;
   lead->only_quorum = elected.only_quorum;
-  async_use = {elected.epoch, !settings.expects_only_quorum};
   lead->forced = elected.forced;
   lead->invited = !elected.forced && !state.electorate.has(settings.node);
 }

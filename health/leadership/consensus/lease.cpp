@@ -33,6 +33,7 @@ void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_
   lead->since = lead->without_since = lead->round = lead->next_round = now;
   lead->pace = times;
   lead->run_id = std::move(run_id);
+  async_use.own_run_id = lead->run_id;
   for (auto& [node, known] : peers) {
     known.grant.reset();
     known.granted = known.granted_until = known.heard = known.in_sync_at = kLongAgo;
