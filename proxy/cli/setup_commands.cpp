@@ -87,7 +87,7 @@ void add_allow_command(Commands& commands) {
   Command& allow = commands.add("allow-aof", "Let azimuth.service read the AOF of Debian's Redis");
   allow.examples = {"allow-aof  # with sudo, and then restart azimuth"};
   allow.notes =
-      "It gives the service the group redis or valkey, by a drop-in of the unit. `init`, `join`\n"
+      "It adds `SupplementaryGroups=` to the unit, for Redis or Valkey. `init`, `join`\n"
       "and an upgrade of the package do that by themselves.";
   auto& dir = allow.keep<std::string>();
   allow.text("", "DIR", "Redis's data folder; without it, Redis is asked", dir);

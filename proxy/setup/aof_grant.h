@@ -8,16 +8,14 @@
 #include <string>
 
 #include "proxy/control/run.h"
-#include "proxy/tools/doctor_machine.h"
+#include "proxy/setup/home.h"
 
 namespace azimuth::setup {
 
-// `dir` is Redis's setting, and `user` is the unit's. Writes the drop-in, reloads systemd,
-// and returns the file's path. The right applies from the service's next start. Returns "" if the
-// user needs no further group, if no group would help, or if the file exists.
-std::string grant_aof(const Account& user, const std::string& dir);
-// Returns the sentence that tells the operator what grant_aof() has done.
-std::string granted_text(const std::string& dir, const std::string& file);
+// For `init` and `join`, before the service starts. Does nothing if the service needs no further
+// group, or if no group would help. It acts even while the AOF is off, since one CONFIG SET turns
+// that on at all members. What it writes is added to `files`.
+void let_service_read_aof(const Home& home, const Plan& plan, Files& files);
 
 // Implements `azimuth allow-aof`. If `dir` is empty, asks the Redis that `options` name.
 void allow_aof(const RunOptions& options, std::string dir);

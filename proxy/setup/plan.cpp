@@ -109,4 +109,8 @@ std::string settings_text(const Plan& plan) {
   return text + plan.shared;
 }
 
+void keep_clients_local(Plan& plan) {
+  if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
+}
+
 }  // namespace azimuth::setup

@@ -69,5 +69,7 @@ struct Plan : ClusterTerms {
 // listeners are written inline. The cluster key and Redis's passwords are referred to by their
 // files in `plan.paths`.
 std::string settings_text(const Plan& plan);
+// Lets only this machine's clients reach the client port.
+void keep_clients_local(Plan& plan);
 
 }  // namespace azimuth::setup

@@ -118,10 +118,6 @@ SentinelPort sentinel_in(const std::string& option) {
   return {option.substr(0, colon), at.port};
 }
 
-void keep_clients_local(Plan& plan) {
-  if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
-}
-
 // Adapts the listeners copied from the inviter (the member that printed the token) to this
 // machine's addresses. With --base-port, also shifts their ports.
 void move_listeners(Plan& plan, const Token& token, int shift) {
@@ -310,16 +306,6 @@ void forget_removed(Plan& plan, const Json& status) {
     const auto seed = plan.seed_of.find(id);
     if (seed != plan.seed_of.end() && plan.seeds.size() > 1) std::erase(plan.seeds, seed->second);
   }
-}
-
-// Grants the right even while the AOF is off, since one CONFIG SET turns it on at all members.
-void let_service_read_aof(const Home& home, const Plan& plan, Files& files) {
-  if (!plan.redis.address || !home.owner || !has_service(home)) return;
-  const std::string dir = value_in(plan.redis.access, "dir");
-  const std::string file = grant_aof(*home.owner, dir);
-  if (file.empty()) return;
-  files.add(file);
-  say(granted_text(dir, file));
 }
 
 // Writes the files and runs the node. Calls `done` with the node's /status once the node is a

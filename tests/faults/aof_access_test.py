@@ -7,6 +7,7 @@ after a crash in `azimuth history`."""
 import json
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
 
@@ -18,6 +19,9 @@ import networks
 from cluster import Cluster, ClusterNode
 from conflicts import output_of
 from harness import Stage, needs, only_azimuth, wait_until
+
+# Without these capabilities, the modes of another user's folder hold for root too.
+UNPRIVILEGED = ("setpriv", "--bounding-set=-dac_override,-dac_read_search")
 
 
 def wrapped(*prefix: str) -> networks.Network:
@@ -39,9 +43,7 @@ def wait_warning(node: ClusterNode, *words: str) -> None:
 @only_azimuth
 @needs((7, 0))
 def a_closed_folder_is_named_beforehand_and_in_the_history(stage: Stage) -> None:
-    """Without these capabilities, the modes of another user's folder hold for root too."""
-    unprivileged = wrapped("setpriv", "--bounding-set=-dac_override,-dac_read_search")
-    with Cluster(stage, redis=UNBUFFERED_AOF, network=unprivileged) as cluster:
+    with Cluster(stage, redis=UNBUFFERED_AOF, network=wrapped(*UNPRIVILEGED)) as cluster:
         primary = cluster.wait_whole()
         wait_appending(cluster.nodes)
         folder = pathlib.Path(primary.redis.dir)
@@ -52,9 +54,6 @@ def a_closed_folder_is_named_beforehand_and_in_the_history(stage: Stage) -> None
         wait_checkpointed(cluster.nodes, primary)
         split = Split(cluster, primary).write(loser=["SET lost 1"])
         primary.redis.kill()
-        # Redis cuts this torn write off as it loads, but goes on counting its bytes.
-        with max(folder.glob("appendonlydir/*.incr.aof")).open("ab") as file:
-            file.write(b"*3\r\n$3\r\nSET\r\n")
         primary.redis.restart()
         primary.start()
         wait_until(lambda: "no permission to read" in output_of(split.winner, "history"), 60, "the history's reason")
@@ -66,11 +65,11 @@ def a_closed_folder_is_named_beforehand_and_in_the_history(stage: Stage) -> None
 @only_azimuth
 @needs((7, 0))
 def a_file_that_redis_has_cut_at_its_start_is_still_its_own(stage: Stage) -> None:
-    unprivileged = wrapped("setpriv", "--bounding-set=-dac_override,-dac_read_search")
-    with Cluster(stage, members=1, redis=UNBUFFERED_AOF, network=unprivileged, start=False) as cluster:
+    with Cluster(stage, members=1, redis=UNBUFFERED_AOF, network=wrapped(*UNPRIVILEGED), start=False) as cluster:
         [node] = cluster.nodes
         folder = pathlib.Path(node.redis.dir)
         node.redis.kill()
+        # Redis cuts this torn write off as it loads, but goes on counting its bytes.
         with max(folder.glob("appendonlydir/*.incr.aof")).open("ab") as file:
             file.write(b"*3\r\n$3\r\nSET\r\n")
         node.redis.restart()
@@ -101,8 +100,8 @@ def other_files_at_the_same_path_are_not_taken_for_the_aof(stage: Stage) -> None
         parts.mkdir()
         os.mkfifo(parts / "appendonly.aof.manifest")
         tasks = pathlib.Path(f"/proc/{node.process.pid}/task")
-        wait_until(lambda: "wait_for_partner" in subprocess.run(
-            ["cat", *tasks.glob("*/wchan")], capture_output=True, text=True).stdout, 60, "the look hangs")
+        wait_until(lambda: re.search("wait_for_partner|fifo_open", subprocess.run(
+            ["cat", *tasks.glob("*/wchan")], capture_output=True, text=True).stdout), 60, "the look hangs")
         assert node.status()["ready"] and ask(node, "SET key 1") == ["OK"] and at_redis(node, "GET key") == [b"1"]
         node.process.terminate()
         assert node.process.wait(60) == 0

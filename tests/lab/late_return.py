@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import re
+import socket
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
@@ -44,7 +45,7 @@ class LateReturn:
                 yield
             finally:
                 with contextlib.suppress(OSError):
-                    client.sock.shutdown(2)
+                    client.sock.shutdown(socket.SHUT_RDWR)
             writer.result()
 
     def go_on(self, client: Client, files: str, info: Callable[[], str]) -> None:

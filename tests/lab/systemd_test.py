@@ -5,7 +5,7 @@ One test follows the manual's machines.md, causes faults and repairs each as `az
 machine, upgrades the package, and returns to Debian's plain Redis. Another reboots machines with new addresses. The
 third adopts Debian's Redis, whose AOF the service must read after a power cut.
 """
-# load: 300 s, 20 % of a core
+# load: 345 s, 20 % of a core
 # full: release --build BUILD
 import json
 import re
@@ -304,7 +304,10 @@ def an_adopted_primary_that_returns_late_sets_aside_exactly_what_the_data_lacks(
         for host in (b, c):
             host.run(f"rm {GRANT}; systemctl daemon-reload; systemctl restart azimuth")
             advice = wait_aof_advice(host)
-            follow(host, advice) if host is b else host.run("dpkg --install azimuth.deb")
+            if host is b:
+                follow(host, advice)
+            else:
+                host.run("dpkg --install azimuth.deb")
             wait_synced(host)
         a.run("systemctl restart azimuth")
         for host in members:
@@ -333,7 +336,11 @@ def an_adopted_primary_that_returns_late_sets_aside_exactly_what_the_data_lacks(
         c.power_on()
         wait_synced(c)
         story.check(lambda words: c.run(f"sudo azimuth {words}"))
-        c.run(f"dpkg --purge azimuth; test ! -e {GRANT}")
+        # An operator who has given the service that group may keep its certificates in /etc/redis.
+        a.run(f"rm {GRANT}; printf '[Service]\\nSupplementaryGroups=redis\\n' >$(dirname {GRANT})/override.conf")
+        a.run(f"dpkg --install azimuth.deb; test ! -e {GRANT}")
+        c.run("dpkg --purge redis-server redis-tools; test -z $(getent group redis); systemctl restart azimuth")
+        c.run("dpkg --purge azimuth; test -z $(find /etc/systemd -name '*azimuth*')")
 
 
 if __name__ == "__main__":
