@@ -60,7 +60,7 @@ class LateReturn:
             wait_patiently(lambda: client.cmd("SET", "ballast", "") == "OK", "the new primary takes writes")
             kept = {key.decode() for key in client.cmd("KEYS", "order:*")}
             self.lost = set(re.findall(r"(order:\d+)\s+\$\d+\s+\d+\s", files)) - kept
-            staged(self.lost and kept, "some writes are replicated, and some are not")
+            staged(self.lost and kept, f"{len(kept)} writes are replicated, and {len(self.lost)} are only in the AOF")
             held(self.lost <= set(self.sent), "the AOF holds a write that was refused")
             assert client.cmd("DEL", *kept) == len(kept)
             wait_patiently(is_overwritten, "the backlog is overwritten")
