@@ -24,6 +24,16 @@ void aofs_and_quorum_listeners(Plan& plan, Random& random) {
   prefer_quorum(plan);
 }
 
+void aofs_and_async_writers(Plan& plan, Random& random) {
+  aofs_and_few_clients(plan, random);
+  plan.has_quorum_writers = false;
+}
+
+void aofs_and_splits(Plan& plan, Random& random) {
+  aofs_and_quorum_listeners(plan, random);
+  plan.splits = true;
+}
+
 // Returns the members once each appends to its AOF.
 std::optional<Stage::Cast> rested_cast(Stage& stage) {
   if (stage.cast()) stage.pass(seconds_of(2));
@@ -89,15 +99,32 @@ void async_write_meets_hung_disk(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
-// While the former primary is away, the backlogs are overwritten and the other nodes restart.
+// With `partition = "merge"`, a write waits neither for the voters nor for the disk.
+void async_write_meets_split(Stage& stage) {
+  const auto cast = rested_cast(stage);
+  if (!cast) return;
+  stage.faults.hang_disk(cast->leader, seconds_of(2));
+  stage.isolate(cast->leader);
+  expect_async_write(stage, cast->leader);
+  stage.faults.crash_machine(cast->leader, seconds_of(3), false);
+  stage.isolate(cast->leader, false);
+  stage.pass(seconds_of(5));
+}
+
+// While the former primary is away, the backlogs are overwritten and the other nodes restart. Its
+// file keeps its end with an odd seed.
 void aof_returns_late(Stage& stage) {
   const auto cast = rested_cast(stage);
   if (!cast) return;
   stage.origin = cast->leader;
   stage.isolate(cast->leader);
   stage.pass(stage.world.random.between(ms(300), ms(700)));
-  if (stage.world.plan.seed % 2 == 1) stage.world.server(cast->leader).kill();
-  stage.faults.crash_machine(cast->leader, kStaysDown, false);
+  if (stage.world.plan.seed % 2 == 0) {
+    stage.faults.crash_machine(cast->leader, kStaysDown, false);
+  } else {
+    stage.world.server(cast->leader).kill();
+    stage.faults.crash_node(cast->leader, kStaysDown);
+  }
   stage.isolate(cast->leader, false);
   expect_staged(stage.world, stage.other_leads(cast->leader), "another member leads");
   stage.origin = cast->others.front();
@@ -139,7 +166,8 @@ std::vector<Scenario> account_scenarios() {
       {"async_write_before_the_power_cut", 3, aofs_and_quorum_listeners,
        async_write_before_the_power_cut},
       {"async_write_meets_hung_disk", 3, aofs_and_quorum_listeners, async_write_meets_hung_disk},
-      {"aof_returns_late", 3, aofs_and_few_clients, aof_returns_late},
+      {"async_write_meets_split", 3, aofs_and_splits, async_write_meets_split},
+      {"aof_returns_late", 3, aofs_and_async_writers, aof_returns_late},
       {"all_lose_their_last_second", 3, aofs_and_quorum_listeners, all_lose_their_last_second},
       {"stop_of_all_is_no_failover", 3, aofs_and_few_clients, stop_of_all_is_no_failover},
   };

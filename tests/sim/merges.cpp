@@ -74,6 +74,7 @@ void Merges::save(std::size_t machine, const merge::FormerPrimary& loser,
       tail.writes.push_back(item.write);
     } else {
       filed_.insert(item.write);
+      logged_.emplace(split.id(), item.write);
     }
   }
   const bool is_quiet = std::ranges::none_of(redis.backlog(), [&](const StreamItem& item) {
@@ -108,6 +109,7 @@ void Merges::save_restarted(std::size_t machine, const merge::FormerPrimary& los
   Tail tail{loser.split, found->doubtful};
   tail.writes.insert(tail.writes.end(), found->sure.begin(), found->sure.end());
   const bool is_exact = tail.writes.empty() || (found->doubtful.empty() && !loser.has_saved);
+  tail.doubtful = found->doubtful.size();
   tail.may_merge = is_exact && !loser.quorum_only && loser.split.may_be_in_aof();
   std::erase_if(tail.writes, [this](WriteId each) { return original_of_.contains(each); });
   keep_tail(machine, std::move(tail), progress);
@@ -185,6 +187,8 @@ void Merges::apply(std::size_t machine, const std::string& file, const merge::Pr
     if (!merge::is_included(tail.split, primary.forks)) {
       filed_.insert(tail.writes.begin(), tail.writes.end());
       done.missing = tail.writes.size();
+      for (std::size_t i = tail.doubtful; i < tail.writes.size(); ++i)
+        logged_.emplace(tail.split.id(), tail.writes[i]);
     }
   } else {
     done.counts[static_cast<std::size_t>(merge::Verdict::kTaken)] = tail.writes.size();

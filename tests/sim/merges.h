@@ -51,6 +51,10 @@ class Merges {
   // Whether any write has been repeated at a primary, or kept in a file.
   bool has_merged() const { return !original_of_.empty(); }
   bool has_filed() const { return !filed_.empty(); }
+  // Whether that merge has put the write into the conflict log, as one that the data lacks.
+  bool has_logged(const std::string& merge_id, WriteId id) const {
+    return logged_.contains({merge_id, id});
+  }
   // Whether the Redis process `run_id` has given a tail from its backlog.
   bool has_read_backlog_of(const std::string& run_id) const { return read_.contains(run_id); }
 
@@ -58,7 +62,8 @@ class Merges {
   struct Tail {
     merge::Split split;
     std::vector<WriteId> writes;
-    bool may_merge = true;  // if false, the writes are filed
+    bool may_merge = true;     // if false, the writes are filed
+    std::size_t doubtful = 0;  // the data may have the first so many
   };
   struct Origin {
     std::size_t machine = 0;
@@ -88,6 +93,7 @@ class Merges {
   std::map<std::pair<std::string, WriteId>, std::vector<WriteId>> copies_;
   std::vector<WriteId> acked_;
   std::set<WriteId> filed_;
+  std::set<std::pair<std::string, WriteId>> logged_;
   std::set<std::string> read_;
 };
 

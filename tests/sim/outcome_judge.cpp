@@ -136,6 +136,8 @@ void OutcomeJudge::note_claims(std::size_t machine) {
   const history::Report* report = nullptr;
   node.look([&](Group& group) { report = &group.history_report(); });
   if (std::exchange(revisions_[machine], report->revision) == report->revision) return;
+  for (const history::MergeAt& each : report->unacknowledged)
+    unacknowledged_.emplace(each.merge_id, machine);
   for (const history::Record& record : report->records) {
     TrueTerm* const term = term_of(record, node.state()->founding);
     if (term == nullptr) continue;
@@ -176,8 +178,18 @@ void OutcomeJudge::count_exact() {
   }
 }
 
+void OutcomeJudge::expect_unacknowledged(std::size_t machine, const std::string& merge_id) {
+  for (const Acked& write : acked_) {
+    if (!world_.merges.has_logged(merge_id, write.id)) continue;
+    return world_.fail(machine, "loss",
+                       "write " + std::to_string(write.id) + " was acknowledged, and the history " +
+                           "says that none of the merge " + merge_id + " was");
+  }
+}
+
 void OutcomeJudge::audit() {
   count_exact();
+  for (const auto& [merge_id, machine] : unacknowledged_) expect_unacknowledged(machine, merge_id);
   for (const TrueTerm& term : terms_) {
     for (const history::Record& record : term.records) expect_true(term, record);
     const TrueTerm *const before = term_before(term), *heir = nullptr;

@@ -83,6 +83,7 @@ class OutcomeJudge {
   void note_restart(std::size_t machine);
   void note_claims(std::size_t machine);
   void count_exact();
+  void expect_unacknowledged(std::size_t machine, const std::string& merge_id);
   // The acknowledged writes that `from` held, and that `to` began without.
   std::vector<Acked> lost_between(const TrueTerm& from, const TrueTerm& to) const;
   void expect_true(const TrueTerm& term, const history::Record& record);
@@ -99,6 +100,7 @@ class OutcomeJudge {
   std::set<std::string> followers_;  // the run ids of the processes that have followed a primary
   std::map<std::size_t, std::string> run_ids_;  // the Redis that each machine last had
   std::map<WriteId, Time> executed_at_;
+  std::map<std::string, std::size_t> unacknowledged_;  // merges, each with a machine that said so
   std::vector<Acked> acked_;
   Claims claims_;
 };
