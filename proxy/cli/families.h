@@ -21,10 +21,9 @@ void add_keygen_command(Commands& commands);
 
 // --help lists the commands in this order.
 inline constexpr std::array kFamilies = {
-    add_program,         add_setup_commands,   add_run_commands,
-    add_status_commands, add_cluster_commands, add_data_commands,
-    add_trim_command,    add_prepare_command,  add_allow_command,
-    add_keygen_command,
+    add_program,          add_setup_commands, add_run_commands, add_status_commands,
+    add_cluster_commands, add_data_commands,  add_trim_command, add_prepare_command,
+    add_allow_command,    add_keygen_command,
 };
 
 }  // namespace azimuth::cli

@@ -40,7 +40,7 @@ struct FormerPrimary {
   // The offset in `split.replid` after which the local Redis has refused all writes, if known.
   std::optional<std::uint64_t> fenced_at = {};
   std::optional<std::vector<std::string>> keys = {};  // as in `Primary` (apply.h)
-  std::optional<SharedEnd> recorded = {};  // the record of `split.fork` (fork_records.h)
+  std::optional<SharedEnd> recorded = {};             // the record of `split.fork` (fork_records.h)
 
   // Whether the cluster began a new history at a checkpoint that the local Redis may hold too.
   bool shares_origin() const {

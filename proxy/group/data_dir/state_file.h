@@ -77,9 +77,9 @@ inline constexpr SavedFile kLeaveState{
 // The files that are valid only for the node's current cluster. After `azimuth leave`, a node
 // removes them before it joins another cluster. kLeaveState must come last. As long as that file
 // exists, the next start resumes an interrupted removal.
-inline constexpr std::array kOfCluster{kState,     kMembers,    kConfig,  kAofMark,  kAofReached,
-                                       kAofSize,   kDivergence, kReign,   kPast,     kSourceUsers,
-                                       kAddresses, kStaleBelow, kHistory, kLastSeen, kForks,
+inline constexpr std::array kOfCluster{kState,      kMembers,    kConfig,  kAofMark,  kAofReached,
+                                       kAofSize,    kDivergence, kReign,   kPast,     kSourceUsers,
+                                       kAddresses,  kStaleBelow, kHistory, kLastSeen, kForks,
                                        kQuorumOnly, kLeaveState};
 
 }  // namespace saved
