@@ -141,7 +141,7 @@ def a_primary_that_returns_late_sets_aside_exactly_what_the_data_lacks(stage: An
         with story.writes_at(at_pod(pod), cut_off=lambda: kube.box.run("ip", "link", "set", node.name, "down")):
             node.power_off()
         files = kube.box.run("sh", "-c", f"cat {volume}/appendonlydir/*.incr.aof")
-        successor = wait_patiently(lambda: {release.status(1).get("primary")} - {None, pod}, "a successor").pop()
+        successor = str(wait_patiently(lambda: {release.status(1).get("primary")} - {None, pod}, "a successor").pop())
         story.go_on(at_pod(successor), files, lambda: ns.kubectl(
             "exec", successor, "--container=redis", "--", "sh", "-c", "REDISCLI_AUTH=$PASSWORD redis-cli INFO"))
         node.power_on()
