@@ -91,20 +91,25 @@ PlacedCheckpoints place_checkpoints(std::string_view bytes, bool is_whole) {
   return {};
 }
 
+// Returns how many expiries the command at `walk` can stand for. Redis counts each hash field.
+std::uint64_t deletions_at(const CommandWalk& walk) {
+  if (walk.is({"hdel"})) return std::max<std::size_t>(walk.words().size(), 2) - 2;
+  return walk.is({"del", "unlink"}) ? 1 : 0;
+}
+
 // Returns the size of `commands` without the deletions that Redis has appended since its restart.
 // REDIS: those begin with a SELECT. The last SELECT that fits is taken, so no client's DEL is cut.
 std::size_t size_before_restart(std::string_view commands, std::uint64_t expiries) {
-  const auto deletes = [](const CommandWalk& walk) { return walk.is({"del", "unlink", "hdel"}); };
   std::size_t last_write_end = 0, size = commands.size();
   if (expiries == 0) return size;
   std::uint64_t deletions = 0;
   for (CommandWalk walk(commands); walk.next_write();) {
-    deletions = deletes(walk) ? deletions + 1 : 0;
+    deletions = deletions_at(walk) != 0 ? deletions + deletions_at(walk) : 0;
     if (deletions == 0) last_write_end = walk.end();
   }
   for (CommandWalk walk(commands.substr(last_write_end)); deletions >= expiries && walk.next();) {
     if (walk.is({"select"})) size = last_write_end + walk.begin();
-    if (deletes(walk)) --deletions;
+    deletions -= deletions_at(walk);
   }
   return size;
 }
@@ -337,6 +342,23 @@ std::optional<AofTail> find_aof_tail(const AofEnd& file, std::uint64_t fork,
   if (tail && !tail->commands.empty())
     tail->expiries = last.substr(size_before_restart(last, file.expiries));
   return tail;
+}
+
+// REDIS: an expiry or eviction is appended in capitals, and names one key.
+std::vector<Deletion> possible_expiries(const AofTail& tail, bool fields_expire) {
+  std::vector<Deletion> found;
+  bool is_clients = false;  // the command, or an earlier one of its transaction, is no expiry
+  for (CommandWalk walk(tail.commands, tail.db); walk.next();) {
+    const Words& words = walk.words();
+    const bool of_key = (words[0] == "DEL" || words[0] == "UNLINK") && words.size() == 2;
+    const bool of_fields = fields_expire && words[0] == "HDEL" && words.size() > 2;
+    is_clients = is_clients || !(of_key || of_fields || walk.is_framing());
+    if (is_clients) found.clear();
+    if (!is_clients && (of_key || of_fields))
+      found.push_back({walk.db(), std::string(words[1]), {words.begin() + 2, words.end()}});
+    is_clients = is_clients && walk.in_transaction();
+  }
+  return found;
 }
 
 // The count catches up with the bytes that the file lacks at each clock record and checkpoint.

@@ -67,7 +67,8 @@ struct AofEnd {
   bool has_more = false;        // earlier bytes can be read
   // False for Redis 6, which appends some commands in longer forms than it replicates.
   bool verbatim = true;
-  // At least this many deletions in the file are expiries or evictions since the restart.
+  // The file has at least this many keys and hash fields that Redis itself has deleted since the
+  // restart, by expiry or eviction.
   std::uint64_t expiries = 0;
   // The offset at which this node saw the replication stream end; 0 if unknown.
   std::uint64_t last_seen = 0;
@@ -85,6 +86,7 @@ struct AofTail {
   std::size_t doubtful = 0;
   std::string expiries = {};  // the deletions that Redis has appended since its restart
   // True if only offsets show where the fork lies. An empty tail may then overlook a last write.
+  // read_aof_tail() also sets it if the last deletions may be expiries: neither account is exact.
   bool by_offsets = false;
   // True if the fork was found by its record (fork_records.h), and the primary's backlog could not
   // have shown it. Release 0.6.0 logged such writes as `unverified`. Set by read_aof_tail().
@@ -97,6 +99,20 @@ struct AofTail {
 // the writes before the first checkpoint beyond the fork are doubtful.
 std::optional<AofTail> find_aof_tail(const AofEnd& file, std::uint64_t fork,
                                      const std::optional<SharedEnd>& shared);
+
+struct Deletion {
+  int db = kUnknownDb;
+  std::string key;
+  std::vector<std::string> fields = {};  // empty if the whole key is deleted
+
+  friend bool operator==(const Deletion&, const Deletion&) = default;
+};
+
+// Returns the deletions with which `tail` ends, behind its last checkpoint and all other writes.
+// They may be a client's last writes. But a Redis that takes no more writes appends its expiries in
+// the same form, and a restart resets its count of those. `fields_expire` says whether this Redis
+// has TTLs for hash fields.
+std::vector<Deletion> possible_expiries(const AofTail& tail, bool fields_expire);
 
 // Calls `take` with each of `commands`, and with an estimate of the replication offset at which it
 // ends. The commands begin at the offset `begin`. Returns the last estimate.

@@ -63,8 +63,10 @@ std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis
   if (const std::uint64_t epoch = epoch_of(forks, redis.replid); epoch != 0) {
     return Split{.epoch = epoch, .replid = redis.replid, .end = redis.offset};
   }
-  if (led.epoch == 0 || redis.empty) return std::nullopt;
+  if (led.epoch == 0) return std::nullopt;
   const LoadedData data = loaded_data({}, redis, reign.forks);
+  // Only an AOF can show the writes that have left a Redis empty.
+  if (redis.empty && !(data.from_aof && data.checkpoint.replid == led.replid)) return std::nullopt;
   if (data.source == LoadedData::Source::kSnapshot) {
     if (data.replid == led.replid) return ends_at(data.offset, Evidence::kSnapshot);
     if (reach_of(forks, data.replid) >= data.offset) return std::nullopt;

@@ -1,8 +1,11 @@
 #include "proxy/merge/appended.h"
 
 #include <algorithm>
+#include <map>
 #include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "proxy/merge/aof_files.h"
 #include "proxy/merge/shared_end.h"
@@ -16,13 +19,17 @@ constexpr std::uint64_t kPortionGrowth = 4;
 constexpr std::uint64_t kAofPortionBytesMax = 256 * kMiB;
 constexpr std::uint64_t kLoadedEndBytesMax = 16 * kMiB;
 
-// Returns a lower bound for the deletions that Redis itself has appended between its start and
-// `info`, without the last `unwritten` bytes. One HDEL may stand for many fields.
+constexpr std::string_view kEmptyWord = "$0\r\n\r\n";
+// The member cannot rejoin while the primary is asked about deletions, so their number is limited.
+constexpr std::size_t kDeletionsAskedMax = 50'000;
+
+// Returns a lower bound for the keys and hash fields whose deletion Redis itself has appended
+// between its start and `info`, without the last `unwritten` bytes.
 std::uint64_t appended_expiries(const Info& info, std::uint64_t unwritten) {
-  const bool of_fields = info.number("expired_subkeys") + info.number("expired_fields") != 0;
-  const std::uint64_t all =
-      info.number("expired_keys") + info.number("evicted_keys") + (of_fields ? 1 : 0);
-  return all - std::min(all, unwritten / encode({"DEL", ""}).size());
+  const std::uint64_t fields = info.number("expired_subkeys") + info.number("expired_fields");
+  const std::uint64_t all = info.number("expired_keys") + info.number("evicted_keys") + fields;
+  const std::size_t bytes_min = fields != 0 ? kEmptyWord.size() : encode({"DEL", ""}).size();
+  return all - std::min(all, unwritten / bytes_min);
 }
 
 // The primary's backlog serves if no member has a record, as after an election under release 0.6.0.
@@ -38,6 +45,28 @@ bool is_late(const FormerPrimary& loser) {
   if (!loser.recorded) return false;
   if (!loser.primary || loser.split.evidence == Evidence::kUnplaced) return true;
   return !Redis(*loser.primary).info().backlog_reaches(loser.recorded->offset);
+}
+
+// Whether the primary may still have something that `deletions` remove. If it has nothing, none of
+// them is logged, whoever made them.
+bool may_be_missing(const FormerPrimary& loser, const std::vector<Deletion>& deletions) {
+  if (deletions.empty()) return false;
+  if (!loser.primary || deletions.size() > kDeletionsAskedMax) return true;
+  std::map<int, std::vector<Command>> questions;
+  for (const auto& [db, key, fields] : deletions) {
+    if (db == kUnknownDb) return true;
+    if (fields.empty()) questions[db].push_back({"EXISTS", key});
+    for (const std::string& field : fields) questions[db].push_back({"HEXISTS", key, field});
+  }
+  Redis primary(*loser.primary);
+  for (const auto& [db, commands] : questions) {
+    primary.ask({"SELECT", std::to_string(db)});
+    for (const Command& command : commands) primary.send(command);
+    for (std::size_t left = commands.size(); left > 0; --left) {
+      if (const Reply reply = primary.read(); reply.error || reply.number() != 0) return true;
+    }
+  }
+  return false;
 }
 
 // Calls `search` with more and more of the end of `aof`, until it returns something. `info` is from
@@ -122,8 +151,15 @@ AofFinding read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& i
   auto tail = search_files(aof, info, kAofPortionBytesMax, end, [&](const AofEnd& file) {
     return find_aof_tail(file, loser.split.fork, shared);
   });
-  if (tail && !tail->commands.empty()) tail->is_late = is_late(loser);
   std::string why = why_inexact(tail, aof, shared);
+  if (tail && !tail->commands.empty()) {
+    tail->is_late = is_late(loser);
+    const auto deletions = possible_expiries(*tail, redis.has_command("HPEXPIRETIME"));
+    if (why.empty() && may_be_missing(loser, deletions)) {
+      why = "the last deletions in its AOF may be expiries";
+      tail->by_offsets = true;  // keeps the history from calling the account exact
+    }
+  }
   return {std::move(tail), std::move(why)};
 }
 

@@ -13,8 +13,9 @@ namespace azimuth::merge {
 struct AofFinding {
   // Nothing if Redis has not restarted from such a file, or if the file cannot tell.
   std::optional<AofTail> tail = {};
-  // A clause without keys that says why `tail` is missing, is doubtful or rests on offsets. Empty
-  // otherwise, and if Redis is still the process that was the primary.
+  // A clause without keys that says why `tail` is missing, is doubtful, rests on offsets, or may
+  // pass expiries off as lost writes. Empty otherwise, and if Redis is still the process that was
+  // the primary.
   std::string why = {};
 };
 

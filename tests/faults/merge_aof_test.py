@@ -14,6 +14,7 @@ from splits import (Bookkeeper, MergingCluster, Split, ask, at_redis, filed, los
 
 import harness
 from cluster import Cluster, ClusterNode
+from conflicts import output_of
 from harness import Stage, held, needs, only_azimuth, wait_until
 from load import Loops, Repeater
 from resp import Client
@@ -182,6 +183,19 @@ def i10_after_an_election_from_files_the_winners_file_shows_the_fork(stage: Stag
         assert ask(wait_settled(cluster), "GET n") == [b"1"]
         assert increments_of(primary) == [("n", 2, "unmerged")]
         assert not list(pathlib.Path(primary.data_dir).glob("merge-*.rdb"))
+
+
+@only_azimuth
+def i10_a_deletion_of_the_last_key_is_logged_and_may_be_an_expiry(stage: Stage) -> None:
+    """No checkpoint follows the deletion, so the file looks the same as if a fenced Redis had expired the key."""
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+        split = Split(cluster, settled_primary(cluster, "SET session 1 EX 9999")).write(loser=["DEL session"])
+        split.loser.redis.kill()
+        split.loser.redis.restart()
+        split.loser.start()
+        wait_settled(cluster)
+        assert filed(split.loser) == {("session", None, "unmerged")}
+        wait_until(lambda: "may be expiries" in output_of(split.winner, "history"), 60, "the history's reason")
 
 
 if __name__ == "__main__":

@@ -280,6 +280,27 @@ TEST_CASE("aof tail: deletions that may be the expiries of an earlier restart gi
   CHECK(loaded_end_of({.checkpoint = naming(0), .bytes = bytes, .expiries = 1}));
 }
 
+TEST_CASE("aof tail: expiries of hash fields are counted by field") {
+  const Command zero = {"SELECT", "0"}, one = {"SELECT", "1"}, two = {"HDEL", "h", "f", "g"};
+  CHECK(tail_of({}, {zero, two, one, two}, 4).commands.empty());
+  CHECK(writes_of(tail_of({}, {zero, two, one, two}, 2)) == Writes{"0 HDEL h"});
+}
+
+TEST_CASE("aof tail: only the deletions at its very end may be expiries behind the last write") {
+  using Deletions = std::vector<Deletion>;
+  const auto in = [](const Commands& commands, bool fields_expire = true) {
+    return possible_expiries({bytes_of(commands), 0}, fields_expire);
+  };
+  const Command key = {"DEL", "k"}, field = {"HDEL", "h", "f"}, n = {"INCR", "n"};
+  const Command multi = {"MULTI"}, exec = {"EXEC"};
+  CHECK(in({{"DEL", "sure"}, n, key, {"SELECT", "3"}, multi, field, exec}) ==
+        Deletions{{0, "k"}, {3, "h", {"f"}}});
+  CHECK(in({multi, n, key, exec, key}) == Deletions{{0, "k"}});
+  CHECK(in({key, library_naming(9)}).empty());
+  CHECK(in({key, {"DEL", "k", "other"}}).empty());
+  CHECK(in({key, field}, false).empty());
+}
+
 TEST_CASE("aof tail: a repeated checkpoint repeats no write") {
   const Command n = {"INCR", "n"}, again = library_naming(0);
   CHECK(writes_of(tail_of({n, again}, {n})).empty());

@@ -424,6 +424,20 @@ TEST_CASE("merge: a restarted Redis is believed only if its file is known to be 
   CHECK(evidence(master("new", 900, "foreign", 901), checkpoint_at("a", 115)) == Evidence::kNone);
 }
 
+TEST_CASE("merge: an empty Redis has a tail only in an AOF with a checkpoint of its last term") {
+  const auto has_split = [](bool has_aof, const std::vector<Checkpoint>& checkpoints) {
+    LocalRedis redis = master("new", 0);
+    redis.empty = true;
+    redis.forgets_offset = redis.has_appended = has_aof;
+    redis.checkpoints = checkpoints;
+    return find_split({{1, "a", 0}, {3, "c", 100}}, redis, {{{1, "a", 0}}, 1}).has_value();
+  };
+  CHECK(has_split(true, {checkpoint_at("a", 100)}));
+  CHECK_FALSE(has_split(true, {checkpoint_at("older", 900)}));
+  CHECK_FALSE(has_split(true, {}));
+  CHECK_FALSE(has_split(false, {checkpoint_at("a", 100)}));
+}
+
 void read_mark(Timeline& timeline, std::string_view requests) {
   for (Words words; !requests.empty(); timeline.add(words)) {
     requests.remove_prefix(parse_command(requests, words));
