@@ -50,7 +50,9 @@ void BatchPlanner::plan_unit(Items unit) {
       item.plan.verdict = touch_of(change).written == 0 ? Verdict::kTaken : Verdict::kMerged;
       continue;
     }
-    item.plan = plan_filing(change, filed_as(id));
+    // Its commands would only bring back a piece of a key that has expired on both sides.
+    const bool is_void = change.vanished && is_gone_on_both(change, touch_of(change), item.present);
+    item.plan = is_void ? Plan{} : plan_filing(change, filed_as(id));
     if (change.type != Kind::kHash) continue;
     UnitId& first = filed_hashes_.try_emplace(&touch_of(change), id).first->second;
     first = std::min(first, id);

@@ -310,6 +310,13 @@ Command to_record(const Change& change) {
   RecordWriter writer;
   change_fields(writer, change, kRecordVersion);
   for (const Write& write : change.writes) write_fields(writer, write, kRecordVersion);
+  // Release 0.6.0 ignores a write that has the kind kCommand and no value.
+  const auto add = [&](const KeyCommand& command) {
+    const Write carrier{Kind::kCommand, command.field, std::nullopt, command.text};
+    write_fields(writer, carrier, kRecordVersion);
+  };
+  if (change.vanished) add({});
+  std::ranges::for_each(change.commands, add);
   return std::move(writer.record);
 }
 
@@ -318,8 +325,15 @@ std::optional<Change> change_from(const Words& record, int version) {
   RecordReader reader(record);
   change_fields(reader, change, version);
   while (!reader.at_end()) {
-    write_fields(reader, change.writes.emplace_back(), version);
-    if (change.writes.back().kind > Kind::kCommand) return std::nullopt;
+    Write write;
+    write_fields(reader, write, version);
+    if (write.kind > Kind::kCommand) return std::nullopt;
+    if (write.kind != Kind::kCommand || write.value)
+      change.writes.push_back(std::move(write));
+    else if (write.increment.empty())
+      change.vanished = true;
+    else
+      change.commands.push_back({std::move(write.increment), std::move(write.field)});
   }
   if (!reader.ok() || change.type > Kind::kDump) return std::nullopt;
   // Convert a record of format version 2. The release that wrote this format treated an edit of a

@@ -104,6 +104,13 @@ struct Share {
   std::vector<UnitId> builds_on = {};
 };
 
+// A client's command whose value the loser no longer has (key_commands.h).
+struct KeyCommand {
+  std::string text;        // encoded
+  std::string field = {};  // the hash field that has expired, unless the whole key has vanished
+  UnitId unit = 0;         // 0 outside any unit; not stored in files
+};
+
 struct Change {
   int db = 0;
   std::string key;
@@ -124,6 +131,10 @@ struct Change {
   EntryId first_entry;  // A stream's oldest remaining entry. Earlier entries were trimmed.
   std::vector<Write> writes;
   Share share;
+  // True if the key has expired or been evicted since its last write. The rules see a deletion.
+  bool vanished = false;
+  // What the conflict log gets in place of that deletion, or of the removals of expired fields.
+  std::vector<KeyCommand> commands;
 
   // Whether `writes` hold the whole value, and not only the parts that changed.
   bool is_whole() const;

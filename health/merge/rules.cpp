@@ -10,6 +10,7 @@
 
 #include "conf/letters.h"
 #include "health/merge/job_queues.h"
+#include "health/merge/write_back.h"
 
 namespace azimuth::merge {
 namespace {
@@ -34,6 +35,28 @@ Write field_ttl_write(const std::string& key, const Write& write) {
     command = {"HPEXPIREAT", key, std::to_string(write.field_expires_ms)};
   command.insert(command.end(), {"FIELDS", "1", write.field});
   return {Kind::kCommand, write.field, encode(command)};
+}
+
+// The line for one of `change.commands`. Its index keeps equal commands apart in the conflict log.
+Write command_write(const Change& change, std::size_t index) {
+  return {Kind::kCommand, std::to_string(index), change.commands[index].text};
+}
+
+// Returns the lines for `change.commands`. The other keys of a command such as LMOVE have lines of
+// their own, so that command must not be repeated.
+std::vector<Loss> command_losses(const Change& change, const std::string& why) {
+  std::vector<Loss> losses;
+  for (std::size_t i = 0; i < change.commands.size(); ++i) {
+    const bool is_alone = keys_written_by({change.db, decode(change.commands[i].text)}).size() == 1;
+    losses.push_back({command_write(change, i), is_alone ? why : std::string(reason::kNotCarried)});
+  }
+  return losses;
+}
+
+std::set<std::string> expired_fields(const Change& change) {
+  std::set<std::string> fields;
+  for (const KeyCommand& command : change.commands) fields.insert(command.field);
+  return fields;
 }
 
 bool is_float(std::string_view text) {
@@ -77,9 +100,9 @@ class Planner {
     if (loser_.written == 0 && loser_.ttl == 0 && change_.withheld.empty())
       return Verdict::kUnchanged;
     // A deletion leaves no trace once the winner has deleted or set the key too.
-    if (gone && winner_.replaced >= std::max<Timestamp>(loser_.written, 1) && !winner_.recomputed)
-      return Verdict::kSuperseded;
+    if (is_gone_on_both(change_, winner_, present_)) return Verdict::kSuperseded;
     if (!change_.withheld.empty()) {
+      if (!change_.vanished && !change_.commands.empty()) return file_with_expired_fields();
       plan_.losses = losses_of(change_, change_.withheld);
       return Verdict::kSetAside;
     }
@@ -97,6 +120,20 @@ class Planner {
     merge_ttl();
     if (!plan_.commands.empty()) return winner_.written == 0 ? Verdict::kTaken : Verdict::kMerged;
     return plan_.losses.empty() ? Verdict::kUnchanged : Verdict::kSuperseded;
+  }
+
+  // Files the change, except for the hash fields that have expired on both sides.
+  Verdict file_with_expired_fields() {
+    std::set<std::string> gone = expired_fields(change_);
+    std::erase_if(gone, [&](const std::string& field) {
+      return read(part_read(key_, Kind::kHash, field)).text.has_value();
+    });
+    Change rest = change_;
+    std::erase_if(rest.writes, [&](const Write& one) { return gone.contains(one.field); });
+    std::erase_if(rest.commands, [&](const KeyCommand& one) { return gone.contains(one.field); });
+    if (rest.writes.empty() && rest.commands.empty() && loser_.ttl == 0) return Verdict::kUnchanged;
+    plan_.losses = losses_of(rest, rest.withheld);
+    return Verdict::kSetAside;
   }
 
   // Whether both sides wrote the same key, field or element. This is a conflict even if the values
@@ -267,6 +304,16 @@ class Planner {
            (present_.has_field_ttls && winner_.has_shrunk);
   }
 
+  // The removal of an expired field is logged as the commands that wrote the field.
+  void supersede_part(Write write, bool unreplaced) {
+    const std::size_t before = plan_.losses.size();
+    for (std::size_t i = 0; !write.value && i < change_.commands.size(); ++i) {
+      if (change_.vanished || change_.commands[i].field != write.field) continue;
+      supersede(command_write(change_, i), unreplaced);
+    }
+    if (plan_.losses.size() == before) supersede(std::move(write), unreplaced);
+  }
+
   void merge_part(Write write) {
     const Part theirs = winners_part(write);
     if (adds_up(write, theirs)) {
@@ -283,7 +330,7 @@ class Planner {
         resets) {
       const bool unreplaced = theirs.only_incremented || may_be_no_overwrite(write) ||
                               !replaces(theirs.written, write.timestamp);
-      return supersede(std::move(write), unreplaced);
+      return supersede_part(std::move(write), unreplaced);
     }
     const Command current = part_read(key_, write.kind, write.field);
     const bool may_be_popped = theirs.written != 0 && winner_.trimmed >= write.timestamp;
@@ -468,6 +515,12 @@ Plan plan_merge(const Change& change, const Touch& winner, const Present& presen
   return Planner(change, winner, present, marker).plan();
 }
 
+bool is_gone_on_both(const Change& change, const Touch& winner, const Present& present) {
+  const bool is_replaced =
+      winner.replaced >= std::max<Timestamp>(change.did.written, 1) && !winner.recomputed;
+  return change.type == Kind::kNone && (present.type == Kind::kNone || is_replaced);
+}
+
 Plan plan_filing(const Change& change, std::string_view why) {
   Plan plan;
   plan.losses = losses_of(change, why);
@@ -477,12 +530,14 @@ Plan plan_filing(const Change& change, std::string_view why) {
 
 std::vector<Loss> losses_of(const Change& change, std::string_view why) {
   if (change.withheld == reason::kTooLarge) return {{{change.type}, change.withheld}};
-  if (change.did.written == 0 && change.did.ttl == 0) return {};
   const std::string text(change.withheld.empty() ? why : change.withheld);
-  std::vector<Loss> losses;
+  std::vector<Loss> losses = command_losses(change, text);
+  if (change.vanished || (change.did.written == 0 && change.did.ttl == 0)) return losses;
+  const std::set<std::string> expired = expired_fields(change);
   const bool only_trimmed = change.did.style == Style::kZset && change.did.replaced == 0;
   if (needs_deletion(change) && !only_trimmed) losses.push_back({{Kind::kNone}, text});
   for (const Write& write : change.writes) {
+    if (expired.contains(write.field)) continue;
     if (write.timestamp != 0) losses.push_back({write, text});
     const bool keeps_ttl = write.timestamp == 0 || !write.increment.empty();
     if (keeps_ttl && write.ttl != 0) losses.push_back({field_ttl_write(change.key, write), text});

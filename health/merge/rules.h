@@ -101,6 +101,9 @@ Plan plan_merge(const Change& change, const Touch& winner, const Present& presen
 // Adds to `plan` the commands that merge a Redis stream. `change` holds the losing side's commands.
 void plan_stream(const Change& change, const Touch& winner, const Present& present, Plan& plan);
 
+// Whether the key is gone on the loser, and the winner lacks it too or has replaced it since.
+bool is_gone_on_both(const Change& change, const Touch& winner, const Present& present);
+
 // Returns a plan that writes nothing and puts all of `change` into the conflict log.
 Plan plan_filing(const Change& change, std::string_view why);
 

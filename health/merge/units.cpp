@@ -201,6 +201,26 @@ struct Shares {
   }
 };
 
+// Gives each of `commands` to the share of its unit, whose number is in `roots`. A single write
+// goes with the command before it, or else to the share that removes its field, or to the first.
+void deal_out(std::vector<KeyCommand> commands, const std::vector<UnitId>& roots,
+              std::vector<Change>& shares) {
+  if (commands.empty() || shares.empty()) return;
+  std::map<UnitId, Change*> by_unit;
+  std::map<std::string, Change*> by_field;
+  for (Change& share : shares) {
+    by_unit.emplace(share.share.unit, &share);
+    if (share.vanished) continue;
+    for (const Write& write : share.writes) by_field.emplace(write.field, &share);
+  }
+  for (KeyCommand& command : commands) {
+    Change*& share = by_field.try_emplace(command.field, shares.data()).first->second;
+    const auto own = by_unit.find(roots[command.unit]);
+    if (command.unit != 0 && own != by_unit.end()) share = own->second;
+    share->commands.push_back(std::move(command));
+  }
+}
+
 }  // namespace
 
 Units::Units(const Touches& loser, Lengths lengths)
@@ -273,6 +293,7 @@ void Units::assign(Change& share, UnitId unit) const {
 
 std::vector<Change> Units::split(Change change, const Touch& touch) const {
   std::vector<Change> result;
+  std::vector<KeyCommand> commands = std::exchange(change.commands, {});
   std::set<UnitId> writers, ttl_writers;
   for (const Act& act : touch.acts) {
     if (!act.single) writers.insert(root_[act.unit]);
@@ -287,6 +308,7 @@ std::vector<Change> Units::split(Change change, const Touch& touch) const {
     result.push_back(std::move(change));
     auto share = result.begin();
     for (const UnitId unit : writers) assign(*share++, unit);
+    deal_out(std::move(commands), root_, result);
     return result;
   }
 
@@ -317,6 +339,7 @@ std::vector<Change> Units::split(Change change, const Touch& touch) const {
     assign(share, whose.first);
     result.push_back(std::move(share));
   }
+  deal_out(std::move(commands), root_, result);
   return result;
 }
 

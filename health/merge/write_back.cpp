@@ -131,6 +131,16 @@ std::set<DbKey> keys_written_by(const DbCommand& command) {
   return keys;
 }
 
+bool is_unsafe_to_repeat(const Write& write) {
+  if (write.kind != Kind::kCommand)
+    return !write.increment.empty() || write.kind == Kind::kList || write.kind == Kind::kStream;
+  const Command command = decode(write.value.value_or(""));
+  return command.size() > 1 && std::ranges::any_of(effects_in({0, command}), [](const Effect& one) {
+           const bool sets = one.op <= Op::kExpire || one.has_part();
+           return !sets || one.op == Op::kIncrementPart;
+         });
+}
+
 WriteBackChecks checks_for(const std::vector<DbCommand>& commands, OnExisting on_existing) {
   WriteBackChecks checks;
   for (const DbCommand& command : commands) {

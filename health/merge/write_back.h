@@ -31,6 +31,9 @@ using DbKey = std::pair<int, std::string>;
 // Returns the keys that `command` writes. The command must have at least one argument.
 std::set<DbKey> keys_written_by(const DbCommand& command);
 
+// Whether writing `write` a second time changes the data again, as an increment or a push does.
+bool is_unsafe_to_repeat(const Write& write);
+
 struct WriteBackChecks {
   std::set<DbKey> watched;  // the keys that must not change between the reads and the writes
   std::set<DbCommand> reads;

@@ -11,6 +11,7 @@
 
 #include "conf/key_patterns.h"
 #include "conf/letters.h"
+#include "health/merge/write_back.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/losers_ledger.h"
@@ -46,6 +47,7 @@ std::size_t weight_of(const Change& change) {
   for (const Write& write : change.writes) {
     bytes += kBytesPerWrite + write.field.size() + (write.value ? write.value->size() : 0);
   }
+  for (const KeyCommand& command : change.commands) bytes += command.text.size();
   return bytes;
 }
 
@@ -356,8 +358,8 @@ class Applier {
     losers_.sync();
   }
 
-  // Keeps `azimuth conflicts --apply` from repeating an increment or a push that may have been
-  // merged by an earlier attempt, or replicated.
+  // Keeps `azimuth conflicts` from repeating an increment or a push that may have been merged by an
+  // earlier attempt, or replicated (LosersLedger::may_be_in_data()).
   void doubt_additions() {
     const UnitId doubtful_units = reader_.header().doubtful_units;
     const bool may_be_merged = may_have_merged_more_ && !is_from_files();
@@ -370,9 +372,7 @@ class Applier {
     };
     std::vector<WriteId> ids;
     const auto take = [&](const LoggedLine& line) {
-      if (!line.loser || !is_doubted(*line.loser)) return;
-      const Write& write = line.loser->loss.write;
-      if (!write.increment.empty() || write.kind == Kind::kList || write.kind == Kind::kStream)
+      if (line.loser && is_doubted(*line.loser) && is_unsafe_to_repeat(line.loser->loss.write))
         ids.push_back(write_id(line));
     };
     LosersReader(data_dir_).each_line(take, '"' + status_.id + '"');

@@ -8,6 +8,10 @@
 
 namespace azimuth::merge {
 
+// Why `--apply` and `--restore` leave a write out (LosersLedger::may_be_in_data()).
+inline constexpr const char* kMayBeInData =
+    "it may be in the data already, or partly; check it by hand";
+
 // Returns why `--apply` holds back a line with the reason `why` unless --reason names it, or "".
 // `is_compared` is OpenEntry::is_compared.
 std::string doubt_about(std::string_view why, bool is_compared);

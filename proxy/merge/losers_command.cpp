@@ -1,6 +1,7 @@
 #include "proxy/merge/losers_command.h"
 
 #include <fnmatch.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <deque>
@@ -18,6 +19,7 @@
 #include "conf/text.h"
 #include "health/base/lookup.h"
 #include "proxy/base/log.h"
+#include "proxy/merge/losers_advice.h"
 #include "proxy/merge/losers_ledger.h"
 #include "proxy/merge/save.h"
 
@@ -66,7 +68,9 @@ class LosersPrinter {
   }
 
   void print() {
-    if (options_.restore) try_marking([this] { mark_as_restored(); });
+    // No Redis reads what goes to a terminal.
+    if (options_.restore && ::isatty(STDOUT_FILENO) == 0)
+      try_marking([this] { mark_as_restored(); });
     std::size_t inherited = 0;
     for (const Group& group : groups_) {
       if (!group.wanted) continue;
@@ -94,6 +98,7 @@ class LosersPrinter {
     // Another node is responsible for merging such writes.
     std::size_t inherited = 0;
     std::vector<WriteId> unmarked;  // its open writes that --restore has not printed before
+    std::string doubted;            // its name, if one of its writes may be in the data
     bool is_unit = false;
     bool wanted = false;
     bool has_commands = false;
@@ -121,7 +126,7 @@ class LosersPrinter {
     std::vector<WriteId> ids;
     for (const Group& group : groups_) {
       const bool lacks_db = find_by(group.places, &Place::has_db, false) != nullptr;
-      if (group.wanted && group.has_commands && !lacks_db)
+      if (group.wanted && group.has_commands && !lacks_db && group.doubted.empty())
         ids.insert(ids.end(), group.unmarked.begin(), group.unmarked.end());
     }
     keep_distinct(ids);
@@ -159,6 +164,7 @@ class LosersPrinter {
         return;
       }
       group.has_commands = group.has_commands || !restore_commands(loser->key, loser->loss).empty();
+      if (ledger_ && ledger_->may_be_in_data(write_id(line))) group.doubted = entry_name(*loser);
       if (ledger_ && is_open(line) && !ledger_->has_mark(write_id(line), Settlement::kRestored))
         group.unmarked.push_back(write_id(line));
     }
@@ -183,6 +189,8 @@ class LosersPrinter {
 
   void restore(const Group& group) {
     if (!group.has_commands) return;
+    if (!group.doubted.empty())
+      return tell_operator("left out " + group.doubted + ": " + kMayBeInData);
     if (const Place* const unknown = find_by(group.places, &Place::has_db, false)) {
       return skip(*unknown, std::string("its database is not known") +
                                 (group.is_unit ? ", so its whole unit is skipped" : "") +

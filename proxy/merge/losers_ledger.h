@@ -37,7 +37,7 @@ enum class Settlement : std::uint8_t {
   kApplied,
   kDismissed,
   // The write may be in the data, wholly or partly: Redis refused one command of its transaction,
-  // or an interrupted merge may have written it. It stays open, and is never applied.
+  // or an interrupted merge or replication may have written it. It stays open.
   kRefused,
   // Some lines of the write are applied, and the others were left out. It stays open, and is never
   // applied again.
@@ -64,6 +64,8 @@ class LosersLedger {
   bool is_open(const LoggedLine& line) const;
   // `mark` is one of the settlements that leave a write open.
   bool has_mark(WriteId id, Settlement mark) const { return marks_.contains({id, mark}); }
+  // If so, neither `--apply` nor `--restore` repeats the write, nor the rest of its transaction.
+  bool may_be_in_data(WriteId id) const { return has_mark(id, Settlement::kRefused); }
   // Returns the snapshots and damaged tail files that nobody has dismissed.
   std::vector<std::filesystem::path> open_files() const;
   const Inheritance& inheritance() const { return inheritance_; }

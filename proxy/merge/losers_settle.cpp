@@ -149,10 +149,10 @@ class EntryWriter {
  private:
   // Returns why `loser` must not be applied whatever the primary holds, or "".
   std::string obstacle_in(const Loser& loser, WriteId id, const OpenEntry& entry) const {
-    if (ledger_.has_mark(id, Settlement::kRefused))
-      return "it may be in the data already, or partly; check it by hand";
+    if (ledger_.may_be_in_data(id)) return kMayBeInData;
     if (ledger_.has_mark(id, Settlement::kRestored) && !wanted_.ignore_restore)
-      return "--restore has printed it, so it may be in the data; if it is, dismiss it";
+      return "--restore has printed it, so it may be in the data; if it is, dismiss it; if "
+             "nobody ran that output, see `azimuth conflicts --help`";
     if (loser.loss.reason == reason::kNotCarried)
       return "commands such as FLUSHDB and FUNCTION are never applied";
     if (loser.loss.write.kind == Kind::kPops)

@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "conf/letters.h"
+#include "health/merge/key_commands.h"
 #include "health/merge/rules.h"
 #include "health/merge/units.h"
 #include "proxy/base/log.h"
@@ -33,6 +34,7 @@ constexpr std::size_t kKeysPerRead = 200;
 // A collection with more elements than this is read by DUMP, because reading it element by element
 // takes about 700 bytes of memory per element.
 constexpr std::int64_t kBulkyAbove = 50'000;
+constexpr std::size_t kKeptCommandsBytesMax = 64 * kMiB;
 
 // One key of the tail.
 struct Source {
@@ -131,12 +133,16 @@ class Saver {
 
     Touches touches = Touches::of_loser(first_db_, keys_by(loser_.server));
     if (!source_.is_exact()) touches.number_all_writes();
+    commands_ = KeyCommands(first_db_, kKeptCommandsBytesMax);
     const Timestamp untimed = std::min(split_.epoch, kBeforeClockRecords - 1);
     source_.each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
-      // A Redis that refuses writes deletes only keys that expire, or that it evicts.
+      // A Redis that refuses writes deletes only keys and fields that expire, or that it evicts.
       const bool is_fenced = !aof_ && offset > loser_.fenced_at.value_or(UINT64_MAX);
-      if (is_fenced && is_deletion(words) && !has_key(touches, words.back())) return;
+      const bool is_expiry = is_fenced && is_deletion(words);
+      if (is_expiry && !has_key(touches, words.back())) return;
+      if (is_fenced && equal_ignoring_case(words[0], "hdel")) return;
       touches.add(words, offset, survey.timeline().at(offset, untimed));
+      if (!is_expiry) commands_.add(words, touches);
       if (offset <= source_.doubt_ends()) doubtful_units_ = touches.last_unit();
       if (touches.bytes() > kTouchesBytesMax)
         throw LastingFailure("there are too many unreplicated writes");
@@ -382,6 +388,9 @@ class Saver {
       if (fields_expire_ && change.type == Kind::kHash && !change.bulky) read_field_ttls(change);
       const bool expired_meanwhile = change.expires_ms != 0 && change.expires_ms <= unix_ms() + 1;
       if (expired_meanwhile) change.did.deleted = change.did.had_ttl = change.maybe_expired = true;
+      const bool has_expired =
+          expired_meanwhile || (change.type == Kind::kNone && change.did.deleted);
+      if (is_read(change)) commands_.explain(change, *sources[i].touch, has_expired);
       take(std::move(change), *sources[i].touch);
     }
   }
@@ -457,6 +466,7 @@ class Saver {
   // in that case, because a wrong guess would remove elements from another database's list.
   bool pops_are_sure_ = false;
   bool timed_ = false;
+  KeyCommands commands_{kUnknownDb, 0};
   bool knows_aof_expiries_ = false;
   std::unique_ptr<Feed> behind_tail_;
   std::set<std::string, std::less<>> expired_;  // keys that have expired since the tail's end

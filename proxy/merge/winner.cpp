@@ -417,7 +417,8 @@ void Winner::read(Items items, bool also_filed) {
     const bool has_room =
         items.size() <= kWatchedKeysMax || (needs_watch(change) && ++watched <= kWatchedKeysMax);
     item.present.busy = !has_room || busy_.contains(&touch_of(item));
-    if (also_filed || planner_.needs_reading(change)) by_db[change.db].push_back(&item);
+    if (also_filed || change.vanished || planner_.needs_reading(change))
+      by_db[change.db].push_back(&item);
   }
   redis_->ask({"UNWATCH"});
   const std::size_t before = redis_->received();

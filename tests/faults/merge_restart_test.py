@@ -17,6 +17,7 @@ from splits import (MergingCluster, Split, ask, at_redis, azimuth_losers, filed,
                     wait_settled)
 
 import harness
+from cluster import Cluster
 from harness import RedisServer, needs, only_azimuth, wait_until
 
 
@@ -107,6 +108,37 @@ def only_the_writes_before_the_next_checkpoint_stay_in_doubt(stage):
         for reason in ("unmerged", "unverified"):
             azimuth_losers(primary, "--apply", "--reason", reason, check=False)
         assert ask(primary, "MGET own n", "LRANGE list 0 -1") == [[b"1", b"5"], [b"shared", b"lost"]]
+        printed = azimuth_losers(primary, "--restore", "--reason", "unverified")
+        assert b"own" in printed.stdout and b"shared" not in printed.stdout, printed
+        assert printed.stdout.count(b"INCRBY") == 1 and printed.stderr.count(b"left out") == 1, printed
+
+
+@only_azimuth
+@needs((7, 0))
+def i10_writes_to_keys_that_have_expired_since_are_logged_as_their_commands(stage):
+    """The new primary still has `cart`, `credit` and the field `kept`. What it lacks too needs no line."""
+    fields = harness.server_has((7, 4))
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
+        for restarts in (True, False):
+            primary = cluster.wait_whole()
+            wait_appending(cluster.nodes)
+            ask(primary, "DEL cart h", "HSET cart old 1", "MSET credit 100 stock 10", "HSET h kept 1 other 1")
+            wait_checkpointed(cluster.nodes, primary)
+            known = len(losers_of(primary))
+            split = Split(cluster, primary).write(loser=[
+                "DEBUG SET-ACTIVE-EXPIRE 0", "HSET cart item 7", "MULTI", "DECR credit", "DECR credit", "DECR stock",
+                "INCR rate", "EXEC", "SET brief 1 PX 1", "PEXPIRE cart 1", "PEXPIRE credit 1", "PEXPIRE rate 1",
+                *["HINCRBY h kept 2", "HSET h brief 1", "HPEXPIRE h 1 FIELDS 1 kept", "HPEXPIRE h 1 FIELDS 1 brief"]
+                * fields])
+            (restarted(split) if restarts else split).heal()
+            lines = losers_of(primary)[known:]
+            assert None not in [line["value"] for line in lines], lines
+            assert {line["key"] for line in lines} == {"cart", "credit", "stock", *["h"] * fields}, lines
+            assert len({line["unit"] for line in lines if line["key"] in ("credit", "stock")}) == 1, lines
+            azimuth_losers(primary, "--apply", "--overwrite", "--key", "cart", check=False)
+            said = azimuth_losers(primary, "--apply", "--keep-existing", check=False)
+            assert ask(primary, "HMGET cart old item", "MGET credit stock rate", "HMGET h kept brief") == [
+                [b"1", b"7"], [b"98", b"9", None], [b"3" if fields else b"1", None]], (said, lines)
 
 
 @only_azimuth
