@@ -135,7 +135,7 @@ constexpr auto kRows = std::to_array<Row>({
 
 // A group that only hangs has not shown what the defect does.
 bool against_safety(std::string_view kind) {
-  return kind.starts_with('I') || kind == "loss" || kind == "broken";
+  return kind.starts_with('I') || kind == "loss" || kind == "stale" || kind == "broken";
 }
 
 // Prints the first run that shows the defect. Returns false if none does.
