@@ -86,7 +86,6 @@ struct AofTail {
   std::size_t doubtful = 0;
   std::string expiries = {};  // the deletions that Redis has appended since its restart
   // True if only offsets show where the fork lies. An empty tail may then overlook a last write.
-  // read_aof_tail() also sets it if the last deletions may be expiries: neither account is exact.
   bool by_offsets = false;
   // True if the fork was found by its record (fork_records.h), and the primary's backlog could not
   // have shown it. Release 0.6.0 logged such writes as `unverified`. Set by read_aof_tail().

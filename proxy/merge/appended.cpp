@@ -155,10 +155,8 @@ AofFinding read_aof_tail(const FormerPrimary& loser, Redis& redis, const Info& i
   if (tail && !tail->commands.empty()) {
     tail->is_late = is_late(loser);
     const auto deletions = possible_expiries(*tail, redis.has_command("HPEXPIRETIME"));
-    if (why.empty() && may_be_missing(loser, deletions)) {
+    if (why.empty() && may_be_missing(loser, deletions))
       why = "the last deletions in its AOF may be expiries";
-      tail->by_offsets = true;  // keeps the history from calling the account exact
-    }
   }
   return {std::move(tail), std::move(why)};
 }

@@ -62,8 +62,7 @@ bool TailSource::was_merged(const std::filesystem::path& data_dir) const {
 std::optional<AofReading> TailSource::reading(bool saved) const {
   if (split_.evidence == Evidence::kProcess || split_.evidence == Evidence::kCopied)
     return std::nullopt;
-  const std::optional<AofTail>& tail = aof();
-  const bool exact = saved && is_exact() && tail && !tail->by_offsets;
+  const bool exact = saved && is_exact() && aof() && finding_.why.empty();
   return AofReading{split_.id(), exact, exact ? "" : why_inexact()};
 }
 
