@@ -388,8 +388,11 @@ class Saver {
       if (fields_expire_ && change.type == Kind::kHash && !change.bulky) read_field_ttls(change);
       const bool expired_meanwhile = change.expires_ms != 0 && change.expires_ms <= unix_ms() + 1;
       if (expired_meanwhile) change.did.deleted = change.did.had_ttl = change.maybe_expired = true;
+      // The tail's own DEL shows no expiry: a client may have refilled and emptied the key since.
+      const bool is_new_deletion = change.did.deleted && !sources[i].touch->deleted;
       const bool has_expired =
-          expired_meanwhile || (change.type == Kind::kNone && change.did.deleted);
+          expired_meanwhile ||
+          (change.type == Kind::kNone && (is_new_deletion || expired_.contains(change.key)));
       if (is_read(change)) commands_.explain(change, *sources[i].touch, has_expired);
       take(std::move(change), *sources[i].touch);
     }
