@@ -20,7 +20,7 @@ constexpr std::string_view kDecimalDigits = "0123456789";
 constexpr std::string_view kTimeShape = "0000-00-00t00:00:00";
 constexpr std::size_t kEndOfHour = kTimeShape.find(':');
 
-struct Moment {
+struct ParsedTime {
   std::int64_t unix_s = 0;
   std::string_view doubt = {};  // why the user may have meant another time
 };
@@ -60,7 +60,7 @@ std::string utc_time_text(std::int64_t unix_s) {
 
 // Returns the first real time whose text sorts at or after `start`, a beginning of kTimeShape. So
 // "2027-1" is October, and February 31 is March 1: `conflicts` has always compared times as text.
-Moment first_time_from(std::string_view start) {
+ParsedTime first_time_from(std::string_view start) {
   const std::string whole = std::string(start).append(kTimeShape.substr(start.size()));
   const auto field = [&](std::size_t at) { return decimal_value(whole.substr(at, 2)); };
   const std::int64_t year = decimal_value(whole.substr(0, 4));
@@ -76,7 +76,7 @@ Moment first_time_from(std::string_view start) {
        {11, 0, 24, 3600},
        {14, 0, 60, 60},
        {17, 0, 60, 1}}};
-  Moment moment{first_day * kSecondsPerDay};
+  ParsedTime moment{first_day * kSecondsPerDay};
   for (const Part& part : parts) {
     if (start.size() <= part.at) break;
     const std::int64_t passed = field(part.at) - part.least;
@@ -103,10 +103,10 @@ std::optional<std::int64_t> zone_offset_s(std::string_view zone) {
   return (hours * 3600 + minutes * 60) * (zone.front() == '-' ? -1 : 1);
 }
 
-std::optional<Moment> calendar_moment(std::string_view text) {
+std::optional<ParsedTime> calendar_moment(std::string_view text) {
   const std::size_t length = shaped_length(text, kTimeShape);
   if (length < 4) return std::nullopt;
-  Moment moment = first_time_from(text.substr(0, length));
+  ParsedTime moment = first_time_from(text.substr(0, length));
   std::string_view rest = text.substr(length);
   if (length == kTimeShape.size() && (rest.starts_with('.') || rest.starts_with(',')))
     rest.remove_prefix(std::min(rest.size(), rest.find_first_not_of(kDecimalDigits, 1)));
@@ -145,10 +145,10 @@ std::optional<std::int64_t> whole_age_ms(std::string_view text) {
 }
 
 // A number alone is a year, or a Unix time as in the metrics (seconds) and in JSON (milliseconds).
-std::optional<Moment> numbered_moment(std::string_view digits) {
+std::optional<ParsedTime> numbered_moment(std::string_view digits) {
   if (digits.size() == 4 && digits >= "1970") return first_time_from(digits);
   if (digits.size() == 10 || digits.size() == 13)
-    return Moment{decimal_value(digits.substr(0, 10))};
+    return ParsedTime{decimal_value(digits.substr(0, 10))};
   return std::nullopt;
 }
 
@@ -158,22 +158,22 @@ bool has_capital_m_unit(std::string_view typed) {
   return at != typed.npos && (at + 1 == typed.size() || !is_letter(typed[at + 1]));
 }
 
-Result<Moment> moment_of(std::string_view typed, std::int64_t now_unix_s) {
+Result<ParsedTime> moment_of(std::string_view typed, std::int64_t now_unix_s) {
   const auto refused = [](std::string why) {
     return make_error(ErrorCode::kInvalid, Fault::kClient, std::move(why));
   };
   const std::string text = lower_case(typed);
   if (!text.empty() && text.find_first_not_of(kDecimalDigits) == text.npos) {
-    if (const std::optional<Moment> moment = numbered_moment(text)) return *moment;
+    if (const std::optional<ParsedTime> moment = numbered_moment(text)) return *moment;
     return refused(
         fmt::format("is ambiguous: add a unit, as in {0}m, {0}h or {0}d, or write a "
                     "time such as 2027-01-02T03:00",
                     text.size() <= 6 ? text : "24"));
   }
-  if (const std::optional<Moment> moment = calendar_moment(text)) return *moment;
+  if (const std::optional<ParsedTime> moment = calendar_moment(text)) return *moment;
   if (const std::optional<std::int64_t> age_ms = whole_age_ms(text)) {
-    return Moment{(now_unix_s * 1000 - *age_ms) / 1000,
-                  has_capital_m_unit(typed) ? "takes M for minutes, not months" : ""};
+    return ParsedTime{(now_unix_s * 1000 - *age_ms) / 1000,
+                      has_capital_m_unit(typed) ? "takes M for minutes, not months" : ""};
   }
   return refused(
       "takes an age such as 12h, 1h30m or '2 days', or a time such as 2027-01-02T03:00 (UTC) or "
@@ -186,7 +186,7 @@ Result<Since> read_since(std::string_view typed, std::int64_t now_unix_s) {
   if (typed.empty()) return Since{};
   typed = without_quotes(trimmed(typed));
   if (typed.starts_with("ts=")) typed.remove_prefix(3);  // as a line of the log begins
-  const Result<Moment> moment = moment_of(typed, now_unix_s);
+  const Result<ParsedTime> moment = moment_of(typed, now_unix_s);
   if (!moment) return moment.error();
   Since since;
   since.unix_s = std::clamp<std::int64_t>(moment->unix_s, 0, kEndOf9999);

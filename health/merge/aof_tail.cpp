@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <initializer_list>
-#include <ranges>
 #include <vector>
 
 #include "conf/fnv.h"
@@ -168,8 +167,9 @@ std::vector<std::string> outlines_of(const CommandWalk& walk) {
   if (walk.is({"expire", "pexpire", "expireat", "pexpireat"})) return {"ttl " + key};
   if (walk.is({"setex", "psetex"})) return {"set " + key, "ttl " + key};
   if (walk.is({"set"})) {
-    for (const std::string_view option : words | std::views::drop(3)) {
-      if (is_among(option, {"ex", "px", "exat", "pxat"})) return {"set " + key, "ttl " + key};
+    for (std::size_t option = 3; option < words.size(); ++option) {
+      if (is_among(words[option], {"ex", "px", "exat", "pxat"}))
+        return {"set " + key, "ttl " + key};
     }
     return {"set " + key};
   }

@@ -293,7 +293,7 @@ void OutcomeJudge::expect_true(const TrueTerm& term, const history::Record& reco
 std::string OutcomeJudge::flaw_of(const history::Record& record, const TrueTerm& term,
                                   const std::vector<Acked>& lost) const {
   for (const auto& [id, quorum] : lost) {
-    const std::string lacks = "lacks the acknowledged write " + std::to_string(id);
+    std::string lacks = "lacks the acknowledged write " + std::to_string(id);
     if (record.only_quorum) return lacks;
     if (record.quorum_kept && quorum) return lacks + ", which is a quorum write";
     if (!record.doubt || !executed_at_.contains(id)) continue;
