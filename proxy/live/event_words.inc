@@ -137,6 +137,7 @@
 {"split_found", "{} has writes that the primary lacks"},
 {"merge_delayed", "{} will try again to bring its writes back"},
 {"merge_failed", "{} could not bring its writes back"},
+{"merge_inexact", "{} cannot tell exactly which of its writes were lost"},
 {"writes_kept", "{} set aside writes that the primary lacks"},
 {"merge_impossible", "Writes that only {} had are lost"},
 {"merge_state_damaged", "{} may have writes that it cannot bring back"},
