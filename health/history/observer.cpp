@@ -50,11 +50,17 @@ std::optional<std::uint64_t> reach_into(const Term& term, const std::vector<Fork
   return std::nullopt;
 }
 
-Start start_of(const GroupState& state, const LocalRedis& redis) {
+// Names the process and the end of its data, which any replicated byte moves.
+std::string data_mark(const LocalRedis& redis) {
+  return redis.run_id + " " + redis.replid + " " + std::to_string(redis.offset);
+}
+
+// `loaded_mark` is the data_mark() of the last Redis that was seen with only the data of its file.
+Start start_of(const GroupState& state, const LocalRedis& redis, const std::string& loaded_mark) {
   const LoadedData data = loaded_data(state, redis);
   Start start{.at = data.checkpoint.position, .keyless = redis.empty};
   if (data.position) start.at = base_of(history_of(state, redis), *data.position);
-  if (!data.restarted() || state.restoring) return start;
+  if (data.same_process || data_mark(redis) != loaded_mark || state.restoring) return start;
   // Without a checkpoint, a snapshot of Redis 6 whose keys have expired looks like no file at all.
   const bool may_hide_file =
       redis.release.major == 6 && redis.persists && state.members.checkpoints_from == kNoLimit;
@@ -156,10 +162,14 @@ void Observer::watch_resignation(const Sight& sight) {
 // Redis is looked at before its promotion, which hides where its data came from.
 void Observer::watch_start(const Sight& sight) {
   const ConsensusState& core = sight.core;
+  // An order to follow makes a restarted Redis look like any replica, even if it never syncs.
+  if (core.redis.run_id != core.state.intact_run_id &&
+      loaded_data(core.state, core.redis).restarted())
+    loaded_mark_ = data_mark(core.redis);
   if (!core.lead || !core.lead->claimed || core.lead->epoch == last_.epoch) return;
   if (core.lead->run_id == start_run_id_ && !core.is_restoring()) return;
   start_run_id_ = core.lead->run_id;
-  start_ = start_of(core.state, core.redis);
+  start_ = start_of(core.state, core.redis, loaded_mark_);
 }
 
 void Observer::watch_term(const Sight& sight) {

@@ -72,6 +72,7 @@ class Observer {
   // What Redis held when it first won an election after the term `last_`, and which process it was.
   Start start_;
   std::string start_run_id_;
+  std::string loaded_mark_;  // identifies the data that a restarted Redis has loaded
 
   // The data of this node's term: what was stated last, what is known now, and when to state that.
   Held held_;

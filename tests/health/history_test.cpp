@@ -10,6 +10,7 @@
 #include "health/history/reported_offsets.h"
 #include "health/history/write_watch.h"
 #include "health/operations/started_empty.h"
+#include "health/redis/parked.h"
 #include "tests/catch.h"
 
 namespace azimuth::history::history_test {
@@ -470,6 +471,30 @@ TEST_CASE_METHOD(Failover, "history: keys that were flushed since the last poll 
   began.start = {.from = Start::From::kNothing, .keyless = true};
   state(began);
   CHECK(says("started empty") == !is_flushed);
+}
+
+TEST_CASE_METHOD(Failover, "history: a restarted Redis has its file's data until it replicates") {
+  GroupState saved;
+  saved.node = "b", saved.intact_run_id = "before";
+  saved.forks = {{4, of_a.lineage, 0}};
+  ConsensusState core({}, saved, {});
+  core.redis.alive = true, core.redis.run_id = "after";
+  core.redis.replid = of_a.lineage, core.redis.offset = 500, core.redis.primary = kParkedPrimary;
+  GroupView view;
+  const Observer::Sight sight{{}, 0, core, view, saved, core.redis};
+  Observer observer(exchange, saved);
+  observer.on_round(sight);
+
+  const bool has_replicated = GENERATE(false, true);
+  core.redis.primary = "127.0.0.1:7000", core.redis.offset += has_replicated ? 14 : 0;
+  core.lead = ConsensusState::Lead{};
+  core.lead->epoch = 9, core.lead->run_id = "after", core.lead->claimed = true;
+  view.epoch = 9, view.leader = "b", view.replid = std::string(kLineageBytes, 'c');
+  view.leading = view.leader_ready = true;
+  observer.on_round(sight);
+  const Began stated = fact_at<Began>(exchange.facts(), "9 " + view.replid).value_or(Began{});
+  REQUIRE(stated.term.epoch == 9);
+  CHECK(stated.start.from == (has_replicated ? Start::From::kOther : Start::From::kOffset));
 }
 
 TEST_CASE("history: only a client's write leaves a mark") {
