@@ -133,9 +133,9 @@ struct ConsensusState {
     bool allows_quorum = false;  // as in GroupView
     Instant checkpoints_ceased = kLongAgo;
     Instant async_since = kNever;  // later Renews lack Renew::only_quorum
-    OffsetTrail offsets;  // of the last kStaleLag
-    OffsetTrail stored;   // LocalRedis::stored_checkpoint, over the same time
-    OffsetTrail writes;   // the changes of LocalRedis::last_write, over kStaleSpan
+    OffsetTrail offsets;           // of the last kStaleLag
+    OffsetTrail stored;            // LocalRedis::stored_checkpoint, over the same time
+    OffsetTrail writes;            // the changes of LocalRedis::last_write, over kStaleSpan
   };
 
   // A proposed change of the electorate (the list of voters) that has not been saved yet.
