@@ -40,9 +40,10 @@ std::int64_t decimal_value(std::string_view digits) {
   return value;
 }
 
-// Returns the days from 1970 to the first of a month. `month` counts from 1, and may be 13.
+// Returns the days from 1970 to the first of a month. `month` counts from 1, and may exceed 12.
 std::int64_t first_day_of(std::int64_t year, std::int64_t month) {
-  constexpr std::array kDaysBefore = {0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334, 365};
+  if (month > 12) return first_day_of(year + 1, month - 12);
+  constexpr std::array kDaysBefore = {0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334};
   const auto leap_years_to = [](std::int64_t last) { return last / 4 - last / 100 + last / 400; };
   return (year - 1970) * 365 + leap_years_to(month > 2 ? year : year - 1) - leap_years_to(1969) +
          kDaysBefore[static_cast<std::size_t>(month - 1)];
