@@ -109,6 +109,15 @@ std::optional<std::vector<Reply>> transact(Redis& redis, const std::string& mark
   return std::move(result.elements);
 }
 
+// Removes and returns the losses that must be logged before the plan runs. A `renumbered` line
+// stays: it says that an entry was merged, which is false if this attempt fails.
+std::vector<Loss> take_given_up(Plan& plan) {
+  std::vector<Loss> given_up;
+  for (Loss& loss : std::exchange(plan.losses, {}))
+    (loss.reason == reason::kRenumbered ? plan.losses : given_up).push_back(std::move(loss));
+  return given_up;
+}
+
 // Runs the plans of a batch at the primary, as one transaction with the merge's marker.
 class Transaction {
  public:
@@ -468,8 +477,9 @@ bool Winner::commit(Items items) {
   for (Item& item : items) {
     if (item.done) continue;
     has_commands = has_commands || !item.plan.commands.empty();
-    has_losses = has_losses || !item.plan.losses.empty();
-    losers_.add(item.change, std::exchange(item.plan.losses, {}), planner_.filed_with(item.change));
+    const std::vector<Loss> given_up = take_given_up(item.plan);
+    has_losses = has_losses || !given_up.empty();
+    losers_.add(item.change, given_up, planner_.filed_with(item.change));
   }
   if (has_commands) {
     if (has_losses) losers_.sync();

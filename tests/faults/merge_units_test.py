@@ -17,7 +17,7 @@ from splits import (BASIC_RIGHTS, MERGE_ALL, MERGE_RIGHTS, MergingCluster, Split
 
 import harness
 from cluster import Cluster
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, needs, only_azimuth, wait_until
 from load import Loops, Repeater
 
 SIDEKIQ_JOB = '{"args":[],"class":"Mail","jid":"%s","enqueued_at":%d}'
@@ -231,6 +231,20 @@ def a_forbidden_key_costs_only_its_units(stage: Stage) -> None:
         assert reasons_of(split.loser) == dict.fromkeys(("cart:b", "secret", "cart:c", "there"), "forbidden")
         restore(split.loser, "--key", "cart:[bc]")
         assert ask(split.loser, read) == [[b"l", b"l", b"l", b"l", b"2", b"l"]]
+
+
+@only_azimuth
+@needs((7, 0))
+def an_entry_is_logged_as_renumbered_only_once_it_is_merged(stage: Stage) -> None:
+    """Azimuth's Redis user may read both streams at the winner, but may write only one."""
+    with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
+        split = Split(cluster).write(loser=["XADD open * n l", "XADD shut * n l"],
+                                     winner=["XADD open 9000000000000-1 n w", "XADD shut 9000000000000-1 n w"])
+        at_redis(split.winner, "ACL SETUSER azimuth resetkeys %R~* ~open ~azimuth:*")
+        split.heal()
+        assert ask(split.loser, "XLEN open", "XLEN shut") == [2, 1]
+        lines = sorted((line["key"], line["reason"]) for line in losers_of(split.loser))
+        assert lines == [("open", "renumbered"), ("shut", "forbidden")], lines
 
 
 @only_azimuth
