@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import regions
-from harness import Stage, free_port, freeze, held, in_time, only_azimuth, wait_until
+from harness import Stage, free_port, freeze, held, in_time, only_azimuth, promptly, wait_until
 from load import REFUSED, Loops, Repeater
 from netns import PlacedNode
 from regions import Regions
@@ -178,7 +178,8 @@ def a_slow_command_stops_no_read_at_a_replica(stage: Stage) -> None:
               cluster["eu3"].client() as at_member, cluster[SIDECAR].client() as at_sidecar):
             def read() -> None:
                 replies = [reader.cmd("GET", "k") for reader in (at_member, at_sidecar)]
-                in_time(replies == [b"v", b"v"], f"the readers got {replies}")
+                # A replica that is silent for kReplicaSilenceMsMax sends its reads to the busy primary.
+                promptly(replies == [b"v", b"v"], f"the readers got {replies}")
 
             def is_read_at_replicas() -> bool:
                 read()
