@@ -182,6 +182,7 @@ class Parser {
     }
     std::stable_sort(errors_.begin(), errors_.end(),
                      [](const auto& a, const auto& b) { return a.at.order < b.at.order; });
+    if (settings_.cluster) note_written();
     SettingsResult result{std::move(settings_)};
     for (const SettingRow& row : setting_rows()) {
       const bool names_file = row.text == TextRule::kPath || row.text == TextRule::kFolder ||
@@ -205,6 +206,15 @@ class Parser {
   }
 
  private:
+  void note_written() {
+    for (const SettingRow& row : setting_rows()) {
+      const std::size_t count = row.cluster_wide ? find_section(row.section)->count(settings_) : 0;
+      for (std::size_t i = 0; i < count; ++i) {
+        if (origins_.given(row.section, i, row.key)) settings_.written.insert(full_key(row, i));
+      }
+    }
+  }
+
   Origin at(TextPosition position) const {
     return {
         std::uint64_t{position.line} << 31U | position.column,

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -197,6 +198,11 @@ enum class Partition : std::uint8_t {
 };
 inline constexpr std::array<std::string_view, 2> kPartitionNames = {"pause", "merge"};
 
+// The durability that a node asks its cluster to take (health/config/cluster_values.md).
+enum class InitialDurability : std::uint8_t { kNone, kAsync, kQuorum };
+inline constexpr std::array<std::string_view, 3> kInitialDurabilityNames = {"none", "async",
+                                                                            "quorum"};
+
 struct ClusterSettings {
   std::string name;
   std::vector<Endpoint> seeds;
@@ -204,6 +210,8 @@ struct ClusterSettings {
   std::string key_file;
   std::uint32_t old_key_ms = 0;  // 0: a replaced key is accepted until all nodes have the new one
   std::string users_dir;         // empty: users do not follow files
+  InitialDurability initial_durability = InitialDurability::kNone;
+  std::vector<std::string> meant_differences;  // what this node differs in on purpose
   Partition partition = Partition::kPause;
   std::optional<bool> voter;  // see votes()
   std::uint32_t lease_ms = 1000;
@@ -301,6 +309,10 @@ struct SlowlogSettings {
   friend bool operator==(const SlowlogSettings&, const SlowlogSettings&) = default;
 };
 
+// The values that a cluster keeps for all nodes (conf/cluster_values.h), as TOML, by keys such as
+// "listen.durability". An empty value was unset, and stands for the default.
+using ClusterValues = std::map<std::string, std::string>;
+
 struct Settings {
   NodeSettings node;
   std::optional<RedisSettings> redis;    // none: a sidecar
@@ -322,6 +334,11 @@ struct Settings {
   SlowlogSettings slowlog;
   // Derived, and no key: the user wrote no hold.timeout_ms, so the followed Sentinels decide it.
   bool hold_suits_sentinels = false;
+  // Derived: the keys that the user has written and the cluster may also have a value for, such as
+  // "listen.1.durability". Empty without a cluster.
+  std::set<std::string> written;
+  // Derived: the cluster's values that with_cluster_values() has used, even if overridden.
+  ClusterValues from_cluster;
 
   friend bool operator==(const Settings&, const Settings&) = default;
 };

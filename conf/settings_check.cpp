@@ -36,6 +36,11 @@ class Checker {
     return std::move(errors_);
   }
 
+  std::vector<OriginError> run_on_back_pressure() {
+    check_back_pressure();
+    return std::move(errors_);
+  }
+
  private:
   struct Listener {
     std::string_view section;
@@ -460,6 +465,14 @@ const Origin& Origins::of(std::string_view section, std::size_t index, std::stri
 std::vector<OriginError> check_settings(const Settings& settings, const Origins& origins,
                                         bool unread) {
   return Checker(settings, origins, unread).run();
+}
+
+std::string why_no_ramp(const BackPressureSettings& ramp) {
+  Settings settings;
+  settings.back_pressure = ramp;
+  const Origins origins(Origin{});
+  const std::vector<OriginError> errors = Checker(settings, origins, false).run_on_back_pressure();
+  return errors.empty() ? std::string() : errors.front().message;
 }
 
 }  // namespace azimuth

@@ -55,5 +55,7 @@ class Origins {
 // seems to be missing may be there.
 std::vector<OriginError> check_settings(const Settings& settings, const Origins& origins,
                                         bool unread);
+// Returns why `ramp` does not begin before it ends, or "".
+std::string why_no_ramp(const BackPressureSettings& ramp);
 
 }  // namespace azimuth

@@ -37,6 +37,9 @@ Field field_of(SessionScope& field) { return ChoiceField{as_byte(field), kSessio
 Field field_of(OnLostWrite& field) { return ChoiceField{as_byte(field), kOnLostWriteNames}; }
 Field field_of(Compression& field) { return ChoiceField{as_byte(field), kCompressionNames}; }
 Field field_of(Partition& field) { return ChoiceField{as_byte(field), kPartitionNames}; }
+Field field_of(InitialDurability& field) {
+  return ChoiceField{as_byte(field), kInitialDurabilityNames};
+}
 Field field_of(LogLevel& field) { return ChoiceField{as_byte(field), kLogLevelNames}; }
 
 // field<&Settings::redis, &RedisSettings::address>: the way from the settings to one field.
@@ -323,17 +326,20 @@ constexpr SettingRow kRows[] = {
     {.name = "listen.consistency",
      .field = field<&Settings::listen, &ListenSettings::consistency>,
      .doc = "How stale a read may be. With `causal`, a client sees its own writes, and never "
-            "reads older data than before. A client can change this with `AZIMUTH CONSISTENCY`."},
+            "reads older data than before. A client can change this with `AZIMUTH CONSISTENCY`.",
+     .cluster_wide = true},
     {.name = "listen.staleness_ms",
      .field = field<&Settings::listen, &ListenSettings::staleness_ms>,
      .doc = "How old the data may be that a read returns at the level `bounded-staleness`.",
-     .range = {1, 3'600'000}},
+     .range = {1, 3'600'000},
+     .cluster_wide = true},
     {.name = "listen.durability",
      .field = field<&Settings::listen, &ListenSettings::durability>,
      .doc = "When a write is acknowledged. With `async`, that is as soon as the primary has run "
             "it. With `quorum`, enough replicas must have it to survive a failover, and `causal` "
             "reads in a cluster's primary region see all such writes. In front of a single Redis, "
-            "both are the same."},
+            "both are the same.",
+     .cluster_wide = true},
     {.name = "listen.on_loss",
      .field = field<&Settings::listen, &ListenSettings::on_loss>,
      .doc = "What a client sees if Redis fails before it answers, or stays unreachable. "
@@ -642,12 +648,23 @@ constexpr SettingRow kRows[] = {
      .sample = "\"/etc/azimuth/users\"",
      .text = TextRule::kPath,
      .needs_restart = true},
+    {.name = "cluster.initial_durability",
+     .field = field<&Settings::cluster, &ClusterSettings::initial_durability>,
+     .doc = "The `durability` that the cluster gets when it is founded, and whenever you change "
+            "this value. It overrides nothing, and `azimuth config` can change the cluster's "
+            "value later. `none` leaves that value alone.",
+     .sample = "\"quorum\""},
+    {.name = "cluster.meant_differences",
+     .field = field<&Settings::cluster, &ClusterSettings::meant_differences>,
+     .doc = "What this node differs in on purpose, so that `doctor` and the alerts leave it out. "
+            "Each finding names the word to add.",
+     .sample = "[\"listen.1.durability\"]"},
     {.name = "cluster.partition",
      .field = field<&Settings::cluster, &ClusterSettings::partition>,
      .doc = "What happens to writes when the network splits. With `pause`, only the side with a "
             "majority of the voters takes writes. With `merge`, every side does, and azimuth "
-            "merges the writes afterwards. Set the same on all members and witnesses.",
-     .needs_restart = true},
+            "merges the writes afterwards. It should be the same on all members and witnesses.",
+     .cluster_wide = true},
     {.name = "cluster.voter",
      .field = field<&Settings::cluster, &ClusterSettings::voter>,
      .doc = "Whether the node votes in elections. If unset, it votes if it has a Redis. A voter "
@@ -716,24 +733,28 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::tunnel_tree>,
      .doc = "Whether one replica may pass the replication stream on to the others in its zone, "
             "which saves traffic between zones. It does so only if enough copies remain for "
-            "`quorum` writes. The primary's setting counts."},
+            "`quorum` writes. The primary's setting counts.",
+     .cluster_wide = true},
     {.name = "cluster.avoid_impaired",
      .field = field<&Settings::cluster, &ClusterSettings::avoid_impaired>,
      .doc = "Whether azimuth avoids this member while it is slow to reach or loses packets. The "
             "member then hands over the primary role, and other nodes neither read from it nor "
             "wait for it. With `false`, the trouble is only reported. Set the same on all "
-            "members."},
+            "members.",
+     .cluster_wide = true},
     {.name = "cluster.prefer",
      .field = field<&Settings::cluster, &ClusterSettings::prefer>,
      .doc = "The nodes, zones or regions where you want the primary, the best first. The list "
             "breaks ties in an election, and brings the primary back by a switchover. Set the "
             "same on all members and witnesses.",
-     .text = TextRule::kName},
+     .text = TextRule::kName,
+     .cluster_wide = true},
     {.name = "cluster.prefer_after_ms",
      .field = field<&Settings::cluster, &ClusterSettings::prefer_after_ms>,
      .doc = "How long a preferred member must be in sync before the primary moves to it. The time "
             "doubles with each further move or failed attempt in a row.",
-     .range = {100, 86'400'000}},
+     .range = {100, 86'400'000},
+     .cluster_wide = true},
     {.name = "cluster.hold_timeout_ms",
      .field = field<&Settings::hold, &HoldSettings::timeout_ms>,
      .doc = "How long a command waits while Redis is unreachable or there is no primary, before its "
@@ -807,7 +828,8 @@ constexpr SettingRow kRows[] = {
             "all keys are merged with `partition = \"merge\"`, and otherwise none. Set the same on "
             "all members.",
      .sample = "[\"views:*\", \"log:*\"]",
-     .text = TextRule::kPattern},
+     .text = TextRule::kPattern,
+     .cluster_wide = true},
 
     // [reads]
     {.name = "reads.wait_ms",
@@ -815,61 +837,72 @@ constexpr SettingRow kRows[] = {
      .doc = "How long a read waits for a lagging replica, before it goes to the primary instead. "
             "If the primary is in another region, the limit is at least 50 ms. With 0, reads "
             "never wait.",
-     .range = {0, 1000}},
+     .range = {0, 1000},
+     .cluster_wide = true},
     {.name = "reads.lag_ms_max",
      .field = field<&Settings::reads, &ReadSettings::lag_ms_max>,
      .doc = "A replica that lags by more than this time serves only `eventual` and "
             "`bounded-staleness` reads. Leave a margin, because azimuth can overestimate the lag "
             "by a round trip plus 200 ms.",
-     .range = {400, 60'000}},
+     .range = {400, 60'000},
+     .cluster_wide = true},
     {.name = "reads.lag_bytes_max",
      .field = field<&Settings::reads, &ReadSettings::lag_bytes_max>,
      .doc = "A replica that lags by more than this many bytes serves only `eventual` and "
             "`bounded-staleness` reads.",
-     .range = {0, kConfiguredBytesMax}},
+     .range = {0, kConfiguredBytesMax},
+     .cluster_wide = true},
     {.name = "reads.on_lost_write",
      .field = field<&Settings::reads, &ReadSettings::on_lost_write>,
      .doc = "What happens to a client's next command after a failover has lost data that its "
             "session wrote or read. `continue` runs the command. `error` answers with "
             "`-TRYAGAIN`. `disconnect` closes the connection, unless the client prefers errors "
-            "(`listen.on_loss`). The loss is always logged."},
+            "(`listen.on_loss`). The loss is always logged.",
+     .cluster_wide = true},
     {.name = "reads.scripts",
      .field = field<&Settings::reads, &ReadSettings::scripts>,
      .doc = "Whether a cluster's replicas answer `EVAL_RO`, `EVALSHA_RO` and `FCALL_RO` if they "
-            "name keys. Turn it on only for short scripts whose results depend on the data alone."},
+            "name keys. Turn it on only for short scripts whose results depend on the data alone.",
+     .cluster_wide = true},
 
     // [back_pressure]
     {.name = "back_pressure.start_bytes",
      .field = field<&Settings::back_pressure, &BackPressureSettings::start_bytes>,
      .doc = "The lag in bytes at which azimuth begins to delay writes.",
-     .range = {64 * kKiB, kConfiguredBytesMax}},
+     .range = {64 * kKiB, kConfiguredBytesMax},
+     .cluster_wide = true},
     {.name = "back_pressure.full_bytes",
      .field = field<&Settings::back_pressure, &BackPressureSettings::full_bytes>,
      .doc = "The lag in bytes at which the delay reaches `delay_ms_max`. Keep it below Redis's "
             "output buffer limit for replicas.",
-     .range = {128 * kKiB, kConfiguredBytesMax}},
+     .range = {128 * kKiB, kConfiguredBytesMax},
+     .cluster_wide = true},
     {.name = "back_pressure.start_ms",
      .field = field<&Settings::back_pressure, &BackPressureSettings::start_ms>,
      .doc = "The lag in time at which azimuth begins to delay writes. That lag is the lag in "
             "bytes divided by the usual write rate.",
-     .range = {10, kConfiguredMsMax}},
+     .range = {10, kConfiguredMsMax},
+     .cluster_wide = true},
     {.name = "back_pressure.full_ms",
      .field = field<&Settings::back_pressure, &BackPressureSettings::full_ms>,
      .doc = "The lag in time at which the delay reaches `delay_ms_max`.",
-     .range = {20, kConfiguredMsMax}},
+     .range = {20, kConfiguredMsMax},
+     .cluster_wide = true},
     {.name = "back_pressure.delay_ms_max",
      .field = field<&Settings::back_pressure, &BackPressureSettings::delay_ms_max>,
      .doc = "The longest delay of a write. A large write waits up to 16 times as long. 0 turns "
             "the delays off. If unset, it is 500 for the next primary in a switchover, 100 for a "
             "replica that `quorum` writes need, and 10 for any other.",
      .sample = "100",
-     .range = {0, kWriteDelayUsMax / 1000}},
+     .range = {0, kWriteDelayUsMax / 1000},
+     .cluster_wide = true},
     {.name = "back_pressure.give_up_ms",
      .field = field<&Settings::back_pressure, &BackPressureSettings::give_up_ms>,
      .doc = "How long azimuth delays writes by about the maximum for a replica that does not "
             "catch up. It then logs `replica_hopeless`. Until that replica has caught up, it "
             "counts as out of sync and delays no writes.",
-     .range = {1000, kConfiguredMsMax}},
+     .range = {1000, kConfiguredMsMax},
+     .cluster_wide = true},
 
     // [limits]
     {.name = "limits.clients_max",

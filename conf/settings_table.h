@@ -71,6 +71,7 @@ struct SettingRow {
   EndpointRule endpoint = EndpointRule::kListen;
   bool required = false;  // where its section is there
   bool needs_restart = false;
+  bool cluster_wide = false;  // the cluster may have a value for it (conf/cluster_values.h)
   std::string_view section = name.substr(0, name.rfind('.'));
   std::string_view key = name.substr(name.rfind('.') + 1);
 };

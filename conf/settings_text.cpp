@@ -289,6 +289,9 @@ Settings without_restart(const Settings& running, const Settings& wanted) {
     for (std::size_t i = 0; i < count; ++i) {
       if (row.section == "listen" && is_kept(row, running.listen[i], wanted.listen[i])) continue;
       copy_field(row.field(source, i), row.field(applied, i));
+      const std::string key = full_key(row, i);
+      applied.written.erase(key);
+      if (wanted.written.contains(key)) applied.written.insert(key);
     }
   }
   return applied;
