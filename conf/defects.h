@@ -119,6 +119,9 @@ enum class Defect : std::uint8_t {
   kAnyElectionKeeps,   // every election is said to have kept all `quorum` writes
   kDoubtTooShort,      // the doubtful time leaves out what a file may have lost
   kForkRecordedShort,  // the record of a fork lacks the last command before it
+  // A change of the cluster's durability.
+  kMissedQuorumIgnored,  // a node that has missed the change goes on acknowledging as `async`
+  kOpenConnectionsStay,  // open connections keep the levels that they began with
 };
 
 #ifdef AZIMUTH_DEFECTS
