@@ -30,7 +30,9 @@ Control::Control(Process& process, const RunOptions& options,
                  std::optional<Membership> membership)
     : process_(process),
       options_(options),
+      own_(*settings),
       settings_(std::move(settings)),
+      in_force_(settings_),
       certificates_(options.certificates, options.tls),
       files_(options.stamps),
       file_password_(options.settings.redis ? options.settings.redis->password : ""),
@@ -85,7 +87,8 @@ Outcome Control::open() {
         group_ ? &group_->messenger() : nullptr);
   }
   if (group_) {
-    if (Outcome opened = group_->open(); !opened.ok()) return opened;
+    if (Outcome opened = wiring_->open(); !opened.ok()) return opened;
+    in_force_ = settings_;
   }
   if (Outcome opened = front_door_.open(&loop_); !opened.ok()) return opened;
   if (!settings_->admin) return Done{};
@@ -132,7 +135,7 @@ void Control::on_tick() {
   if (wiring_ && watch_) wiring_->on_probe(watch_->probe());
   if (addresses_) addresses_->update();
   if (!shutdown_.begun() && hold_ms_for(*settings_) != settings_->hold.timeout_ms)
-    put_in_force(*settings_);
+    put_in_force(own_);
   watch_open_files(*settings_);
   if (!shutdown_.begun()) watch_secrets();
   if (!shutdown_.begun()) gather_findings();
@@ -259,6 +262,8 @@ void Control::make_group(Membership membership) {
     if (shutdown_.stepping_down()) check_drain();  // perhaps nobody is left to hand over to
   };
   hooks.on_password = [this](const std::string& password) { use_password(password); };
+  hooks.on_settings = [this] { use_settings(wiring_->settings()); };
+  hooks.on_in_force = std::bind_front(&Control::on_in_force, this);
   // Only a Redis that this node starts is known to share this node's memory limit.
   if (runs_redis(*settings_)) membership.redis_memory_bytes = process_.memory_bytes;
   wiring_ = std::make_unique<GroupWiring>(&loop_, process_, *settings_, std::move(membership),

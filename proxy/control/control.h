@@ -63,6 +63,8 @@ class Control {
 
   // The topology that the workers start with.
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
+  // The settings that the workers start with. They have the cluster's values after open().
+  const std::shared_ptr<const Settings>& settings() const { return settings_; }
   // Starts handling signals and opens the admin address. An error means that the node cannot start.
   Outcome open();
   // Takes charge of a Redis that has started, and must outlive this object. Call before the
@@ -108,11 +110,14 @@ class Control {
 
   // control_reload.cpp
   void reload();
-  // Puts in force what needs no restart, after SIGHUP or a new password file. Returns how many
-  // settings have changed, and how many need a restart.
-  std::pair<size_t, size_t> apply(const Settings& wanted);
+  // Puts in force what needs no restart, after SIGHUP or a new password file. Returns the changes
+  // that need one.
+  std::vector<SettingChange> apply(const Settings& wanted);
   // The same for settings that have the password to use, which the cluster may have changed.
-  std::pair<size_t, size_t> put_in_force(Settings wanted);
+  std::vector<SettingChange> put_in_force(Settings wanted);
+  // Makes `settings` those of the control thread.
+  void use_settings(std::shared_ptr<const Settings> settings);
+  void on_in_force(const std::shared_ptr<const Settings>& settings);
   // Returns the hold timeout that `settings` ask for, which may depend on the followed Sentinels.
   uint32_t hold_ms_for(const Settings& settings) const;
   void set_certificates(std::shared_ptr<const LinkCertificates> certificates);
@@ -152,7 +157,10 @@ class Control {
 
   Process& process_;
   const RunOptions options_;
-  std::shared_ptr<const Settings> settings_;
+  Settings own_;  // from the file, flags and environment, without what awaits a restart
+  std::shared_ptr<const Settings> settings_;   // the same with the cluster's values
+  std::shared_ptr<const Settings> in_force_;   // the latest `settings_` that all workers use
+  std::vector<SettingChange> awaits_restart_;  // as of the last reload
   std::shared_ptr<const Topology> topology_;
 
   uv_loop_t loop_;

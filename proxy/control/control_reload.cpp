@@ -12,6 +12,7 @@
 #include "proxy/base/log.h"
 #include "proxy/control/control.h"
 #include "proxy/control/reload/reload.h"
+#include "proxy/control/settings_mail.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -75,13 +76,19 @@ void Control::reload() {
   files_.on_read(signatures);
   read_key_file();
   read_users();
-  const auto [changed, left] = apply(parsed.settings);
+  const std::shared_ptr<const Settings> before = settings_;
+  awaits_restart_ = apply(parsed.settings);
+  for (const SettingChange& change : awaits_restart_) {
+    log_warning("setting_needs_restart",
+                {{"key", change.key}, {"in_force", change.before}, {"in_file", change.after}});
+  }
   listener_secrets_.reload(*settings_);
-  log_info("reloaded",
-           {{"file", options_.config_file}, {"changed", changed}, {"need_restart", left}});
+  log_info("reloaded", {{"file", options_.config_file},
+                        {"changed", diff(*before, *settings_).size()},
+                        {"need_restart", awaits_restart_.size()}});
 }
 
-std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
+std::vector<SettingChange> Control::apply(const Settings& wanted) {
   if (wanted.redis) file_password_ = wanted.redis->password;
   password_trial_.reset();
   Settings with_login = with_supervised_login(with_lent_login(wanted));
@@ -96,37 +103,44 @@ uint32_t Control::hold_ms_for(const Settings& settings) const {
   return settings.hold.timeout_ms;
 }
 
-std::pair<size_t, size_t> Control::put_in_force(Settings wanted) {
+std::vector<SettingChange> Control::put_in_force(Settings wanted) {
   wanted.hold.timeout_ms = hold_ms_for(wanted);
-  const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
-  const std::vector<SettingChange> changed = diff(*settings_, *applied);
-  std::vector<SettingChange> left = diff(*applied, wanted);
+  own_ = without_restart(own_, wanted);
+  std::vector<SettingChange> left = diff(own_, wanted);
   // cluster.bootstrap_expect matters only for founding the cluster, and `azimuth init` lowers it in
   // the file while the node runs. If the new value can no longer affect the founding, do not tell
   // the operator that the change needs a restart.
   if (group_ && wanted.cluster && !group_->would_found_otherwise(wanted)) {
     std::erase_if(left, [](const auto& each) { return each.key == "cluster.bootstrap_expect"; });
   }
-  settings_ = applied;
+  if (wiring_) {
+    wiring_->set_own(own_);
+  } else {
+    use_settings(std::make_shared<const Settings>(own_));
+    mail_settings(process_, settings_, [this, used = settings_] { on_in_force(used); });
+  }
+  return left;
+}
+
+void Control::use_settings(std::shared_ptr<const Settings> settings) {
+  const std::vector<SettingChange> changed = diff(*settings_, *settings);
+  settings_ = std::move(settings);
   set_log_level(settings_->log.level);
   set_silence_rule(SilenceRule::of(*settings_));
   front_door_.set_settings(*settings_);
-  process_.post_to_workers([applied](Worker& each) { each.apply_settings(applied); });
   if (watch_) watch_->set_settings(*watched_redis());
   if (supervision_) supervision_->set_login(*settings_->redis);
   if (following_) following_->set_settings(*settings_);
-  if (group_) group_->apply(*settings_);
   if (admin_) admin_->set_settings(*settings_->admin);
   for (const SettingChange& change : changed) {
     log_info("setting_changed",
              {{"key", change.key}, {"before", change.before}, {"after", change.after}});
   }
-  for (const SettingChange& change : left) {
-    log_warning("setting_needs_restart",
-                {{"key", change.key}, {"in_force", change.before}, {"in_file", change.after}});
-  }
+}
+
+void Control::on_in_force(const std::shared_ptr<const Settings>& settings) {
+  in_force_ = settings;
   refresh_board();
-  return {changed.size(), left.size()};
 }
 
 void Control::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
@@ -234,7 +248,7 @@ void Control::try_password() {
                                           printable(redis->password_file));
   }
   if (verdict != Verdict::kTake) return;
-  Settings wanted = *settings_;
+  Settings wanted = own_;
   if (supervised_ != nullptr) wanted.redis->username = supervised_->configured().username;
   wanted.redis->password = password_trial_->password();
   files_.set_fault(kPasswordSecret, "");
@@ -259,7 +273,7 @@ Settings Control::with_supervised_login(Settings wanted) {
 
 void Control::use_password(const std::string& password) {
   if (password == settings_->redis->password) return;
-  Settings wanted = *settings_;
+  Settings wanted = own_;
   wanted.redis->password = password;
   put_in_force(wanted);
 }
@@ -318,7 +332,7 @@ Settings Control::with_lent_login(Settings wanted) {
 void Control::use_lent_secret() {
   if (std::exchange(lent_.secret, lent_.newest.text) == lent_.newest.text) return;
   if (!lent_.used) return refresh_board();
-  Settings wanted = *settings_;
+  Settings wanted = own_;
   wanted.redis->username.clear();
   wanted.redis->password.clear();
   apply(wanted);

@@ -130,7 +130,7 @@ NodeReport Control::status_without_secrets() {
   node.uptime_s = board_.uptime_s();
   node.listen = front_door_.listening();
   for (size_t i = 0; i < node.listen.size(); ++i) {
-    const ListenSettings& each = settings_->listen[i];
+    const ListenSettings& each = in_force_->listen[i];
     if (each.protocol != Protocol::kSentinel) node.durability[node.listen[i]] = each.durability;
   }
   node.certificates = certificates_.expiries(*settings_);

@@ -6,8 +6,10 @@
 
 #include <utility>
 
+#include "conf/cluster_values.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/control/settings_mail.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -33,8 +35,10 @@ GroupWiring::GroupWiring(uv_loop_t* loop, Process& process, const Settings& sett
                          Membership membership, Hooks hooks)
     : process_(process),
       hooks_(std::move(hooks)),
+      own_(settings),
+      settings_(std::make_shared<const Settings>(with_cluster_values(settings, {}))),
       syncs_([this](const CopyQueue::Outbox::Send& order) { mail_relay(order); }),
-      group_(loop, settings, std::move(membership), process.lease, process.applied, group_hooks(),
+      group_(loop, *settings_, std::move(membership), process.lease, process.applied, group_hooks(),
              clock_now()) {
   process_.keys = group_.keys().in_force();
   use_keys(*process_.link, *process_.keys);
@@ -44,6 +48,28 @@ GroupWiring::GroupWiring(uv_loop_t* loop, Process& process, const Settings& sett
   process_.lease.safe.set_workers(settings.node.workers,
                                   [this](unsigned index) { process_.workers[index]->wake(); });
   serve_workers();
+}
+
+Outcome GroupWiring::open() {
+  Outcome opened = group_.open();
+  if (opened.ok()) combine_settings();
+  return opened;
+}
+
+void GroupWiring::set_own(Settings own) {
+  own_ = std::move(own);
+  combine_settings();
+}
+
+void GroupWiring::combine_settings() {
+  ConfigKeeper& config = group_.config();
+  settings_ = std::make_shared<const Settings>(with_cluster_values(own_, config.values()));
+  mail_settings(process_, settings_, [this, used = settings_, version = config.values_version()] {
+    hooks_.on_in_force(used);
+    group_.config().on_in_force(version);
+  });
+  group_.apply(*settings_);
+  hooks_.on_settings();
 }
 
 void GroupWiring::on_tick() {
@@ -148,6 +174,7 @@ ConfigKeeper::Hooks GroupWiring::config_hooks() {
   };
   hooks.on_applied = [] { LoginRule::on_change(); };
   hooks.on_password = process_.posted(hooks_.on_password);
+  hooks.on_values = process_.posted([this] { combine_settings(); });
   return hooks;
 }
 

@@ -1,7 +1,8 @@
 // Connects a node's Group (the object that runs its part of the cluster protocol) to the worker
 // threads, through their mailboxes. GroupWiring gives the workers each new topology (the list of
 // members and the current primary), and has a worker send the Group's requests to other nodes. It
-// also coordinates the workers in switchovers, full syncs and replication (proxy/peer/tunnel.h).
+// also coordinates the workers in switchovers, full syncs and replication (proxy/peer/tunnel.h), and
+// gives both sides the node's settings with the cluster's values (conf/cluster_values.h).
 //
 // Invariant: during a switchover, each worker reports when it has no write in flight.
 // Group::on_drained() is called only after all workers have reported in that same switchover. Owned
@@ -33,12 +34,25 @@ class GroupWiring {
     std::function<void()> on_news;
     // Called when the cluster changes the password with which azimuth logs in to Redis.
     std::function<void(const std::string& password)> on_password;
+    // Called when settings() has changed.
+    std::function<void()> on_settings = [] {};
+    // Called when all workers use `settings`, which is or was settings().
+    std::function<void(const std::shared_ptr<const Settings>& settings)> on_in_force =
+        [](const auto&) {};
   };
 
   // Installs the cluster's callbacks in `process`. Requires that `process.link` and
   // `process.post_to_control` are set. The workers need not exist until the group starts.
   GroupWiring(uv_loop_t* loop, Process& process, const Settings& settings, Membership membership,
               Hooks hooks);
+
+  // Opens the group, and takes up the cluster's values that the node has saved. Create the workers
+  // afterwards, with settings(). An error means that the node cannot start.
+  Outcome open();
+  // Replaces the node's own settings, as after a reload.
+  void set_own(Settings own);
+  // The node's own settings, with the cluster's values where it has none.
+  const std::shared_ptr<const Settings>& settings() const { return settings_; }
 
   Group& group() { return group_; }
   void on_probe(const RedisProbe& probe);  // call about once a second
@@ -57,6 +71,7 @@ class GroupWiring {
   Group::Hooks group_hooks();
   ConfigKeeper::Hooks config_hooks();
   void serve_workers();
+  void combine_settings();
 
   void post(std::function<void()> task) const { process_.post_to_control(std::move(task)); }
   // Posts `task` to worker 0, and returns false if that worker has ended. Worker 0 has two special
@@ -71,6 +86,8 @@ class GroupWiring {
 
   Process& process_;
   const Hooks hooks_;
+  Settings own_;
+  std::shared_ptr<const Settings> settings_;
   Syncs syncs_;
   Group group_;
 

@@ -162,7 +162,7 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
   const auto floors = reads_in_zone ? std::make_shared<shards::SlotFloors>() : nullptr;
   for (unsigned i = 0; i < settings->node.workers; ++i) {
     process.workers.push_back(
-        std::make_unique<Worker>(process, i, settings, control.topology(), redis));
+        std::make_unique<Worker>(process, i, control.settings(), control.topology(), redis));
     Worker& worker = *process.workers.back();
     if (settings->shards) worker.set_shards(std::make_unique<shards::Shards>(worker, floors));
     for (size_t j = 0; j < endpoints.size(); ++j) {

@@ -35,9 +35,19 @@ GossipTimes gossip_times(const ClusterSettings& cluster) {
           .suspicion = milliseconds(cluster.suspicion_ms)};
 }
 
+bool splits(const Settings& settings) { return settings.cluster->partition == Partition::kMerge; }
+
+bool expects_quorum(const Settings& settings) {
+  return std::ranges::any_of(settings.listen, [](const auto& listener) {
+    return listener.protocol != Protocol::kSentinel &&
+           (listener.durability == Durability::kQuorum ||
+            listener.consistency == Consistency::kStrong);
+  });
+}
+
 // A side of a split goes on from its epoch's last writes, and its own need no quorum.
 bool expects_only_quorum(const Settings& settings) {
-  return has_only_quorum_listeners(settings) && settings.cluster->partition != Partition::kMerge;
+  return has_only_quorum_listeners(settings) && !splits(settings);
 }
 
 LeadershipSettings leadership_settings(const Settings& settings, const NodeRecord& self) {
@@ -53,14 +63,11 @@ LeadershipSettings leadership_settings(const Settings& settings, const NodeRecor
   wanted.lease = milliseconds(settings.cluster->lease_ms);
   wanted.hold = milliseconds(settings.hold.timeout_ms);
   if (const auto ms = settings.cluster->force_after_ms) wanted.force_after = milliseconds(*ms);
-  wanted.splits = settings.cluster->partition == Partition::kMerge;
+  wanted.splits = splits(settings);
   wanted.prefer = {settings.cluster->prefer, milliseconds(settings.cluster->prefer_after_ms)};
   const std::string& set = settings.cluster->stateful_set;
   if (self.member && pod_ordinal(set, self.id)) wanted.stateful_set = set;
-  wanted.expects_quorum = std::ranges::any_of(settings.listen, [](const auto& listener) {
-    return listener.durability == Durability::kQuorum ||
-           listener.consistency == Consistency::kStrong;
-  });
+  wanted.expects_quorum = expects_quorum(settings);
   wanted.expects_only_quorum = expects_only_quorum(settings);
   return wanted;
 }
@@ -494,11 +501,14 @@ void Group::apply(const Settings& settings) {
   if (redis_.started()) redis_.control().set_settings(*settings.redis);
   back_pressure_.set_ramp(settings.back_pressure);
   probes_.set_avoided(cluster.avoid_impaired);
+  leadership_.set_splits(splits(settings));
+  leadership_.set_expects_quorum(expects_quorum(settings), expects_only_quorum(settings));
+  if (splits(settings)) quorum_only_.on_splits_allowed(clock_now());
   leadership_.set_tunnel_tree(clock_now(), cluster.tunnel_tree);
   leadership_.set_preference(clock_now(), {cluster.prefer, milliseconds(cluster.prefer_after_ms)});
-  leadership_.set_expects_only_quorum(expects_only_quorum(settings));
   takeover_.set_settings(settings);
   merges_.apply(settings);
+  config_.set_settings(settings);
 }
 
 bool Group::would_found_otherwise(const Settings& wanted) const {

@@ -55,7 +55,12 @@ class Consensus : private ConsensusState {
   void on_quorum_awaited(Instant now);
   // Call when `epoch`, which this node leads or led last, may get a write that needs no quorum.
   void on_async_write(Instant now, std::uint64_t epoch);
-  void set_expects_only_quorum(bool expects) { settings.expects_only_quorum = expects; }
+  // These two replace the LeadershipSettings of the same names.
+  void set_expects_quorum(bool any, bool only) {
+    settings.expects_quorum = any;
+    settings.expects_only_quorum = only;
+  }
+  void set_splits(bool splits) { settings.splits = splits; }
   // Data that ends before this position is stale (kStaleLagBytes). The owner saves the position now
   // and then, and passes it to raise_stale_below() after a restart.
   Position stale_below() const { return stale_below_; }

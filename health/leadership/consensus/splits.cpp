@@ -34,8 +34,9 @@ bool Consensus::is_cut_off(Instant now) const {
 void Consensus::split_progress(Instant now) {
   if (!is_cut_off(now)) {
     if (in_split()) {
-      end_lead(now, refused.empty() ? "a majority of the voters answers again"
-                                    : "a member of a refused release answers");
+      end_lead(now, !settings.splits  ? "partition is now \"pause\""
+                    : refused.empty() ? "a majority of the voters answers again"
+                                      : "a member of a refused release answers");
     }
     side_.cut_off_since = side_.claims_since = kNever;
     return;

@@ -85,6 +85,10 @@ void QuorumOnlyKeeper::on_direct_client(Instant now) {
   on_async(now, begin_.epoch, "a client may be connected straight to Redis");
 }
 
+void QuorumOnlyKeeper::on_splits_allowed(Instant now) {
+  on_async(now, begin_.epoch, "each side of a split may now take writes");
+}
+
 void QuorumOnlyKeeper::on_stream(std::uint64_t loop_ms, std::uint64_t offset,
                                  std::string_view bytes) {
   if (stage_ != Stage::kOnlyQuorum || !term_) return;

@@ -35,6 +35,8 @@ class QuorumOnlyKeeper {
   void on_async(Instant now, std::uint64_t epoch, std::string_view cause);
   // The same for a client that is connected straight to the local Redis.
   void on_direct_client(Instant now);
+  // Call when `partition` is "merge", which it may have become during the epoch.
+  void on_splits_allowed(Instant now);
   // Takes the next `bytes` of this primary's replication stream, which end at `offset`. `loop_ms`
   // is the time by uv_now().
   void on_stream(std::uint64_t loop_ms, std::uint64_t offset, std::string_view bytes);

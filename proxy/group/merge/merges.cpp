@@ -136,7 +136,6 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
                PipeToPrimary pipe)
     : data_dir_(settings.node.data_dir),
       directory_(*membership.file),
-      sides_{settings.cluster->partition == Partition::kMerge},
       pipe_(std::move(pipe)),
       clock_records_(loop),
       reign_{{directory_, saved::kReign, kReignNotSavedEvent}, load_reign(directory_)},
@@ -161,6 +160,8 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
 }
 
 void Merges::apply(const Settings& settings) {
+  sides_.go_on = settings.cluster->partition == Partition::kMerge;
+  sides_.watched = sides_.watched || sides_.go_on;
   settings_.quorum_only = has_only_quorum_listeners(settings);
   settings_.keys =
       defective(Defect::kMergedUnasked) ? std::vector<std::string>{"*"} : merged_keys(settings);
@@ -177,7 +178,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   note_past(wanted, has_begun, sight);
   forks_.on_round(sight.now, sight.state, past_.origin, sight.gossip, sight.redis);
   sight.redis.pilot().keep_backlog_for_merges(settings_.keys && !settings_.keys->empty());
-  if (sides_.go_on && !closed_) prepare_for_merge(sight);
+  if (sides_.watched && !closed_) prepare_for_merge(sight);
   // Retry the merge as soon as the local Redis follows the primary. The merge keeps a copy of the
   // primary's replication stream (the spool). A full resync restarts this Redis's backlog, so there
   // may be a gap between the spool and that backlog. The retry should close that gap soon, in case
@@ -310,7 +311,7 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
 // During a suspected network split, enlarges the backlog and timestamps the writes. Replicas
 // enlarge their backlogs too, since any replica may be the primary when the split ends.
 void Merges::prepare_for_merge(const Sight& sight) {
-  const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
+  const bool apart = sides_.go_on && (is_split_epoch(sight.view.epoch) || is_apart(sight));
   sides_.apart_since = apart ? earlier_of(sides_.apart_since, sight.now) : kNever;
   sight.redis.pilot().stretch_backlog(apart && sight.now - sides_.apart_since >= kStretchAfter);
   clock_records_.on_round(sight.now, apart, sight.view, sight.redis);

@@ -161,7 +161,8 @@ class Merges {
   } settings_;
   struct {
     // True with the setting partition = "merge", which lets each side of a split take writes.
-    bool go_on;
+    bool go_on = false;
+    bool watched = false;  // `go_on` is or was true, so preparations may have to be undone
     Instant apart_since = kNever;
   } sides_;
   const PipeToPrimary pipe_;
