@@ -31,7 +31,7 @@ const Option* find_option(const Command& command, std::string_view name) {
 // Takes the command's own words out of `words`. Options may stand before them.
 const Command& take_command(const Commands& commands, Words& words) {
   const Command* command = commands.find("");
-  for (auto word = words.begin(); word != words.end() && !command->action;) {
+  for (auto word = words.begin(); word != words.end() && !commands.below(*command).empty();) {
     const std::string name = command->name.empty() ? *word : command->name + " " + *word;
     if (const Command* below = word->empty() ? nullptr : commands.find(name)) {
       command = below;
@@ -200,7 +200,10 @@ int parse_and_run(std::span<char*> arguments) {
     return print(help_text(commands, command));
   }
   if (is_help && (command.action || words.empty())) return print(help_text(commands, command));
-  if (!command.action) return without_command(commands, command, words);
+  // A command such as `config` has both an action and subcommands.
+  const bool names_subcommand = !commands.below(command).empty() && !words.empty() &&
+                                !is_option(words.front()) && words.front() != "help";
+  if (!command.action || names_subcommand) return without_command(commands, command, words);
   // `backup help` is a question, too: the file of that name is ./help.
   Parsed parsed = words == Words{"help"} ? parse(command, {"--help"}) : parse(command, words);
   if (parsed.wants_help) return print(help_text(commands, command));

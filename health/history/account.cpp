@@ -1,6 +1,8 @@
 #include "health/history/account.h"
 
+#include <algorithm>
 #include <iterator>
+#include <tuple>
 #include <utility>
 
 #include "health/history/outcome.h"
@@ -58,12 +60,43 @@ std::optional<std::uint64_t> pause_of(const Succession& change) {
   return static_cast<std::uint64_t>(change.unix_ms - resigned.unix_ms) + resigned.paused_ms;
 }
 
+Record described(const ValueChanged& change) {
+  std::string value = change.value;
+  if (value.size() == kValueBytesMax) {
+    value += "...";
+  } else if (value.size() > 2 && value.starts_with('"')) {
+    value = value.substr(1, value.size() - 2);
+  }
+  return {.unix_ms = change.unix_ms,
+          .kind = Kind::kConfig,
+          .epoch = change.epoch,
+          .title = change.setting + (value.empty() ? " was unset" : " was set to " + value),
+          .cause = change.who.empty() ? "" : change.who + " asked for it"};
+}
+
+// Returns the records of the changes that a primary has made during its term, oldest first.
+std::vector<Record> changes_within_terms(const FactSet& facts) {
+  std::vector<Record> of_members, all;
+  for (MembersChanged& each : facts_of<MembersChanged>(facts))
+    of_members.push_back(
+        {.unix_ms = each.unix_ms, .epoch = each.epoch, .title = std::move(each.words)});
+  auto next = of_members.begin();
+  for (const ValueChanged& each : facts_of<ValueChanged>(facts)) {
+    while (next != of_members.end() &&
+           std::tie(next->epoch, next->unix_ms) <= std::tie(each.epoch, each.unix_ms))
+      all.push_back(std::move(*next++));
+    all.push_back(described(each));
+  }
+  std::move(next, of_members.end(), std::back_inserter(all));
+  return all;
+}
+
 }  // namespace
 
 Report account_of(const FactSet& facts) {
   const std::vector<Succession> changes = successions_in(facts);
   Report report;
-  std::vector<Record> of_primary, of_members;
+  std::vector<Record> of_primary;
   for (const Succession& change : changes) {
     Record record = described(change);
     record.pause_ms = pause_of(change);
@@ -77,18 +110,16 @@ Report account_of(const FactSet& facts) {
                            record.pause_ms.value_or(kNotablePauseMs) < kNotablePauseMs;
     if (!is_trifle) of_primary.push_back(std::move(record));
   }
-  for (MembersChanged& each : facts_of<MembersChanged>(facts))
-    of_members.push_back(
-        {.unix_ms = each.unix_ms, .epoch = each.epoch, .title = std::move(each.words)});
+  std::vector<Record> others = changes_within_terms(facts);
 
   // The epochs interleave the two lists, because the primaries' clocks may differ.
-  auto next = of_members.begin();
+  auto next = others.begin();
   for (Record& record : of_primary) {
-    while (next != of_members.end() && next->epoch < record.epoch)
+    while (next != others.end() && next->epoch < record.epoch)
       report.records.push_back(std::move(*next++));
     report.records.push_back(std::move(record));
   }
-  std::move(next, of_members.end(), std::back_inserter(report.records));
+  std::move(next, others.end(), std::back_inserter(report.records));
 
   for (const Unresolved& each : facts_of<Unresolved>(facts)) {
     if (each.open.any()) report.unresolved[each.member] = each.open;

@@ -233,6 +233,27 @@ void fields(auto& codec, MaybeConst<AofRead> auto& m) {
   codec(m.exact, m.has_tail), codec.clipped(m.why, kWordsBytesMax);
 }
 
+inline constexpr std::size_t kValueBytesMax = 200, kWhoBytesMax = 160;
+
+// The primary says that one of the cluster's values (conf/cluster_values.h) has changed.
+struct ValueChanged {
+  static constexpr std::uint8_t kTopic = 10;
+  std::uint64_t epoch = 0;
+  std::int64_t unix_ms = 0;
+  std::string setting = {};
+  std::string value = {};  // as TOML; empty if it was unset
+  std::string who = {};
+
+  std::string key() const {
+    return std::to_string(unix_ms) + " " + setting.substr(0, kNameBytesMax);
+  }
+};
+
+void fields(auto& codec, MaybeConst<ValueChanged> auto& m) {
+  codec(m.epoch), codec.number(m.unix_ms, kUnixMsMax), codec.clipped(m.setting, kNameBytesMax);
+  codec.clipped(m.value, kValueBytesMax), codec.clipped(m.who, kWhoBytesMax);
+}
+
 // Returns the fact of type T under `key`, or nothing if it is missing or malformed.
 template <class T>
 std::optional<T> fact_at(const FactSet& facts, const std::string& key) {

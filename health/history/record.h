@@ -1,5 +1,5 @@
-// The cluster's history as operators see it: one record for each change of primary or of members.
-// Pure.
+// The cluster's history as operators see it: one record for each change of primary, of members or
+// of the cluster's values. Pure.
 #pragma once
 
 #include <array>
@@ -24,10 +24,11 @@ enum class Kind : std::uint8_t {
   kSplit,  // a side without a majority has chosen a primary of its own
   kMembers,
   kRestart,  // the primary was stopped in order with the others, and another member leads since
+  kConfig,   // one of the cluster's values was set or unset
 };
-inline constexpr std::array<std::string_view, 9> kKindNames = {
+inline constexpr std::array<std::string_view, 10> kKindNames = {
     "founding", "switchover", "failover", "reelection", "forced",
-    "restore",  "split",      "members",  "restart"};
+    "restore",  "split",      "members",  "restart",    "config"};
 inline std::string_view to_string(Kind kind) { return name_of(kKindNames, kind); }
 
 // What became of the writes that the former primary had acknowledged.

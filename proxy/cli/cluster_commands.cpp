@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cstdio>
 #include <optional>
 #include <string>
@@ -30,17 +29,6 @@ namespace {
 // longer than the node's own timeout, so that the node can report the outcome before the command
 // gives up.
 constexpr uint32_t kMoveTimeoutMs = 75'000;
-
-std::string percent_encoded(std::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    const bool plain = std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '-' || c == '_';
-    char code[4];
-    std::snprintf(code, sizeof code, "%%%02X", static_cast<unsigned char>(c));
-    out += plain ? std::string(1, c) : std::string(code);
-  }
-  return out;
-}
 
 void print_primary(const Json& status) {
   // The new primary may have lost its lease again before the node wrote `status`.

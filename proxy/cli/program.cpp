@@ -29,7 +29,8 @@ void add_program(Commands& commands) {
       {{"info", "ping", "health", "list", "ls", "ps", "nodes", "members", "cluster"},
        "To see the node and its cluster: azimuth status"},
       {{"validate", "test", "verify", "configtest"}, "To check settings: azimuth check FILE"},
-      {{"config", "settings", "defaults"}, "To see all settings: azimuth run --print-defaults"},
+      {{"settings", "edit-config"}, "To see or change the cluster's settings: azimuth config"},
+      {{"defaults"}, "To see all settings: azimuth run --print-defaults"},
       {{"merge", "merges"}, "To see the writes that merges did not keep: azimuth conflicts"},
       {{"get", "set", "cli"}, "Send Redis commands with any client: redis-cli -p 6380"},
   };

@@ -119,14 +119,14 @@ Tone tone_of(const history::Record& record) {
 }
 
 json change_json(const history::Record& record) {
+  const bool names_person = record.kind == history::Kind::kConfig;
   json object = {{"at", record.unix_ms},
                  {"tone", to_string(tone_of(record))},
                  {"title", record.title},
-                 {"cause", in_plain_words(record.cause)},
+                 {"cause", names_person ? record.cause : in_plain_words(record.cause)},
                  {"outcome", record.outcome}};
   // The primary of a split's smaller side does not end the term of the other primary.
-  if (record.kind != history::Kind::kMembers && record.kind != history::Kind::kSplit)
-    object["primary"] = record.to;
+  if (!record.to.empty() && record.kind != history::Kind::kSplit) object["primary"] = record.to;
   if (record.pause_ms) object["pause_ms"] = *record.pause_ms;
   return object;
 }

@@ -396,7 +396,7 @@ class Painter {
   void add_last_change(const std::vector<history::Record>& records) {
     for (const history::Record& each : records) {
       if (each.epoch != node_.epoch || each.kind == history::Kind::kMembers ||
-          each.kind == history::Kind::kFounding)
+          each.kind == history::Kind::kConfig || each.kind == history::Kind::kFounding)
         continue;
       picture_.last_change = each;
       picture_.pause_ms = each.pause_ms;

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cctype>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -117,6 +118,17 @@ void offer_password(const char* variable, const std::string& password, SecretOri
   password_offers[variable].origin = std::move(origin);
 }
 
+std::string percent_encoded(std::string_view text) {
+  std::string out;
+  for (const char c : text) {
+    const bool plain = std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '-' || c == '_';
+    char code[4];
+    std::snprintf(code, sizeof code, "%%%02X", static_cast<unsigned char>(c));
+    out += plain ? std::string(1, c) : std::string(code);
+  }
+  return out;
+}
+
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
                                std::string_view target, uint32_t timeout_ms, int* kept) {
   // Resolve the name only once. password_for() checks which user listens at this address, and a
@@ -214,6 +226,19 @@ int AskedNode::print_history(bool as_json, std::int64_t since_unix_ms) const {
   const Json wanted = history_since(whole, since_unix_ms);
   std::fputs((as_json ? one_line(wanted) + "\n" : history_text(wanted)).c_str(), stdout);
   return std::fflush(stdout) == 0 ? 0 : 1;
+}
+
+Json AskedNode::config() const {
+  const HttpReply reply = authorized(http_request(endpoint_, "GET", "/config", kTimeoutMs));
+  if (reply.status == 404) {
+    give_up(
+        "that node runs an older azimuth, which takes its settings only from its own file. "
+        "Upgrade it, or give --addr the admin address of another node");
+  }
+  if (reply.status != 200) give_up(reply.body.substr(0, reply.body.find('\n')));
+  Json document = Json::parse(reply.body, nullptr, false);
+  if (!member(document, "settings").is_array()) no_answer("what listens there is no azimuth");
+  return document;
 }
 
 int AskedNode::run_wish(const std::string& target, const TakeStatus& print_done,

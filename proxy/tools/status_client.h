@@ -58,6 +58,9 @@ std::string why_withheld(const std::optional<SecretOrigin>& origin, const Socket
 // its origin. Does nothing if the user or an earlier call has already set the variable.
 void offer_password(const char* variable, const std::string& password, SecretOrigin origin);
 
+// Escapes `text` for use as a value in a query.
+std::string percent_encoded(std::string_view text);
+
 // Sends one HTTP request over a new connection. `timeout_ms` covers the whole exchange, and the
 // reply's size is limited. The request carries AZIMUTH_ADMIN_PASSWORD, unless why_withheld()
 // forbids that. If `kept` is not null and the reply is an empty 200, the open socket is stored in
@@ -95,6 +98,8 @@ class AskedNode {
   int print_status(bool as_json, StatusPart part) const;
   // Prints the cluster's history from `since_unix_ms` on. Returns the exit code.
   int print_history(bool as_json, std::int64_t since_unix_ms) const;
+  // Returns the document of GET /config.
+  Json config() const;
   // Requests an operation such as a switchover (a "wish") by a POST to `target`, and polls /status
   // until the operation is done or refused. Calls `print_steps` after each poll, and `print_done`
   // on success. If `refusal` is not null, a refusal's reason is stored there instead of being

@@ -1,5 +1,7 @@
 #include "proxy/control/admin/status_fields.h"
 
+#include <algorithm>
+
 #include "conf/text.h"
 
 namespace azimuth {
@@ -38,6 +40,23 @@ double number_of(const Json& object, const char* key) {
 void add_item(std::string& list, const std::string& item, const char* separator) {
   if (!list.empty()) list += separator;
   list += item;
+}
+
+std::string in_columns(const TableRows& rows) {
+  std::vector<size_t> widths;
+  for (const auto& row : rows) {
+    widths.resize(std::max(widths.size(), row.size()));
+    for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  std::string out;
+  for (const auto& row : rows) {
+    for (size_t i = 0; i < row.size(); ++i) {
+      out.append(row[i]);
+      if (i + 1 < row.size()) out.append(widths[i] - row[i].size() + 2, ' ');
+    }
+    out += '\n';
+  }
+  return out;
 }
 
 std::vector<std::string> texts_of(const Json& object, const char* key) {

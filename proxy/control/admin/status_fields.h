@@ -36,6 +36,10 @@ std::vector<std::string> texts_of(const Json& object, const char* key);
 // Joins the strings in the array `key` with commas. Returns "-" if there are none.
 std::string names_of(const Json& object, const char* key);
 
+using TableRows = std::vector<std::vector<std::string>>;
+// Formats the rows as a text table. Each column is as wide as its widest cell.
+std::string in_columns(const TableRows& rows);
+
 // Converts `findings` (the results of health checks) to the JSON that /status and `azimuth doctor
 // --json` print.
 Json findings_json(const Findings& findings);

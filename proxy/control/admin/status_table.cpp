@@ -16,26 +16,6 @@
 namespace azimuth {
 namespace {
 
-using Rows = std::vector<std::vector<std::string>>;
-
-// Formats the rows as a text table. Each column is as wide as its widest cell.
-std::string columns(const Rows& rows) {
-  std::vector<size_t> widths;
-  for (const auto& row : rows) {
-    widths.resize(std::max(widths.size(), row.size()));
-    for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
-  }
-  std::string out;
-  for (const auto& row : rows) {
-    for (size_t i = 0; i < row.size(); ++i) {
-      out.append(row[i]);
-      if (i + 1 < row.size()) out.append(widths[i] - row[i].size() + 2, ' ');
-    }
-    out += '\n';
-  }
-  return out;
-}
-
 // Formats the counts that are not zero, as in "reads 10, writes 2"; "none" if all are zero.
 std::string counts(const Json& object) {
   std::string out;
@@ -103,7 +83,7 @@ std::string chains_of(const Json& status) {
 std::string member_table(const Json& status, bool with_addresses) {
   const Json& members = member(status, "members");
   if (!members.is_array() || members.empty()) return "";
-  Rows rows = {{"member", "zone", "region", "role", "alive", "in sync", "position", "lag"}};
+  TableRows rows = {{"member", "zone", "region", "role", "alive", "in sync", "position", "lag"}};
   if (with_addresses) rows[0].emplace_back("address");
   const Json& addresses = member(member(status, "cluster"), "addresses");
   for (const Json& each : members) {
@@ -116,12 +96,13 @@ std::string member_table(const Json& status, bool with_addresses) {
          alive && text_of(status, "primary") != "-" ? text_of(each, "lag") : "-"});
     if (with_addresses) rows.back().push_back(text_of(addresses, text_of(each, "id").c_str()));
   }
-  return columns(rows);
+  return in_columns(rows);
 }
 
 std::string shard_table(const Json& shards) {
   if (!shards.is_array() || shards.empty()) return "";
-  Rows rows = {{"shard", "slots", "server", "zone", "role", "online", "requests", "redirects"}};
+  TableRows rows = {
+      {"shard", "slots", "server", "zone", "role", "online", "requests", "redirects"}};
   for (size_t i = 0; i < shards.size(); ++i) {
     const auto add = [&](const Json& server, const char* role, const std::string& slots) {
       rows.push_back({std::to_string(i), slots, text_of(server, "endpoint"),
@@ -131,7 +112,7 @@ std::string shard_table(const Json& shards) {
     add(member(shards[i], "primary"), "primary", text_of(shards[i], "slot_count"));
     for (const Json& replica : member(shards[i], "replicas")) add(replica, "replica", "");
   }
-  return columns(rows);
+  return in_columns(rows);
 }
 
 std::string size_of(const Json& object, const char* key) {
@@ -198,7 +179,7 @@ std::string way_text(const Json& way) {
 
 std::string peer_table(const Json& peers) {
   if (!peers.is_array() || peers.empty()) return "";
-  Rows rows = {{"link to", "zone", "compressed", "sent", "received", "zstd"}};
+  TableRows rows = {{"link to", "zone", "compressed", "sent", "received", "zstd"}};
   for (const Json& each : peers) {
     const Json &out = member(each, "out"), &in = member(each, "in");
     char cpu[32];
@@ -210,20 +191,20 @@ std::string peer_table(const Json& peers) {
     rows.push_back(
         {text_of(each, "node"), text_of(each, "zone"), packs, way_text(out), way_text(in), cpu});
   }
-  return columns(rows);
+  return in_columns(rows);
 }
 
-Rows node_rows(const Json& status) {
+TableRows node_rows(const Json& status) {
   const Json &counters = member(status, "counters"), &shards = member(status, "shards");
   const Json &clients = member(counters, "clients"), &latency = member(counters, "latency_us");
   const std::string io = status.contains("io") ? ", " + text_of(status, "io") : "";
   const std::string role =
       shards.is_object() ? "proxy of a Redis Cluster" : text_of(status, "role");
-  Rows rows = {{"node", text_of(status, "node") + " (azimuth " + text_of(status, "version") +
-                            ", up " + text_of(status, "uptime_s") + " s" + io + ")"},
-               {"ready", is_true(status, "ready") ? "yes" : "no"},
-               {"role", role + (is_true(status, "isolated") ? ", isolated" : "") +
-                            (is_true(status, "draining") ? ", draining" : "")}};
+  TableRows rows = {{"node", text_of(status, "node") + " (azimuth " + text_of(status, "version") +
+                                 ", up " + text_of(status, "uptime_s") + " s" + io + ")"},
+                    {"ready", is_true(status, "ready") ? "yes" : "no"},
+                    {"role", role + (is_true(status, "isolated") ? ", isolated" : "") +
+                                 (is_true(status, "draining") ? ", draining" : "")}};
   if (shards.is_object()) {
     rows.push_back({"shards", text_of(shards, "slots_served") + " slots served, home server " +
                                   text_of(shards, "home")});
@@ -260,7 +241,7 @@ std::string durability_line(const Json& by_address) {
   return joined(parts);
 }
 
-void add_cluster_rows(const Json& status, Rows& rows) {
+void add_cluster_rows(const Json& status, TableRows& rows) {
   const Json& cluster = member(status, "cluster");
   const auto add = [&](const char* label, const std::string& text) {
     if (!text.empty() && text != "-") rows.push_back({label, text});
@@ -296,23 +277,23 @@ void add_cluster_rows(const Json& status, Rows& rows) {
 // Formats the nodes that member_table() leaves out: witnesses (voters without a Redis) and nodes
 // that were removed from the cluster.
 std::string other_nodes(const Json& cluster) {
-  Rows rows;
+  TableRows rows;
   for (const Json& each : member(cluster, "witnesses")) {
     rows.push_back({"witness", text_of(each, "id") + " in zone " + text_of(each, "zone") +
                                    (is_true(each, "alive") ? ", alive" : ", dead")});
   }
   if (const std::string removed = names_of(cluster, "removed"); removed != "-")
     rows.push_back({"removed", removed});
-  return columns(rows);
+  return in_columns(rows);
 }
 
 std::string last_resort_text(const live::Diagnosis& diagnosis) {
   for (const live::Notice& each : live::notices_of(diagnosis)) {
     if (each.last_resort.empty()) continue;
     return "The last resort can lose acknowledged writes.\n" +
-           columns({{"problem", each.text},
-                    {"try first", each.step},
-                    {"last resort", each.last_resort}});
+           in_columns({{"problem", each.text},
+                       {"try first", each.step},
+                       {"last resort", each.last_resort}});
   }
   return diagnosis_text(diagnosis, false) + "This node has no further advice.\n";
 }
@@ -320,12 +301,12 @@ std::string last_resort_text(const live::Diagnosis& diagnosis) {
 }  // namespace
 
 std::string diagnosis_text(const live::Diagnosis& diagnosis, bool for_doctor) {
-  Rows rows, later;
+  TableRows rows, later;
   bool advised_start = false;
   for (const std::string& each : diagnosis.notes)
     (diagnosis.clients_suffer ? later : rows).push_back({"note", each});
   for (const live::Notice& each : live::notices_of(diagnosis)) {
-    Rows& part = each.can_wait ? later : rows;
+    TableRows& part = each.can_wait ? later : rows;
     const bool differs = !for_doctor && each.name == "members_differ";
     part.push_back(
         {differs ? "differs" : std::string(to_string(each.level)), without_controls(each.text)});
@@ -336,8 +317,8 @@ std::string diagnosis_text(const live::Diagnosis& diagnosis, bool for_doctor) {
   }
   if (!later.empty()) rows.emplace_back();
   rows.insert(rows.end(), later.begin(), later.end());
-  if (diagnosis.service.empty()) return columns(rows);
-  return diagnosis.service + ". " + diagnosis.headline + ".\n" + columns(rows);
+  if (diagnosis.service.empty()) return in_columns(rows);
+  return diagnosis.service + ". " + diagnosis.headline + ".\n" + in_columns(rows);
 }
 
 std::string with_commands_highlighted(std::string text) {
@@ -359,11 +340,11 @@ Result<std::string> status_table(std::string_view document, StatusPart part) {
     return member_table(status, true) + other_nodes(cluster);
   const live::Diagnosis diagnosis = live::diagnose(report_in(status));
   if (part == StatusPart::kLastResort) return last_resort_text(diagnosis);
-  Rows rows = node_rows(status);
+  TableRows rows = node_rows(status);
   if (cluster.is_object()) add_cluster_rows(status, rows);
   std::string text = diagnosis_text(diagnosis, false);
   for (const std::string& table :
-       {columns(rows), member_table(status, false) + other_nodes(cluster),
+       {in_columns(rows), member_table(status, false) + other_nodes(cluster),
         shard_table(member(member(status, "shards"), "list")),
         peer_table(member(cluster, "peers"))}) {
     if (!table.empty()) add_item(text, table, "\n");

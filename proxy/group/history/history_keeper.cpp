@@ -48,6 +48,13 @@ HistoryKeeper::~HistoryKeeper() {
   if (is_unsaved()) file_.replace(encode(exchange_.archive()));
 }
 
+void HistoryKeeper::state(Instant now, std::uint64_t epoch, const config::ValuesChange& change) {
+  const std::int64_t unix_ms = history_unix_ms(now);
+  for (const auto& [key, value] : change.values)
+    exchange_.state(unix_ms, history::ValueChanged{epoch, unix_ms, key, value, change.who});
+  send_due(now);
+}
+
 void HistoryKeeper::on_round(const history::Observer::Sight& sight) {
   exchange_.set_founding(takes_part_ ? sight.saved.founding : messenger_.gossip().self().founding);
   if (takes_part_) observer_.on_round(sight);

@@ -10,6 +10,7 @@
 #include <optional>
 #include <string_view>
 
+#include "health/config/values.h"
 #include "health/history/observer.h"
 #include "health/history/quorum_only.h"
 #include "health/history/record.h"
@@ -32,6 +33,8 @@ class HistoryKeeper {
   void state(std::int64_t unix_ms, const history::QuorumOnly& fact) {
     exchange_.state(unix_ms, fact);
   }
+  // Records a change of the cluster's values, which this node has made as the primary of `epoch`.
+  void state(Instant now, std::uint64_t epoch, const config::ValuesChange& change);
   // Call at the end of each round of the Group, and at least once a second.
   void on_round(const history::Observer::Sight& sight);
   // Takes the next `bytes` of the primary's replication stream, which end at `offset`.
