@@ -285,6 +285,17 @@ Option& ask_node(Command& command, AskNode ask) {
   return ask_node(command, command.keep<NodeArguments>(), std::move(ask));
 }
 
+void add_durability_option(Command& command, InitialDurability& into) {
+  command.option("--durability", "LEVEL", "async (default), or quorum: no write is lost or missed",
+                 [&into](const std::string& value) {
+                   const std::optional<Durability> level = parse_durability(value);
+                   if (!level) return "takes async or quorum";
+                   into = level == Durability::kQuorum ? InitialDurability::kQuorum
+                                                       : InitialDurability::kAsync;
+                   return "";
+                 });
+}
+
 void add_durability_option(Command& command, Durability& into) {
   command.option("--durability", "LEVEL", "async (default), or quorum: no write is lost or missed",
                  [&into](const std::string& value) {

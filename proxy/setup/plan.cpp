@@ -69,7 +69,7 @@ std::string settings_text(const Plan& plan) {
   if (!plan.sentinel.name.empty()) table("[sentinel]");
   put("name", plan.sentinel.name);
   put("username", plan.sentinel_login.username);
-  put("password", plan.sentinel_login.password);
+  put("password", plan.sentinel_login.password, "of the Sentinel port");
   if (plan.dns) {
     table("[dns]");
     put("address", to_string(plan.dns->address), "as at the member that printed the token");
@@ -77,7 +77,7 @@ std::string settings_text(const Plan& plan) {
   }
   table("[admin]");
   put("address", to_string(plan.admin), "the status page, and `azimuth status`");
-  put("password", plan.admin_password);
+  put("password", plan.admin_password, "of the admin port");
   raw("protect_operations", "true", "a switchover and its like need the cluster key");
   raw("hosts", "[\"localhost\"]", "add the name of a reverse proxy");
   table("[peer]");
@@ -95,6 +95,10 @@ std::string settings_text(const Plan& plan) {
   table("[cluster]");
   put("name", plan.cluster);
   put("key_file", plan.paths.key());
+  if (plan.initial_durability != InitialDurability::kNone) {
+    put("initial_durability", name_of(kInitialDurabilityNames, plan.initial_durability),
+        "to change it: azimuth config set durability LEVEL");
+  }
   if (plan.reader) raw("voter", "false", "a non-voting replica");
   if (plan.founds) {
     raw("bootstrap_expect", "1", "this node creates the cluster; make it 0 afterwards");

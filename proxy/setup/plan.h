@@ -49,6 +49,15 @@ struct Model {
   config::Startup startup;
 };
 
+// The certificate of this machine's TLS listeners, as --tls-cert and --tls-key name it.
+struct Certificate {
+  struct File {
+    std::string given;  // an absolute path
+    std::string used;   // where the node reads it: `given`, or a copy in Paths::folder
+  };
+  File chain, key;
+};
+
 struct Plan : ClusterTerms {
   Paths paths;
   std::string id, zone, region;
@@ -63,6 +72,9 @@ struct Plan : ClusterTerms {
   bool founds = false;                      // true if this node is to create the cluster
   bool reader = false;                      // true if this node joins as a non-voting replica
   std::optional<Url> source;  // the external Redis from which the new cluster copies (--from)
+  InitialDurability initial_durability = InitialDurability::kNone;
+  std::optional<Certificate> certificate;
+  bool daily_backups = false;  // true if azimuth-backup.timer is to be enabled
 };
 
 // Returns the settings file for `plan`, as TOML. The passwords of the admin port and of Sentinel

@@ -88,6 +88,7 @@ void SentinelMove::adapt(Plan& plan) const {
   plan.listeners =
       listeners_like(plan.redis.access, tcp_endpoint(host, plan.clients.port), group_.link.tls);
   for (Listener& each : plan.listeners) {
+    // A token of 0.6.0 names the durability of its member's client port.
     if (plan.durability != Durability::kAsync)
       each.lines += "durability = " + azimuth::quoted(to_string(plan.durability)) + "\n";
     // Clients may need the host name to verify the certificate.

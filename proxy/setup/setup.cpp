@@ -439,7 +439,7 @@ int run_init(const Options& given) {
   Plan plan = plan_for(options, home, likely_address());
   plan.cluster = options.cluster;
   plan.founds = true;
-  plan.durability = options.durability;
+  plan.initial_durability = options.durability;
   std::ranges::copy(random_bytes(SecretKey::kBytes), plan.key.data());
   plan.sentinel = sentinel_in(options.sentinel);
   if (!options.from.empty()) plan.source = source_named(options.from, options.redis);

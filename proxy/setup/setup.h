@@ -42,7 +42,7 @@ struct Options {
   std::string cluster = "main";  // for `init`: the cluster's name
   std::string sentinel;          // for `init`: the Sentinel master name, as "NAME" or "NAME:PORT"
   std::string from;              // for `init`: the address or URL of a Redis to copy from
-  Durability durability = Durability::kAsync;  // for `init`: that of the client port
+  InitialDurability durability = InitialDurability::kNone;  // for `init`: the cluster's
   // For `join`: the token. If empty, it comes from AZIMUTH_TOKEN or standard input. "-" means
   // standard input.
   std::string token;
