@@ -104,6 +104,8 @@ class Control {
   void ask(const Wish& wish, const Operations::Answer& answer);
   void take_over(std::string_view query, const Operations::Answer& answer);
   void align(const Operations::Answer& answer);
+  void change_values(config::ValuesChange change, const Operations::Answer& answer);
+  AdminResponse config_page() const;
   std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
   std::optional<backup::Way> way_to(const Member* member);
   backup::Surroundings surroundings();
@@ -197,8 +199,9 @@ class Control {
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
   // The results of the latest admin POSTs, by serial number. A result is nullopt until it is known.
   std::map<std::uint64_t, std::optional<OperationResult>> wishes_;
-  std::string aligned_;   // ClusterReport::aligned
-  bool starting_ = true;  // NodeReport::starting; once false, it stays false
+  std::string aligned_;         // ClusterReport::aligned
+  std::string values_remarks_;  // ConfigSight::remarks
+  bool starting_ = true;        // NodeReport::starting; once false, it stays false
   StatusBoard board_;
   FrontDoor front_door_;
 };

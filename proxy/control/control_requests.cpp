@@ -7,12 +7,16 @@
 #include "conf/split_epoch.h"
 #include "health/leadership/choice.h"
 #include "proxy/base/log.h"
+#include "proxy/control/admin/config_route.h"
 #include "proxy/control/control.h"
 #include "proxy/data/process.h"
 #include "proxy/group/redis/blocking_socket.h"
 
 namespace azimuth {
 namespace {
+
+constexpr const char* kNoClusterValues =
+    "this node is in no cluster, so all of its settings are its own: edit its file, and reload";
 
 // The replica that is in sync and nearest to this node; null if there is none.
 const Member* nearest_replica(const Topology& topology, const NodeSettings& node) {
@@ -72,10 +76,37 @@ void Control::align(const Operations::Answer& answer) {
   });
 }
 
+void Control::change_values(config::ValuesChange change, const Operations::Answer& answer) {
+  if (!group_) return answer(OperationResult::refused(kNoClusterValues));
+  if (group_->after_leave()) return answer(OperationResult::refused("the cluster was dissolved"));
+  config::Request request{config::Request::Step::kCommit, {}};
+  request.values = std::move(change);
+  const Duration within = milliseconds(settings_->hold.timeout_ms);
+  group_->config().request(std::move(request), within, [this, answer](const auto& verdict) {
+    using Kind = config::Verdict::Kind;
+    if (verdict.kind == Kind::kDone) {
+      values_remarks_ = verdict.why;
+      return answer({});
+    }
+    if (verdict.kind != Kind::kUncertain)
+      return answer(OperationResult::refused("nothing was changed: " + verdict.why));
+    answer({OperationResult::Kind::kUnknown,
+            "the change may yet take effect: " + verdict.why +
+                ". `azimuth config` shows the values, and it is safe to repeat the command"});
+  });
+}
+
+AdminResponse Control::config_page() const {
+  if (!group_) return {.status = 409, .body = std::string(kNoClusterValues) + "\n"};
+  const Json document = config_document(
+      {*settings_, group_->config().values(), group_->setups(), *topology_, values_remarks_});
+  return {200, "application/json", one_line(document) + "\n"};
+}
+
 // Handles an admin POST, or returns nullopt for an unknown path. The paths are
 // /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE,
 // /region?move=REGION[&fewer_voters=yes] or ?lost=NAMES[&confirmed=yes] or ?reset=yes, /align,
-// /takeover.
+// /takeover, and /config (config_route.h).
 std::optional<AdminResponse> Control::admin_action(std::string_view path, std::string_view query) {
   const auto text_page = [](int status, const std::string& text) {
     return AdminResponse{.status = status, .body = text + "\n"};
@@ -83,7 +114,12 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
   using Kind = Wish::Kind;
   Kind kind = Kind::kSwitchOver;
   std::string node;
-  if (path == "/switchover") {
+  std::optional<config::ValuesChange> values;
+  if (path == "/config") {
+    Result<config::ValuesChange> change = change_in_query(query, settings_->node.id);
+    if (!change.ok()) return text_page(400, change.error().message);
+    values = std::move(*change);
+  } else if (path == "/switchover") {
     node = query_value(query, "to");
   } else if (path == "/elect") {
     kind = Kind::kForce;
@@ -115,7 +151,9 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
   const auto finish = [this, number](const OperationResult& given) {
     if (wishes_.contains(number)) wishes_[number] = given;
   };
-  if (path == "/takeover") {
+  if (values) {
+    change_values(std::move(*values), finish);
+  } else if (path == "/takeover") {
     take_over(query, finish);
   } else {
     path == "/align" ? align(finish) : ask({kind, 0, node}, finish);

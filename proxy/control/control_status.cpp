@@ -74,6 +74,7 @@ AdminResponse Control::admin_response(std::string_view path) {
     const std::string sick = pulses_.why_unhealthy(uv_now(&loop_));
     if (!sick.empty()) return {.status = 503, .body = "not well: " + sick + "\n"};
   }
+  if (path == "/config") return config_page();
   if (auto page = site_->serve(path, {admin_->has_password(), admin_->asked_locally()})) {
     return {200, std::string(page->content_type), std::move(page->body)};
   }

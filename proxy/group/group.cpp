@@ -124,6 +124,9 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease,
               [this] {
                 hooks_.config.on_news = [this] { turns_.run(); };
+                hooks_.config.on_values_set = [this](const config::ValuesChange& change) {
+                  history_.state(clock_now(), published_.epoch, change);
+                };
                 return hooks_.config;
               }()),
       leave_(settings, membership_, messenger_, keys_, hooks_.config.ask),

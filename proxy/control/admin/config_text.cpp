@@ -42,8 +42,18 @@ std::string notes_on_nodes(const Json& document) {
             ".\nUpgrade there, or write the values in the settings file.\n";
   }
   if (const auto silent = texts_of(document, "unknown"); !silent.empty())
-    text += "\nThe own settings of " + listed(silent) + " are not known here.\n";
+    text += "\nOverrides at " + listed(silent) + " are not listed, for lack of news from there.\n";
+  if (!is_true(document, "knows_sidecars"))
+    text +=
+        "\nOverrides at other sidecars are not listed. `azimuth config` at a member has them.\n";
   return text;
+}
+
+std::string note_on_skipping(const Json& setting) {
+  const std::vector<std::string> nodes = texts_of(setting, "skipped_by");
+  if (nodes.empty()) return {};
+  return "\nThe cluster's " + text_of(setting, "key") + " is not used at " + listed(nodes) +
+         ", where it does not fit the own settings or the release.\n";
 }
 
 std::string change_line(const std::string& key, const Json& before, const Json& after) {
@@ -61,7 +71,7 @@ std::string change_line(const std::string& key, const Json& before, const Json& 
 
 std::string config_text(const Json& document) {
   TableRows rows = {{"SETTING", "VALUE", "FROM"}};
-  std::string long_values;
+  std::string long_values, skipped;
   int marks = 0;
   const auto add = [&](const std::string& name, std::string value, const std::string& from) {
     if (value.size() > kValueColumnBytesMax) {
@@ -73,6 +83,7 @@ std::string config_text(const Json& document) {
   bool is_overridden = false;
   for (const Json& setting : member(document, "settings")) {
     add(text_of(setting, "key"), shown_value(setting), source_in_words(setting));
+    skipped += note_on_skipping(setting);
     for (const Json& each : member(setting, "overrides")) {
       add("  at " + override_place(each), shown_value(each),
           "own settings: " + text_of(each, "setting"));
@@ -81,15 +92,17 @@ std::string config_text(const Json& document) {
   }
   const char* const advice =
       "\nA node's own settings win. To follow the cluster, delete the setting there, and reload.\n";
-  return in_columns(rows) + long_values + (is_overridden ? advice : "") + notes_on_nodes(document);
+  return in_columns(rows) + long_values + (is_overridden ? advice : "") + skipped +
+         notes_on_nodes(document);
 }
 
 std::string config_change_text(const ClusterValues& change, const Json& before, const Json& after) {
-  std::string text;
+  std::string text, skipped;
   TableRows overrides = {{"  AT", "KEEPS", "DELETE"}};
   for (const auto& [key, value] : change) {
     const Json& setting = setting_named(after, key);
     text += change_line(key, setting_named(before, key), setting);
+    skipped += note_on_skipping(setting);
     for (const Json& each : member(setting, "overrides")) {
       overrides.push_back(
           {"  " + override_place(each), shown_value(each), text_of(each, "setting")});
@@ -101,7 +114,7 @@ std::string config_change_text(const ClusterValues& change, const Json& before, 
         "\nOwn settings override this change:\n" + in_columns(overrides) +
         "Delete each from that node's file, flags or environment. A file needs only a reload.\n";
   }
-  return text + notes_on_nodes(after);
+  return text + skipped + notes_on_nodes(after);
 }
 
 }  // namespace azimuth
