@@ -18,7 +18,8 @@ constexpr std::string_view kSampleTitle =
     "The settings of azimuth, with their defaults. As it is, this file runs one node in front of "
     "one Redis. To use a setting that is commented out, remove its #. A setting marked (example) "
     "or (required) has no fixed default, and shows an example. A change takes effect on SIGHUP, "
-    "unless the setting is marked (restart). Sizes and times may have a unit: \"512 MiB\", "
+    "unless the setting is marked (restart). A cluster can keep those marked (cluster) for all of "
+    "its nodes: see `azimuth config`. Sizes and times may have a unit: \"512 MiB\", "
     "\"5s\". `azimuth check FILE` finds the mistakes in a file.";
 
 // The settings that most users need, in the order in which they meet them.
@@ -108,13 +109,16 @@ std::string facts_of(const SettingRow& row) {
     facts += " (example)";
   }
   if (row.needs_restart) facts += " (restart)";
+  if (row.cluster_wide) facts += " (cluster)";
   return facts;
 }
 
 void add_setting(std::string& out, const SectionRow& section, const SettingRow& row) {
   add_comment(out, std::string(row.doc) + facts_of(row));
   // A sample that is no default is not in force, unless the table cannot do without the key.
-  const bool active = section.active_in_sample && (row.sample.empty() || row.required);
+  // Nor is a value that would override the cluster's.
+  const bool active =
+      section.active_in_sample && (row.sample.empty() || row.required) && !row.cluster_wide;
   if (!active) out += '#';
   out += row.key;
   out += " = ";

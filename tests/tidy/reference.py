@@ -59,7 +59,7 @@ def with_unit(key: str, value: str) -> str:
 
 def setting_row(key: str, value: str, comment: str) -> list[str]:
     """`comment` ends as facts_of() in conf/settings_text.cpp writes it."""
-    mark = re.compile(r" \((required|example|restart)\)")
+    mark = re.compile(r" \((required|example|restart|cluster)\)")
     marks, text = mark.findall(comment), mark.sub("", comment)
     text = re.sub(r"From (\w+) to (\w+)\.$",
                   lambda ends: f"Range: {with_unit(key, ends[1])} to {with_unit(key, ends[2])}.", text)
@@ -70,7 +70,8 @@ def setting_row(key: str, value: str, comment: str) -> list[str]:
         # Only a list's form is hard to guess. A long word, such as a fingerprint, would widen the table.
         if value.startswith("[") and not re.search(r"\w{40}", value):
             text += f" Example: `{value}`."
-    return [f"`{key}`" + (" **R**" if "restart" in marks else ""), default, text]
+    letter = " **R**" if "restart" in marks else " **C**" if "cluster" in marks else ""
+    return [f"`{key}`{letter}", default, text]
 
 
 def settings_parts(sample: str) -> Parts:
