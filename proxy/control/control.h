@@ -148,6 +148,8 @@ class Control {
   NodeReport status_without_secrets();
   Findings findings() const;
   void gather_findings();
+  std::vector<std::string> keys_awaiting_restart() const;
+  void share_setup();
   void refresh_board();
   std::vector<const WorkerMetrics*> metrics() const;
   void append_links(ClusterReport& report) const;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "health/operations/setup_findings.h"
 #include "proxy/base/clock.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/control.h"
@@ -184,6 +185,7 @@ NodeReport Control::status_without_secrets() {
 // Lists the findings that /status shows.
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
+  if (!group_ && !awaits_restart_.empty()) all.push_back(awaits_restart(keys_awaiting_restart()));
   if (wiring_) wiring_->syncs().add_findings(clock_now(), all);
   if (supervised_ != nullptr && group_) {
     for (Finding& each : supervised_->file_findings()) all.push_back(std::move(each));
@@ -310,7 +312,26 @@ void Control::append_links(ClusterReport& report) const {
   }
 }
 
+std::vector<std::string> Control::keys_awaiting_restart() const {
+  std::vector<std::string> keys;
+  for (const SettingChange& each : awaits_restart_) keys.push_back(each.key);
+  return keys;
+}
+
+void Control::share_setup() {
+  NodeSetup own = setup_of(*settings_, group_->config().values());
+  own.release = AZIMUTH_VERSION;
+  own.values_version = group_->config().values_version();
+  own.awaits_restart = keys_awaiting_restart();
+  for (const CertificateExpiry& each : certificates_.with_links(*settings_))
+    own.certificates[each.use] = static_cast<uint64_t>(std::max<int64_t>(each.ends_unix_s, 0));
+  const int64_t backup_s = admin_ ? admin_->transfers().last_backup.unix_s(*settings_) : 0;
+  own.last_backup_unix_s = static_cast<uint64_t>(std::max<int64_t>(backup_s, 0));
+  group_->share_setup(std::move(own));
+}
+
 void Control::refresh_board() {
+  if (group_) share_setup();
   board_.refresh_facts(kBoardFactsAgeMsMax);
   NodeReport report = node_status();
   front_door_.refresh(clock_now(), report, group_);

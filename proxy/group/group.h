@@ -31,6 +31,7 @@
 #include "health/leadership/save_barrier.h"
 #include "health/operations/operations.h"
 #include "health/operations/power_cut.h"
+#include "health/operations/setup_exchange.h"
 #include "health/replication/back_pressure.h"
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
@@ -217,6 +218,10 @@ class Group {
   KeyChange& keys() { return keys_; }
   ConfigKeeper& config() { return config_; }
   const history::Report& history_report() const { return *history_.report(); }
+  // Tells the other nodes this node's setup, if it has changed. Call at least once a second.
+  void share_setup(NodeSetup own);
+  // The setups of the living nodes, this one included. A sidecar knows no other sidecar's.
+  const NodeSetups& setups() const { return *setups_.setups(); }
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
@@ -315,6 +320,7 @@ class Group {
   BackPressure back_pressure_;
   Operations operations_;
   QuorumUse quorum_use_;
+  SetupExchange setups_{gossip_.self().id, membership_.boot};
 
   // The components that feed input to the state machines and carry out their decisions.
   Participation participation_;

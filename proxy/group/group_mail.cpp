@@ -244,6 +244,10 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       return probes_.on_datagram(now, envelope);
     case DatagramKind::kHistory:
       return history_.on_datagram(now, envelope);
+    case DatagramKind::kSetup:
+      for (const std::string& answer : setups_.on_message(now, envelope.sender, envelope.body))
+        messenger_.send(DatagramKind::kSetup, from, answer);
+      return;
     case DatagramKind::kJournal:
       return;
   }
@@ -403,6 +407,19 @@ std::vector<DirectoryEntry> Group::exchange_listings(const DirectoryEntry& own) 
   return listed_peers(sight());
 }
 
+void Group::share_setup(NodeSetup own) {
+  if (gossip_.id_taken()) return;
+  if (published_.removed) own.role = NodeSetup::Role::kRemoved;
+  std::vector<const NodeRecord*> nodes = gossip_.nodes();
+  std::erase_if(nodes, [this](const NodeRecord* each) {
+    return has_left() || !each->lives() || published_.electorate.removes(each->id) ||
+           (is_sidecar() && !each->takes_part());
+  });
+  for (const auto& [to, bytes] :
+       setups_.on_tick(clock_now(), std::move(own), config_.values(), nodes))
+    messenger_.send(DatagramKind::kSetup, messenger_.address_of(to), bytes);
+}
+
 void Group::try_nodes(const std::shared_ptr<const LinkCertificates>& certificates) {
   const auto seeds = is_only_pod() ? std::vector<std::string>() : seeds_.addresses();
   reach_.on_tick(clock_now(), published_, seeds, certificates);
@@ -442,6 +459,7 @@ Findings Group::findings() const {
     all.push_back(replica_diverged(
         each->id, leader != nodes.end() ? why_no_copy((*leader)->needs, each->needs) : ""));
   }
+  all.insert(all.end(), setups_.findings().begin(), setups_.findings().end());
   return all;
 }
 
@@ -453,6 +471,7 @@ void Group::describe(NodeReport& report) const {
   if (!has_left()) report.cluster->power_cut = power_cut_outlook(sight(), leadership_.core());
   report.cluster->change = last_change_;
   report.cluster->history = history_.report();
+  report.cluster->setups = setups_.setups();
   report.cluster->config = config_.notes();
   if (!after_leave()) redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
   report.cluster->write_delay_us = back_pressure_.delay_us();

@@ -64,7 +64,7 @@ std::optional<Envelope> open_envelope(std::string_view text) {
   const auto kind = static_cast<DatagramKind>(text.front());
   text.remove_prefix(1);
   if (kind == DatagramKind::kGossip) return Envelope{kind, {}, text};
-  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kHistory;
+  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kSetup;
   if (!known || text.empty()) return std::nullopt;
   const auto size = static_cast<unsigned char>(text.front());
   text.remove_prefix(1);

@@ -34,6 +34,7 @@ enum class DatagramKind : std::uint8_t {
   kTakeover = 7,
   kProbe = 8,
   kHistory = 9,
+  kSetup = 10,
 };
 
 struct Envelope {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "conf/split_epoch.h"
+#include "health/operations/setup_findings.h"
 #include "proxy/control/admin/figures.h"
 #include "proxy/control/admin/status.h"
 
@@ -93,6 +94,11 @@ void append_node_facts(Text& text, const NodeReport& node) {
                   {"role", to_string(node.role)}});
   text.single("azimuth_uptime_seconds", "How long the process has been running.", node.uptime_s);
   text.single("azimuth_ready", "Whether the node can serve clients.", node.ready);
+  text.family("azimuth_setup_differences",
+              "How many findings say that nodes differ in their setup, or that an edit awaits a "
+              "restart. Labels: finding.");
+  for (const std::string_view name : kSetupFindingNames)
+    text.sample(std::ranges::count(node.findings, name, &Finding::name), {{"finding", name}});
   text.single("azimuth_epoch",
               "The epoch, which grows with each election. It is 0 without a cluster.", node.epoch);
   if (node.redis) {

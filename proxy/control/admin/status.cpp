@@ -180,6 +180,34 @@ Json merge_json(const merge::MergeStatus& status) {
   return object;
 }
 
+Json port_json(const PortSetup& port) {
+  const auto protocol = static_cast<size_t>(port.protocol);
+  return {{"address", port.address},
+          {"protocol", protocol < kProtocolNames.size() ? kProtocolNames[protocol] : "unknown"},
+          {"tls", port.tls},
+          {"needs_certificate", port.needs_certificate},
+          {"local", port.is_local},
+          {"durability", to_string(port.durability)}};
+}
+
+Json setup_json(const NodeSetup& setup) {
+  Json object = {{"role", to_string(setup.role)},
+                 {"release", setup.is_older() ? kOlderRelease : setup.release},
+                 {"older", setup.is_older()}};
+  if (setup.is_older()) return object;
+  object["ports"] = array_of(setup.ports, port_json);
+  object["values"] = object_of(setup.values);
+  object["own"] = object_of(setup.own);
+  object["skipped"] = setup.skipped;
+  object["values_version"] = {{"epoch", setup.values_version.epoch},
+                              {"number", setup.values_version.number}};
+  object["awaits_restart"] = setup.awaits_restart;
+  object["meant_differences"] = setup.meant;
+  object["certificates"] = object_of(setup.certificates);
+  object["last_backup_unix_s"] = setup.last_backup_unix_s;
+  return object;
+}
+
 Json cluster_json(const ClusterReport& cluster) {
   const auto witness_json = [](const WitnessStatus& each) -> Json {
     return {{"id", each.id},
@@ -225,6 +253,8 @@ Json cluster_json(const ClusterReport& cluster) {
   for (const config::Note& note : cluster.config) {
     object["config"][note.is_limit() ? "limits" : "differences"].push_back(note.text);
   }
+  object["setups"] = Json::object();
+  for (const auto& [id, setup] : *cluster.setups) object["setups"][id] = setup_json(setup);
   object["direct_clients"] = cluster.direct.clients;
   object["bypass"] = cluster.bypass;
   object["sources"] = object_of(cluster.sources);

@@ -37,6 +37,8 @@ class CertificateWatch {
   // unchanged.
   void renew(const TlsContexts& fresh, const Settings& running, const Settings& wanted);
   std::vector<CertificateExpiry> expiries(const Settings& running) const;
+  // The same, with the certificate for links between nodes, whose use is "peer".
+  std::vector<CertificateExpiry> with_links(const Settings& running) const;
 
   // One sentence for each certificate in use that has expired.
   std::vector<std::string> expired(const Settings& running) const;
@@ -47,8 +49,6 @@ class CertificateWatch {
   void warn_of_expiry(const Settings& running);
 
  private:
-  std::vector<CertificateExpiry> with_links(const Settings& running) const;
-
   std::shared_ptr<const LinkCertificates> certificates_;
   const TlsContexts tls_;
   std::map<std::string, std::int64_t> warned_unix_s_;  // the time of the last warning, by file name

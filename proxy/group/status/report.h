@@ -23,6 +23,7 @@
 #include "health/history/record.h"
 #include "health/operations/direct_clients.h"
 #include "health/operations/findings.h"
+#include "health/operations/node_setup.h"
 #include "health/redis/redis_pilot.h"
 #include "health/redis/redis_probe.h"
 #include "health/replication/catch_up.h"
@@ -216,6 +217,8 @@ struct ClusterReport {
   StepsByMember steps = {};
   // Never null. The object is shared, because reports are copied often.
   std::shared_ptr<const history::Report> history = std::make_shared<history::Report>();
+  // The result of Group::setups(). Never null, and shared for the same reason.
+  std::shared_ptr<const NodeSetups> setups = std::make_shared<NodeSetups>();
 };
 
 // The part of the report that exists only in follow mode ([follow]), where Sentinel or a managed
