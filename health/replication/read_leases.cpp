@@ -10,8 +10,6 @@
 namespace azimuth {
 namespace {
 
-// A report is late if it trails the quorum by more than this.
-constexpr Duration kReportLateAfter = milliseconds(10);
 // A late member is barred for this long. Once it is punctual again, the bar shrinks to a multiple
 // of its delay, so that one hiccup sends few reads to the primary.
 constexpr Duration kLateBarredFor = seconds(1);

@@ -34,6 +34,8 @@ inline constexpr Duration kReadLeaseLasts = milliseconds(50);
 inline constexpr Duration kReadLeaseRemembered = milliseconds(kReadLeaseLasts.ms * 11 / 10 + 1);
 // At this pace, a lease outlasts one lost datagram.
 inline constexpr Duration kReadLeaseRenewal = milliseconds(kReadLeaseLasts.ms / 3);
+// A report is late if it trails the quorum by more than this.
+inline constexpr Duration kReportLateAfter = milliseconds(10);
 // A holder keeps renewing for this long after LeaseHolder::want().
 inline constexpr Duration kReadLeaseWantedFor = seconds(2);
 // Reads wait for at most this long while a lease is LeaseStanding::kAwaited.

@@ -480,6 +480,9 @@ void Group::describe(NodeReport& report) const {
   }
   if (const auto lag = proofs_.lag(clock_now())) report.cluster->lag_ms = lag->ms;
   report.cluster->read_lease_wait_ms = read_leases_.grantor().waited().ms;
+  // A member that is avoided, or does not count yet, gets no lease, and is reported as such.
+  if (!gossip_.self().impairment.avoided && config_.standing().caught_up)
+    report.cluster->lease_lack = read_leases_.lack(clock_now());
   report.cluster->sources = leadership_.sources();
   const GroupView& view = leadership_.view();
   if (redis_.started() && !view.leading && !redis_.source().empty() &&

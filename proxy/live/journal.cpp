@@ -155,6 +155,7 @@ void Journal::observe(const NodeReport& node) {
   vitals_.write_delay_us = node.cluster->write_delay_us;
   const StepsByMember& steps = node.cluster->steps;
   vitals_.step = steps.contains(node.id) ? steps.at(node.id) : LongStep{};
+  vitals_.lease_lack = node.cluster->lease_lack;
   vitals_.source.clear();
   for (const auto& [member, source] : node.cluster->sources) {
     if (member == node.id) vitals_.source = source;

@@ -141,7 +141,8 @@ struct Vitals {
   std::optional<RedisUsage> usage;
   // Redis refuses writes, for the reason in `trouble`. Older releases do not send this flag.
   bool writes_fail = false;
-  LongStep step = {};  // older releases send none
+  LongStep step = {};         // older releases send none
+  LeaseLack lease_lack = {};  // nor this
 };
 
 class Journal {

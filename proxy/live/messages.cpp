@@ -21,7 +21,8 @@ enum class Tag : uint8_t {
   kRank,
   // This record has no content and acts as a flag. Older releases skip it.
   kWritesFail,
-  kStep
+  kStep,
+  kLeaseLack
 };
 
 using Sample = std::pair<int64_t, Load>;  // one slot of a History
@@ -54,6 +55,11 @@ void open_choice(auto& codec, auto& value, auto last) {
 void step_fields(auto& codec, auto& step) {
   open_choice(codec, step.stage, StepStage::kSave);
   codec(step.percent, step.seconds_left, step.stalled_s);
+}
+
+void lack_fields(auto& codec, auto& lack) {
+  open_choice(codec, lack.cause, LeaseLack::Cause::kTrails);
+  codec(lack.round_trip_ms);
 }
 
 // Each message begins with its tag and the query.
@@ -190,6 +196,12 @@ std::string encode_excerpt(const Query& query, Instant now, const Journal& journ
     step_fields(encoder, journal.vitals().step);
     put_record(out, Tag::kStep, step.bytes(), kEventRecordBytesMax + kMoreRecordBytes);
   }
+  if (journal.vitals().lease_lack) {
+    WireWriter lack;
+    Encoder encoder{lack};
+    lack_fields(encoder, journal.vitals().lease_lack);
+    put_record(out, Tag::kLeaseLack, lack.bytes(), kEventRecordBytesMax + kMoreRecordBytes);
+  }
   for (const ReplicaLag& lag : journal.vitals().lags) {
     if (!put_record(out, Tag::kLag, to_wire(lag), kEventRecordBytesMax + kMoreRecordBytes)) break;
   }
@@ -213,6 +225,7 @@ std::optional<Excerpt> decode_excerpt(std::string_view bytes) {
     if (tag == Tag::kVitals) record(excerpt.vitals);
     if (tag == Tag::kWritesFail) excerpt.vitals.writes_fail = true;
     if (tag == Tag::kStep) step_fields(record, excerpt.vitals.step);
+    if (tag == Tag::kLeaseLack) lack_fields(record, excerpt.vitals.lease_lack);
     if (tag == Tag::kLag) record(excerpt.vitals.lags.emplace_back());
     if (tag == Tag::kEvent) record(excerpt.events.emplace_back());
     if (tag == Tag::kMore) excerpt.more = true;

@@ -62,7 +62,14 @@ void Site::on_tick(const NodeReport& node, std::span<const WorkerMetrics* const>
 
 void Site::add_findings(NodeReport& node) const {
   if (auto lack = copies_.finding(now(), node)) node.findings.push_back(std::move(*lack));
-  if (!node.primary || node.primary == node.id) return;
+  if (!node.primary) return;
+  for (const MemberStatus& each : node.members) {
+    const Vitals* const vitals =
+        each.id == node.id ? &collector_.own_vitals() : collector_.vitals_of(now(), each.id);
+    if (each.ready && vitals != nullptr && vitals->epoch == node.epoch && vitals->lease_lack)
+      node.findings.push_back(lease_lack_finding(each.id, vitals->lease_lack));
+  }
+  if (node.primary == node.id) return;
   const Vitals* const primary = collector_.vitals_of(now(), *node.primary);
   if (primary != nullptr && primary->epoch == node.epoch && primary->writes_fail) {
     node.findings.push_back(

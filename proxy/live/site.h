@@ -36,8 +36,8 @@ class Site {
 
   // Call once a second.
   void on_tick(const NodeReport& node, std::span<const WorkerMetrics* const> workers);
-  // Adds the findings that rest on other nodes' vitals: the primary's Redis refuses writes, or no
-  // replica has a copy of the data.
+  // Adds the findings that rest on other nodes' vitals: the primary's Redis refuses writes, no
+  // replica has a copy of the data, or a replica lacks its read lease.
   void add_findings(NodeReport& node) const;
   // Adds the long steps that other members have reported. `node` must be in a cluster.
   void add_steps(NodeReport& node) const;

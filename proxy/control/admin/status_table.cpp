@@ -241,6 +241,19 @@ std::string durability_line(const Json& by_address) {
   return joined(parts);
 }
 
+std::string reads_line(const Json& status) {
+  const Json& cluster = member(status, "cluster");
+  if (!is_true(cluster, "fresh_reads"))
+    return "may be stale even with quorum: " + text_of(cluster, "fresh_reads_why");
+  std::vector<std::string> lacking;
+  for (const Json& each : member(status, "findings")) {
+    if (text_of(each, "name") == kLeaseLackFinding) lacking.push_back(text_of(each, "subject"));
+  }
+  const std::string line = "fresh on quorum connections";
+  if (lacking.empty()) return line;
+  return line + "; often not local at " + joined(lacking) + ", for lack of a read lease";
+}
+
 void add_cluster_rows(const Json& status, TableRows& rows) {
   const Json& cluster = member(status, "cluster");
   const auto add = [&](const char* label, const std::string& text) {
@@ -262,11 +275,7 @@ void add_cluster_rows(const Json& status, TableRows& rows) {
   for (const std::string& each : texts_of(cluster, "bypass")) add("bypass", each);
   add("acks", durability_line(member(status, "durability")));
   add("writes", slowness_of(member(cluster, "back_pressure")));
-  if (cluster.contains("fresh_reads")) {
-    add("reads", is_true(cluster, "fresh_reads")
-                     ? "fresh on quorum connections"
-                     : "may be stale even with quorum: " + text_of(cluster, "fresh_reads_why"));
-  }
+  if (cluster.contains("fresh_reads")) add("reads", reads_line(status));
   add("replicates", chains_of(status));
   add("catches up", live::in_plain_words(sync_line(member(cluster, "sync"))));
   for (const auto& [id, step] : steps_in(status)) add("progress", id + " is " + step.text());

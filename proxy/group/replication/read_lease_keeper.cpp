@@ -44,7 +44,9 @@ bool ReadLeaseKeeper::on_message(Instant now, const std::string& from,
   const auto* const told = std::get_if<ReadLeaseAnswer>(&message);
   if (told == nullptr) return false;
   if (from != view_.leader) return true;
-  holder_.on_answer(now, {static_cast<std::int64_t>(told->asked_ms)}, told->floor, told->granted);
+  const Instant asked{static_cast<std::int64_t>(told->asked_ms)};
+  holder_.on_answer(now, asked, told->floor, told->granted);
+  lack_.on_answer(now, asked);
   publish();
   return true;
 }
@@ -118,7 +120,9 @@ void ReadLeaseKeeper::publish() {
   const HeldLease before = board_.get();
   const HeldLease& held = holder_.held();
   board_.set(held);
-  const auto is_awaited = [&held, now = clock_now()](const HeldLease& lease) {
+  const Instant now = clock_now();
+  lack_.on_lease(now, held.epoch, held.until);
+  const auto is_awaited = [&held, now](const HeldLease& lease) {
     return lease.at(now, held.epoch).standing == LeaseStanding::kAwaited;
   };
   if (is_awaited(before) && !is_awaited(held)) hooks_.on_news();

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "health/gossip/gossip.h"
+#include "health/replication/lease_lack.h"
 #include "health/replication/read_leases.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/base/read_lease_board.h"
@@ -42,6 +43,7 @@ class ReadLeaseKeeper {
   void want();
   // Call when the local Redis has reached `applied`, before that is reported to the leader.
   void on_applied(Position applied);
+  LeaseLack lack(Instant now) const { return lack_.lack(now); }
 
  private:
   void on_question(Instant now, const std::string& node, const AskReadLease& question);
@@ -58,6 +60,7 @@ class ReadLeaseKeeper {
   const Instant started_;
   LeaseGrantor grantor_;
   LeaseHolder holder_;
+  LeaseLackWatch lack_;
   Timer limit_timer_, renewal_timer_;
 };
 

@@ -28,6 +28,7 @@
 #include "health/redis/redis_probe.h"
 #include "health/replication/catch_up.h"
 #include "health/replication/copy_queue.h"
+#include "health/replication/lease_lack.h"
 #include "health/replication/long_step.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/merge/progress.h"
@@ -181,6 +182,7 @@ struct ClusterReport {
   std::optional<int64_t> lag_ms;
   // Why a `quorum` read at this node may miss an acknowledged write (I19). Empty if it cannot.
   std::string why_not_fresh;
+  LeaseLack lease_lack = {};       // of this member's replica
   int64_t read_lease_wait_ms = 0;  // see LeaseGrantor::waited()
   uint32_t write_delay_us = 0;     // on the primary: the delay of each write due to back-pressure
   // Pairs of a member and the node that it replicates from. The primary's report lists all members.
