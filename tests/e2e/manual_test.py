@@ -72,6 +72,7 @@ def a_new_cluster_and_its_operation(stage: Stage) -> None:
             reader.follow("machines.md", heading)
         reader.take(Step("a", "export REDISCLI_AUTH=$(sudo cat /etc/azimuth/redis.password)", []))
         for page, heading in (("security.md", "Add a user"), ("security.md", "Change a password"),
+                              ("settings.md", "Set, show and unset"),
                               ("operations.md", "Move the primary"), ("backup.md", "Back up"), ("backup.md", "Restore"),
                               ("operations.md", "Add a member"), ("operations.md", "Remove a member")):
             for step in steps_of(page, heading):

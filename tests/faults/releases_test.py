@@ -27,6 +27,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+from config_command import config, config_soon, durability_at, recorded_changes, setting_at, wait_value
 from disks import (AOF, OLD_RDB, Ledger, OwningNode, advised, boot, copy_of, cut_power, force,
                    members_file, put_back, save, shut_down, wait_appending, wait_behind, wait_checkpointed,
                    wait_written)
@@ -814,6 +815,70 @@ def a_node_of_an_earlier_release_ends_the_record_of_only_quorum_writes(stage: St
         cluster.write(sidecar.start(), "k", "v")
         wait_until(lambda: record.read_text() == "none\n", what="the record ends")
         assert f"{sidecar.id} has a client" in primary.events("writes_without_quorum")[0]
+
+
+def release_without_values(stage: Stage) -> str:
+    previous = admitted_release(stage)
+    if version_of(previous) >= (0, 7):
+        raise Skipped("that release takes the cluster's values")
+    return previous
+
+
+def told_of(node: ClusterNode, finding: str) -> str:
+    return " ".join(each["text"] for each in node.status()["findings"] if each["code"] == finding)
+
+
+@only_azimuth
+def a_node_that_ignores_the_clusters_values_is_named_and_loses_none_as_the_primary(stage: Stage) -> None:
+    previous = release_without_values(stage)
+    with cluster_of(stage) as cluster:
+        new, _, old = cluster.nodes
+        old.binary = previous
+        for node in cluster.nodes:
+            node.start()
+        cluster.lead_by(new.id)
+        assert "runs an older azimuth" in config(old, code=1)
+        assert "runs an older azimuth" in config(old, "set", "durability", "quorum", code=1)
+        assert f"ignores the cluster's values at {old.id}." in config_soon(new, "set", "durability", "quorum")
+        assert [durability_at(node) for node in cluster.nodes] == ["quorum", "quorum", "async"]
+
+        cluster.lead_by(old.id)
+        said = config(new, "set", "durability", "async", code=1)
+        assert "nothing was changed" in said and old.id in said, said
+        assert change(new, "ACL", "SETUSER", "app", "on") == "OK"
+        cluster.write(new, "k", "v")
+        assert durability_at(new) == "quorum"
+
+        restart(old, stage.binary)
+        cluster.lead_by(old.id)
+        wait_value(cluster.nodes, "listen.durability", "quorum")
+        wait_until(lambda: recorded_changes(old) == ["listen.durability was set to quorum"], what="it has the history")
+        assert "older azimuth" not in config(old)
+
+
+@only_azimuth
+def the_way_back_does_not_end_the_clusters_quorum_in_silence(stage: Stage) -> None:
+    previous = release_without_values(stage)
+    with cluster_of(stage) as cluster:
+        start_all(cluster, stage.binary)
+        config_soon(cluster.nodes[0], "set", "durability", "quorum")
+        first, *others = primary_last(cluster)
+        restart(first, previous)
+        for node in others:
+            wait_until(lambda: first.id in told_of(node, "values_ignored"), what=f"{node.id} warns")
+
+        # These are the steps of "Nodes of 0.6.0" in settings.md.
+        cluster.listen = 'durability = "quorum"'
+        for node in (first, *others):
+            restart(node, previous)
+            cluster.write(node, "k", "v")
+        assert [durability_at(node) for node in cluster.nodes] == ["quorum"] * 3
+
+        cluster.listen = ""
+        for node in primary_last(cluster):
+            restart(node, stage.binary)
+        cluster.wait_whole()
+        assert [setting_at(node, "listen.durability")["value"] for node in cluster.nodes] == ["quorum"] * 3
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -118,7 +118,7 @@ Json config_document(const ConfigSight& sight) {
           {"settings", std::move(settings)},
           {"ignored_by", std::move(older)},
           {"unknown", std::move(unknown)},
-          {"knows_sidecars", sight.settings.redis.has_value() || votes(sight.settings)},
+          {"knows_client_nodes", sight.settings.redis.has_value() || votes(sight.settings)},
           {"remarks", config::split(sight.remarks, '\n')}};
 }
 

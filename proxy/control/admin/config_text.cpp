@@ -43,9 +43,8 @@ std::string notes_on_nodes(const Json& document) {
   }
   if (const auto silent = texts_of(document, "unknown"); !silent.empty())
     text += "\nOverrides at " + listed(silent) + " are not listed, for lack of news from there.\n";
-  if (!is_true(document, "knows_sidecars"))
-    text +=
-        "\nOverrides at other sidecars are not listed. `azimuth config` at a member has them.\n";
+  if (!is_true(document, "knows_client_nodes"))
+    text += "\nOverrides at other client nodes are not listed. A member knows them.\n";
   return text;
 }
 
