@@ -825,7 +825,7 @@ def release_without_values(stage: Stage) -> str:
 
 
 def told_of(node: ClusterNode, finding: str) -> str:
-    return " ".join(each["text"] for each in node.status()["findings"] if each["code"] == finding)
+    return " ".join(each["text"] for each in node.status()["findings"] if each["name"] == finding)
 
 
 @only_azimuth
