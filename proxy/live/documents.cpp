@@ -44,6 +44,7 @@ json card_json(const Card& card) {
   object["note"] = card.note;
   object["server"] = card.server;
   object["may_lead"] = card.may_lead;
+  if (!card.release.empty()) object["release"] = card.release;
   if (!card.target.empty()) object["target"] = card.target;
   if (card.shard) object["shard"] = *card.shard;
   if (!card.slots.empty()) object["slots"] = card.slots;
@@ -184,6 +185,9 @@ std::string now_json(Instant now, const NodeReport& node, const Picture& picture
   put_rankings(document, picture, viewer);
   document["revisions"] = {{"history", revisions.history}, {"events", revisions.events}};
   if (node.cluster) document["revisions"]["changes"] = revisions.changes;
+  json& setup = document["setup"] = json::array();
+  for (const SetupFact& each : picture.setup)
+    setup.push_back({{"label", each.label}, {"value", each.value}, {"detail", each.detail}});
   json& cards = document["cards"] = json::array();
   for (const Card& card : picture.cards) cards.push_back(card_json(card));
   json& regions = document["regions"] = json::array();

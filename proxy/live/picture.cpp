@@ -268,9 +268,19 @@ class Painter {
       Card& card = picture_.cards.emplace_back(card_for(witness, NodeRole::kWitness, "voting"));
       witness.alive ? add_own_account(card) : set_state(card, Tone::kBad, "down");
     }
+    add_setups(*cluster.setups);
     if (node_.role == NodeRole::kSidecar) add_self(NodeRole::kSidecar);
     add_sidecars();
     add_regions();
+  }
+
+  void add_setups(const NodeSetups& setups) {
+    for (Card& card : picture_.cards) {
+      const auto found = setups.find(card.id);
+      if (found == setups.end()) continue;
+      card.release = found->second.is_older() ? kOlderRelease : found->second.release;
+    }
+    picture_.setup = setup_facts(setups, static_cast<uint64_t>(now_.ms / 1000));
   }
 
   void add_regions() {

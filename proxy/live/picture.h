@@ -11,6 +11,7 @@
 #include "proxy/group/status/report.h"
 #include "proxy/live/collector.h"
 #include "proxy/live/diagnosis.h"
+#include "proxy/live/setup_facts.h"
 
 namespace azimuth::live {
 
@@ -23,6 +24,7 @@ struct Card {
   std::string state;  // a phrase such as "in sync", which can follow "<id> is"
   std::string note;
   std::string server;
+  std::string release;       // of azimuth, at a member or witness; empty if unknown
   std::optional<Load> load;  // the load from this node's own clients
   float cpu_percent = 0;
   std::string source;  // the id of the card that this node replicates from
@@ -53,7 +55,8 @@ struct Picture {
   // The cards are sorted by region and zone. Within a zone, the primary and the nodes that
   // replicate from another zone come first. A Redis Cluster's cards are sorted by shard instead.
   std::vector<Card> cards;
-  std::vector<Region> regions;  // sorted by name; empty if there is only one region
+  std::vector<Region> regions;   // sorted by name; empty if there is only one region
+  std::vector<SetupFact> setup;  // empty outside a cluster
   Load total;
   std::optional<uint64_t> pause_ms;            // how long writes waited for the present primary
   std::optional<history::Record> last_change;  // the change that made the present primary
@@ -64,6 +67,7 @@ struct Picture {
 // Returns a shortened list for messages, such as "a1, b1, c1 and 4 more".
 std::string some_of(std::span<const std::string> ids);
 
+// `now` is in Unix time.
 Picture picture_of(Instant now, const NodeReport& node, Roster roster, const Collector& collector);
 
 }  // namespace azimuth::live

@@ -81,7 +81,7 @@ struct Column {
   bool numeric;
   int need;  // the column's priority; a narrow screen drops low-priority columns first
 };
-constexpr std::array<Column, 16> kColumns = {{{"NODE", false, 15},
+constexpr std::array<Column, 17> kColumns = {{{"NODE", false, 15},
                                               {"SHARD", true, 14},
                                               {"ZONE", false, 9},
                                               {"ROLE", false, 13},
@@ -96,7 +96,8 @@ constexpr std::array<Column, 16> kColumns = {{{"NODE", false, 15},
                                               {"READS/s", true, 7},
                                               {"REPLICA", true, 3},
                                               {"P99", true, 5},
-                                              {"CPU", true, 0}}};
+                                              {"CPU", true, 0},
+                                              {"RELEASE", false, -1}}};
 
 Line node_row(const json& card) {
   const auto figure = [&card](const char* key, auto format, const char* unit) {
@@ -126,6 +127,7 @@ Line node_row(const json& card) {
                 figure("cpu_percent", as_count, "%")});
   }
   row.resize(kColumns.size());
+  row.back() = {text_at(card, "release")};
   return row;
 }
 
@@ -374,6 +376,14 @@ void add_last_change(std::vector<Line>& lines, const json& now, double shift_ms,
   add_wrapped(lines, {text_at(change, "outcome"), style_of(change)}, "  ", screen);
 }
 
+void add_setup(std::vector<Line>& lines, const json& facts, const Screen& screen) {
+  std::string text;
+  for (const json& each : facts)
+    text +=
+        (text.empty() ? "" : " ") + text_at(each, "label") + ": " + text_at(each, "value") + ".";
+  add_wrapped(lines, {text, kFaint}, "  ", screen);
+}
+
 std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
                           const std::string& alert) {
   const json now = json::parse(snapshot.now);
@@ -387,6 +397,7 @@ std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
   for (const json& note : now.at("notes"))
     add_wrapped(lines, {tamed(note.get<std::string>())}, "  ", screen);
   add_last_change(lines, now, taken - now.value("now", 0.0), screen);
+  add_setup(lines, now.value("setup", json::array()), screen);
   const json history = json::parse(snapshot.history);
   lines.emplace_back();
   add_nodes(lines, now.at("cards"), screen.columns);

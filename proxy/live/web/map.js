@@ -64,7 +64,7 @@ function node(card, self) {
           dotted(
               card.id === self && 'This node', card.slots && `Slots ${card.slots}`,
               'shard' in card && card.zone && isolated(card.zone),
-              card.server && isolated(card.server),
+              card.server && isolated(card.server), card.release && isolated(`azimuth ${card.release}`),
               card.load && `proxy CPU ${Math.round(card.cpu_percent ?? 0)}%`)),
         card.redis && usage(card.redis), card.load && traffic(card.load),
         card.note && h('p', {class: 'note'}, prose(card.note))));

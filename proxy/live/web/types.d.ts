@@ -31,6 +31,7 @@ interface Card {
   note: string;
   server: string;
   may_lead: boolean;
+  release?: string;
   target?: string;
   shard?: number;
   slots?: string;
@@ -70,6 +71,8 @@ interface Change {
   pause_ms?: number;
 }
 
+type SetupFact = Record<'label'|'value'|'detail', string>;
+
 interface Now {
   now: number;
   node: string;
@@ -84,6 +87,7 @@ interface Now {
   total: Load;
   can_switch: boolean;
   revisions: Revisions;
+  setup: SetupFact[];
   cards: Card[];
   regions: Region[];
   pause_ms?: number;

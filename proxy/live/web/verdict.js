@@ -1,4 +1,4 @@
-// The top of the page: whether clients are served, why not, and what to do.
+// The top of the page: whether clients are served, why not, what to do, and how the cluster is set up.
 import {byId, dot, h, isolated, plural, prose, timespan, update} from './common.js';
 
 const NOTICES_AT_FIRST = 3;
@@ -38,6 +38,10 @@ function lastChange({now, last_change: change, pause_ms: pause}) {
       change.outcome && [' · ', prose(change.outcome, {class: 'outcome'})]);
 }
 
+/** @type {(fact: SetupFact) => Element} */
+const setupFact = ({label, value, detail}) =>
+  h('div', {}, h('dt', {}, label), h('dd', {}, h('b', {}, value), ' ', isolated(detail, {class: 'facts'})));
+
 /** @type {(now: Now) => void} */
 export function showVerdict(now) {
   const outage = now.tone === 'bad';
@@ -52,4 +56,5 @@ export function showVerdict(now) {
       h('div', {}, first.map(labelled)),
       h('div', {class: 'afterword'}, outage && remarks),
       more.length > 0 && h('details', {class: 'more'}, h('summary', {}, plural(more.length, 'more finding')), more.map(labelled)));
+  update(byId('setup'), now.setup.map(setupFact));
 }
