@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <iterator>
 #include <utility>
 
 #include "conf/plain_text.h"
@@ -72,6 +73,12 @@ std::string advice_for_redis_file(const std::string& file, std::string_view text
          "init` beside that Redis for a cluster, or `azimuth run --redis HOST:PORT` for a proxy";
 }
 
+// The chart does not know its image's release. So it gives `quorum` both as
+// cluster.initial_durability and, for an older image, as listeners' overrides with this comment.
+bool is_for_older_release(std::string_view assignment) {
+  return assignment.ends_with("\" # only up to 0.6.0");
+}
+
 // Returns the KEY=VALUE overrides from the environment and the command line. Replaces the "+" in a
 // key such as "listen.+.address" with the next free listener index. `text` is the content of the
 // settings file.
@@ -87,7 +94,8 @@ std::vector<std::string> overrides_of(SettingsArguments& arguments, std::string_
     }
     overrides.push_back(each.key + "=" + each.value);
   }
-  overrides.insert(overrides.end(), arguments.overrides.begin(), arguments.overrides.end());
+  std::ranges::remove_copy_if(arguments.overrides, std::back_inserter(overrides),
+                              is_for_older_release);
   return overrides;
 }
 
@@ -135,11 +143,14 @@ std::vector<std::string> overrides_in_environment() {
   const char* const value = std::getenv(kOverridesVariable);
   std::vector<std::string> lines;
   for (const std::string& line : config::split(value != nullptr ? value : "", '\n')) {
-    if (!trimmed(line).empty()) lines.emplace_back(trimmed(line));
+    if (!trimmed(line).empty() && !is_for_older_release(trimmed(line)))
+      lines.emplace_back(trimmed(line));
   }
-  // admin.protect_operations has its own environment variable, which an older container image
-  // simply ignores. If the setting were passed in AZIMUTH_SET, that image would reject it as
-  // unknown.
+  // These settings have their own environment variables, which an older container image simply
+  // ignores. If they were passed in AZIMUTH_SET, that image would reject them as unknown.
+  if (const char* const durability = std::getenv("AZIMUTH_INITIAL_DURABILITY")) {
+    lines.insert(lines.begin(), std::string("cluster.initial_durability=") + durability);
+  }
   if (const char* const protect = std::getenv("AZIMUTH_PROTECT_OPERATIONS")) {
     lines.insert(lines.begin(), std::string("admin.protect_operations=") + protect);
   }

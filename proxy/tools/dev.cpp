@@ -117,6 +117,8 @@ class TemporaryDirectory {
   int janitor_ = 0;
 };
 
+constexpr Duration kDurabilityChangesWithin = seconds(5);
+
 // Tracks which zone is the primary. After a failover, it reports which zone took over and how long
 // the failover lasted.
 class DevPrimary {
@@ -181,6 +183,7 @@ class Dev {
     const Instant deadline = clock_now() + kDevStartsWithin;
     while (goes_on() && !has_started(deadline)) {
     }
+    if (is_cluster() && keeps_data()) await_durability();
     if (!exit_code_) print_welcome();
     while (goes_on()) watch();
     stop();
@@ -259,6 +262,19 @@ class Dev {
     }
     if (is_cluster() && !is_whole(zones_)) return false;
     return add_rest_user(*zones_.front()) && (!is_cluster() || !primary_.look(zones_).empty());
+  }
+
+  // A cluster with kept data takes a changed --durability only once it has a primary. It ignores an
+  // unchanged one, which must not undo `azimuth config set`.
+  void await_durability() {
+    const Instant deadline = clock_now() + kDurabilityChangesWithin;
+    while (!exit_code_ && !has_durability(zones_, options_.durability) && goes_on()) {
+      if (clock_now() < deadline) continue;
+      const std::string wanted(to_string(options_.durability));
+      return say("the cluster in " + directory_ + " has kept a durability other than " + wanted +
+                 "; to change it: azimuth config set durability " + wanted +
+                 " --addr 127.0.0.1:" + std::to_string(zones_[0]->admin_port));
+    }
   }
 
   void watch() {

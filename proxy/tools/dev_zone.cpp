@@ -97,7 +97,8 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   const auto listen_at = [&](uint16_t port) {
     text += "\n[[listen]]\n";
     line("address", quoted(at(port)));
-    if (durability != Durability::kAsync) line("durability", quoted(to_string(durability)));
+    if (members == 1 && durability != Durability::kAsync)
+      line("durability", quoted(to_string(durability)));
   };
   listen_at(zone.listen_port);
   listen_at(zone.rest_port);
@@ -112,6 +113,7 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   line("seeds", "[" + seeds + "]");
   line("bootstrap_expect", std::to_string(members));
   line("key_file", quoted(key_file));
+  line("initial_durability", quoted(to_string(durability)));
   return text;
 }
 
@@ -252,6 +254,13 @@ bool is_whole(const DevZones& zones) {
   const Json members = member(status_of_zone(*zones.front()), "members");
   const auto is_ready = [](const Json& each) { return is_true(each, "ready"); };
   return std::count_if(members.begin(), members.end(), is_ready) == std::ssize(zones);
+}
+
+bool has_durability(const DevZones& zones, Durability durability) {
+  return std::ranges::all_of(zones, [durability](const auto& zone) {
+    const Json by_address = member(status_of_zone(*zone), "durability");
+    return text_of(by_address, at(zone->listen_port).c_str()) == to_string(durability);
+  });
 }
 
 uint64_t epoch_led_by(const DevZone& zone) {

@@ -63,6 +63,8 @@ std::string rest_token(const DevZone& zone);
 // Whether the first zone reports all members as in sync. Any one member can then be killed without
 // losing data.
 bool is_whole(const DevZones& zones);
+// Whether each zone reports that its client port has `durability`.
+bool has_durability(const DevZones& zones, Durability durability);
 // Returns the current epoch if the zone's azimuth reports itself as the primary, and otherwise 0.
 uint64_t epoch_led_by(const DevZone& zone);
 
