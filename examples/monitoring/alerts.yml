@@ -157,6 +157,23 @@ groups:
           summary: "{{ $labels.job }} has lost all keys"
           description: "A primary has started empty; azimuth history says when. Unless this is a cache, restore a backup."
 
+      # A rolling change or upgrade passes through each difference, so these two rules wait long.
+      - alert: AzimuthPortIsWeaker
+        expr: max by (job) (azimuth_setup_differences{finding="weaker_port"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A port of {{ $labels.job }} acknowledges writes that a failover can lose, unlike the others"
+          description: "`azimuth doctor` on any member names the port, and says how to mend it or mark it as meant."
+
+      - alert: AzimuthNodesDiffer
+        expr: max by (job, finding) (azimuth_setup_differences{finding!="weaker_port"}) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "The setup of {{ $labels.job }} needs attention: {{ $labels.finding }}"
+          description: "`azimuth doctor` on any member names the nodes, and says how to mend it or mark it as meant."
+
       - alert: AzimuthShardDown
         expr: max by (job) (azimuth_shards_slots_served) < 16384
         for: 1m

@@ -23,6 +23,7 @@ PROGRAMS = provided_by("tools.sh") / "usr/bin"
 RULES = {rule["alert"].removeprefix("Azimuth"): rule["expr"]
          for rule in yaml.safe_load((MONITORING / "alerts.yml").read_text())["groups"][0]["rules"]}
 LIMIT = 'azimuth_redis_maxmemory_bytes{policy="%s",'
+DIFFERENCES = 'azimuth_setup_differences{finding="%s",'
 EVICTED = "azimuth_redis_evicted_keys_total"
 
 # Each case pairs a node's time series with the alerts that must fire at some point within 20 minutes. The series have
@@ -78,6 +79,12 @@ HISTORIES = [
     ({"azimuth_vacant": "0 1 0x18", "azimuth_ready": "1 0 1x18", "up": "1 0 1x18", "azimuth_epoch": "1 1 2x18",
       "azimuth_member_ready": "1 0 0 0 1x16", "azimuth_errors_total": "0 50x19"}, []),
 ]
+# The same for seven hours. A rolling change of 50 minutes and an upgrade of five hours must fire no alert.
+LONG_HISTORIES = [
+    ({DIFFERENCES % "weaker_port": "1x420"}, ["PortIsWeaker"]),
+    ({DIFFERENCES % "awaits_restart": "1x420"}, ["NodesDiffer"]),
+    ({DIFFERENCES % "weaker_port": "1x50 0x369", DIFFERENCES % "releases_differ": "1x300 0x119"}, []),
+]
 
 
 class Prometheus:
@@ -119,15 +126,16 @@ def use_certificates(cluster):
 @test
 def each_alert_fires_for_its_fault_and_for_no_other(_):
     run(PROGRAMS / "promtool", "check", "config", "--lint-fatal", MONITORING / "prometheus.yml")
-    assert {name for _, names in HISTORIES for name in names} == set(RULES)
+    assert {name for _, names in HISTORIES + LONG_HISTORIES for name in names} == set(RULES)
     labels = 'job="azimuth",instance="a",member="b",kind="uncertain"}'
     cases = [{"interval": "1m",
               "input_series": [{"series": metric + ("" if "{" in metric else "{") + labels, "values": values}
                                for metric, values in series.items()],
               "promql_expr_test": [{
-                  "expr": 'group by (alertname) (max_over_time(ALERTS{alertstate="firing"}[20m]))', "eval_time": "20m",
+                  "expr": 'group by (alertname) (max_over_time(ALERTS{alertstate="firing"}[%s]))' % span,
+                  "eval_time": span,
                   "exp_samples": [{"labels": f'{{alertname="Azimuth{name}"}}', "value": 1} for name in names]}]}
-             for series, names in HISTORIES]
+             for span, histories in (("20m", HISTORIES), ("7h", LONG_HISTORIES)) for series, names in histories]
     file = pathlib.Path(harness.directory(), "cases.yml")
     file.write_text(yaml.dump({"rule_files": [str(MONITORING / "alerts.yml")], "tests": cases}))
     run(PROGRAMS / "promtool", "test", "rules", file)
