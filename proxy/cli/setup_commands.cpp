@@ -42,6 +42,14 @@ void add_new_node_options(Command& command, setup::Options& options) {
   command.number("--base-port", "PORT", "For clients (6380); +1000 nodes, +3000 admin",
                  options.base_port, 1, 65535 - 3000);
   command.text("--dir", "DIR", "Keep the settings and the data there", options.folder).not_empty();
+  setup::ProductionOptions& production = options.production;
+  command
+      .text("--tls-cert", "FILE", "This machine's certificate, for clients", production.tls.chain)
+      .not_empty();
+  command.text("--tls-key", "FILE", "That certificate's private key", production.tls.key)
+      .not_empty();
+  command.flag("--prepare-host", "Set vm.overcommit_memory; switch off an unused Redis",
+               production.prepare_host);
   command.flag("--force",
                "Go on though Redis lacks a module, databases or a rename, or Sentinels seem to run",
                options.force);
@@ -54,8 +62,8 @@ void add_new_node_options(Command& command, setup::Options& options) {
       "foreground.";
 }
 
-int run_setup(const Command& command, const setup::Options& options,
-              int (*run)(const setup::Options&)) {
+int run_setup(const Command& command, setup::Options options, int (*run)(const setup::Options&)) {
+  options.redis.suggests_stop = !options.production.prepare_host;
   if (options.redis.own && !options.redis.address.empty()) {
     return mistake(command, "--redis and --own-redis exclude each other.");
   }
@@ -97,13 +105,23 @@ void add_allow_command(Commands& commands) {
 void add_setup_commands(Commands& commands) {
   Command& init =
       commands.add("init", "Create a cluster, and print the command for other machines to join");
-  init.examples = {"init", "init --redis 127.0.0.1:6379  # with the data of a running Redis",
+  init.examples = {"init", "init --tls-cert server.crt --tls-key server.key --admin 0.0.0.0",
+                   "init --redis 127.0.0.1:6379  # with the data of a running Redis",
                    "init --sentinel-conf /etc/redis/sentinel.conf  # in the place of Sentinel"};
   auto& first = init.keep<setup::Options>();
   init.text("--cluster", "NAME", "The cluster's name; without it, main", first.cluster).not_empty();
   init.text("--sentinel", "NAME[:PORT]", "Also answer as a Sentinel, for this master name",
             first.sentinel)
       .not_empty();
+  setup::ProductionOptions& production = first.production;
+  init.flag("--sentinel-auth", "Make a password for the Sentinel port", production.sentinel_auth);
+  init.text("--admin", "HOST[:PORT]", "Open the admin port there, and make its password",
+            production.admin)
+      .not_empty();
+  init.text("--maxmemory", "SIZE", "For each Redis: 2gb, or 60% of this machine's memory",
+            production.maxmemory)
+      .not_empty();
+  init.flag("--daily-backups", "Keep a week of backups on each member", production.daily_backups);
   init.text("--from", "URL", "Copy from a Redis on another machine, until takeover", first.from)
       .not_empty()
       .secret();

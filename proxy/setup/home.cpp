@@ -110,7 +110,7 @@ void Files::make_folder(const std::string& path, mode_t mode, bool is_nodes) {
 }
 
 // Creates a new file. If the node has its own user, that user owns the secrets. Root owns the
-// settings file, so that the node can read it but not change it.
+// settings file and the certificate's files, so that the node can read them but not change them.
 void Files::make_file(const std::string& path, const std::string& text, bool is_secret) {
   const OwnedFd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (file.fd < 0) cannot_make(path);
@@ -132,6 +132,12 @@ void Files::write(const Plan& plan) {
   if (!password.empty()) make_file(paths.password(), password + "\n", true);
   if (plan.source && !plan.source->password.empty()) {
     make_file(paths.source_password(), plan.source->password + "\n", true);
+  }
+  if (plan.certificate) {
+    for (const Certificate::File& file : {plan.certificate->chain, plan.certificate->key}) {
+      if (file.used != file.given)
+        make_file(file.used, must(read_settings_file(file.given)), false);
+    }
   }
   make_folder(paths.data_dir, 0750, true);
   const std::string settings = paths.settings();

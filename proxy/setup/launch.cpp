@@ -29,7 +29,18 @@ bool succeeds(std::vector<std::string> words, bool shown) {
 
 bool has_service(const Home& home) {
   return home.is_system && home.owner && ::access("/run/systemd/system", F_OK) == 0 &&
-         succeeds({"systemctl", "cat", "azimuth.service"}, false);
+         has_unit("azimuth.service");
+}
+
+Account node_account(const Home& home) {
+  // Only systemd gives the node its user's supplementary groups.
+  return has_service(home) ? account_of(home.owner->name, "").value_or(*home.owner) : *home.owner;
+}
+
+bool has_unit(const std::string& name) { return succeeds({"systemctl", "cat", name}, false); }
+
+bool switch_unit(const std::string& name, bool on) {
+  return succeeds({"systemctl", "--quiet", on ? "enable" : "disable", "--now", name}, true);
 }
 
 void reload_units() { succeeds({"systemctl", "daemon-reload"}, true); }
@@ -65,7 +76,7 @@ std::optional<int> Launch::wait() {
 
 void Launch::stop() {
   if (is_service()) {
-    succeeds({"systemctl", "--quiet", "disable", "--now", "azimuth.service"}, true);
+    switch_unit("azimuth.service", false);
     return;
   }
   if (!exit_code_) child_.signal(SIGTERM);

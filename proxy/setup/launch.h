@@ -13,6 +13,12 @@ namespace azimuth::setup {
 
 // Whether the node of `home` would run as azimuth.service.
 bool has_service(const Home& home);
+// Returns the account with which the node will run. `home` must have an owner.
+Account node_account(const Home& home);
+// Whether systemd knows the unit `name`.
+bool has_unit(const std::string& name);
+// Enables and starts the unit `name`, or disables and stops it. Returns whether that has succeeded.
+bool switch_unit(const std::string& name, bool on);
 // Makes systemd read its units again.
 void reload_units();
 

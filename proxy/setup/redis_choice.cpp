@@ -224,8 +224,10 @@ std::optional<Found> existing_redis(const RedisOptions& options, const Found& wa
   std::optional<Found> found = look_at_redis(options, wanted, clusters);
   if (!found) return found;
   if (options.address.empty() && found->is_unused() && !installed_server().empty()) {
-    std::printf("Leaving %s alone: it is empty and unused, and you may switch it off.\n",
-                found->name().c_str());
+    if (options.suggests_stop) {
+      std::printf("Leaving %s alone: it is empty and unused, and you may switch it off.\n",
+                  found->name().c_str());
+    }
     return std::nullopt;
   }
   check_fit(*found);
@@ -258,6 +260,18 @@ TlsTarget tls_towards(const Endpoint& address, const RedisSettings& link) {
   const TlsContexts contexts = read_tls_contexts(read, errors);
   if (!errors.empty()) throw Refusal(errors.front().message);
   return contexts.target(address);
+}
+
+std::string unused_redis_pid() {
+  Found found = wanted_by({});
+  const SocketAddress address = must(address_to_dial(found.address));
+  const auto open = [&](RedisSocket& socket) { return socket.open(address, {}); };
+  try {
+    found.info = merge::Redis(blocking_server(found.name(), {}, open, seconds(5))).info();
+    return found.is_unused() ? std::to_string(found.info.number("process_id")) : "";
+  } catch (const merge::Failure&) {
+    return {};
+  }
 }
 
 RedisChoice choose_first_redis(const RedisOptions& options) {

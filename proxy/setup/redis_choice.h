@@ -21,6 +21,7 @@ struct RedisOptions {
   bool own = false;     // --own-redis: start a new Redis even if one is running
   std::string user, password_file;
   bool may_be_own = true;         // whether messages may suggest --own-redis
+  bool suggests_stop = true;      // whether to say that an unused Redis may be switched off
   bool prefers_loopback = false;  // use 127.0.0.1 instead of `address`, if that is the same process
   Login usual_login;              // used if the operator gives neither a user nor a password
   RedisSettings link;             // only the TLS settings are used
@@ -30,6 +31,9 @@ struct RedisOptions {
 std::string password_from(const std::string& file);
 // Reads the certificates that `link` names, for a connection to the Redis at `address`.
 TlsTarget tls_towards(const Endpoint& address, const RedisSettings& link);
+
+// Returns the process id of the Redis at 127.0.0.1:6379 if it is empty and unused, or else "".
+std::string unused_redis_pid();
 
 // Chooses the Redis of a cluster's first member. If azimuth starts that Redis, the Redis gets the
 // password that the operator gave, or else a random password.

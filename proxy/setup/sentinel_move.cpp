@@ -37,9 +37,7 @@ Login take_inviters_login(Plan& plan) {
 // The certificates stay where they are, so that renewals reach azimuth too.
 void check_can_read_certificates(const Settings& settings, const Home& home) {
   if (!home.owner) return;
-  // Only systemd gives the node its user's supplementary groups.
-  const Account account =
-      has_service(home) ? account_of(home.owner->name, "").value_or(*home.owner) : *home.owner;
+  const Account account = node_account(home);
   const auto check_files = [&](const auto& tls) {
     for (const std::string& path : {tls.tls_cert_file, tls.tls_key_file, tls.tls_ca_file}) {
       if (is_readable_by(account, path)) continue;

@@ -11,6 +11,7 @@
 #include <functional>
 #include <utility>
 
+#include "conf/letters.h"
 #include "conf/limits.h"
 #include "conf/outside_values.h"
 #include "conf/quoted.h"
@@ -71,6 +72,15 @@ void resolve_advertise(Plan& plan, const std::string& host) {
   plan.announced = plan.advertise = usual;
 }
 
+// Parses the value of `option`, which is HOST or HOST:PORT. An IPv6 address may lack its brackets.
+Endpoint endpoint_in(const std::string& told, std::uint16_t usual_port, const std::string& option) {
+  const bool bare_ipv6 = !told.starts_with('[') && std::ranges::count(told, ':') > 1;
+  const std::string text = bare_ipv6 ? "[" + told + "]" : told;
+  const bool has_port = text.find(':') != std::string::npos && !text.ends_with(']');
+  return must<Mistake>(parse_endpoint(has_port ? text : text + ":" + std::to_string(usual_port)),
+                       option + " ");
+}
+
 // Builds the part of the plan that `init` and `join` share. `host` is the address to advertise if
 // --advertise was not given.
 Plan plan_for(const Options& options, const Home& home, const std::string& host) {
@@ -86,12 +96,8 @@ Plan plan_for(const Options& options, const Home& home, const std::string& host)
     return static_cast<std::uint16_t>(options.base_port + above);
   };
   plan.advertise = tcp_endpoint(host, port(1000));
-  if (const std::string& told = options.advertise; !told.empty()) {
-    const bool bare_ipv6 = !told.starts_with('[') && std::ranges::count(told, ':') > 1;
-    const std::string text = bare_ipv6 ? "[" + told + "]" : told;
-    const bool has_port = text.find(':') != std::string::npos && !text.ends_with(']');
-    plan.advertise = must<Mistake>(
-        parse_endpoint(has_port ? text : text + ":" + std::to_string(port(1000))), "--advertise ");
+  if (!options.advertise.empty()) {
+    plan.advertise = endpoint_in(options.advertise, port(1000), "--advertise");
     if (plan.advertise.kind != Endpoint::Kind::kTcp || is_wildcard(plan.advertise)) {
       throw Mistake("--advertise: write the address at which other machines reach this one");
     }
@@ -103,9 +109,16 @@ Plan plan_for(const Options& options, const Home& home, const std::string& host)
   plan.peer = tcp_endpoint(stays_here ? numeric.host : any, port(1000));
   plan.clients = tcp_endpoint(stays_here ? plan.advertise.host : any, port(0));
   plan.admin = tcp_endpoint("127.0.0.1", port(3000));
+  const std::string& admin = options.production.admin;
+  if (!admin.empty()) {
+    plan.admin = endpoint_in(admin, port(3000), "--admin");
+    // A bare number would be taken for an IPv4 address.
+    if (plan.admin.kind != Endpoint::Kind::kTcp || std::ranges::all_of(admin, is_digit))
+      throw Mistake("--admin: write an address of this machine, such as 0.0.0.0 or 0.0.0.0:9380");
+  }
   check_free(plan.clients, false);
   check_free(plan.peer, true);
-  check_free(plan.admin, false);
+  check_free(plan.admin, false, admin.empty() ? "" : "give --admin a free port of this machine");
   return plan;
 }
 
@@ -180,7 +193,7 @@ Settings complete(Plan& plan) {
   if (!result.ok()) throw Mistake(result.errors.front().message);
   if (!plan.listeners.empty()) {
     std::vector<SettingsError> errors;
-    (void)read_tls_contexts(result, errors);
+    (void)read_tls_contexts(with_given_certificate(result, plan), errors);
     if (plan.founds && !errors.empty()) throw Refusal(errors.front().message);
     check_certificates(errors);
   }
@@ -248,7 +261,7 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
   while (clock_now() < earlier_of(deadline, gives_up)) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
     if (node.interrupted()) return system_fault("interrupted before " + plan.id + " was ready");
-    const Json status = fetch_status(plan.admin, 1000).value_or(Json());
+    const Json status = fetch_status(reached_locally(plan.admin), 1000).value_or(Json());
     if (status.is_null()) continue;
     compared = compared || warn_of_differences(plan, redis);
     const Json& source = member(member(status, "cluster"), "source");
@@ -314,7 +327,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
               const std::function<void(const Json& status)>& done) {
   if (!plan.model.name.empty())
     make_alike(plan, options.force, !plan.redis.address && !options.no_start);
-  const Endpoint redis = complete(plan).redis->address;
+  const Settings settings = complete(plan);
   ::unsetenv("REDISCLI_AUTH");  // keep the node and its Redis from inheriting these secrets
   ::unsetenv("AZIMUTH_TOKEN");
   Files files(home);
@@ -331,6 +344,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   let_service_read_aof(home, plan, files);
   if (options.no_start) {
     files.keep();
+    finish_production(options.production, home, plan, settings, false);
     say("Wrote " + file + ". Start the node with:\n\n    " + start + "\n");
     done(nullptr);
     return 0;
@@ -341,7 +355,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   ::unsetenv(kAdminPasswordVariable);
   offer_password(kAdminPasswordVariable, plan.admin_password,
                  {plan.paths.settings(), plan.paths.data_dir});
-  const Result<Json> status = await_member(plan, redis, node);
+  const Result<Json> status = await_member(plan, settings.redis->address, node);
   const bool stops = !status.ok() && !is_in_cluster(plan.paths);
   if (stops) node.stop();
   if (stops && !is_in_cluster(plan.paths)) {
@@ -361,6 +375,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
         status.error().message +
         "\nThe node joined just as it was stopped, so its files stay. Start it: " + start);
   }
+  const bool is_finished = finish_production(options.production, home, plan, settings, status.ok());
   if (status.ok()) {
     done(*status);
     say(how_to_connect(plan, home) + "\n");
@@ -379,7 +394,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   }
   if (node.is_service()) {
     say("The node runs as azimuth.service, with the settings in " + file + ".");
-    return status.ok() ? 0 : kExitFault;
+    return status.ok() && is_finished ? 0 : kExitFault;
   }
   say("The node runs here until Ctrl-C. To start it again: " + by_hand);
   std::optional<int> exit_code;
@@ -434,6 +449,7 @@ std::optional<SentinelMove> sentinel_move_for(const Options& options, bool found
 int run_init(const Options& given) {
   const Home home = find_home(given.folder);
   check_vacant(home);
+  check_production(given, home);
   const std::optional<SentinelMove> move = sentinel_move_for(given, true);
   const Options& options = move ? move->options() : given;
   Plan plan = plan_for(options, home, likely_address());
@@ -451,6 +467,7 @@ int run_init(const Options& given) {
         "Sentinels' other ones: give Redis a password, or use --sentinel-conf FILE");
   }
   if (move) move->adapt(plan);
+  plan_production(options.production, home, plan);
   const Settings settings = complete(plan);
   if (move) move->check(plan, settings, home);
   const Token token = must(token_of(settings, plan.key));
@@ -466,7 +483,7 @@ int run_init(const Options& given) {
     }
     say("Other machines must reach it at " + to_string(plan.advertise) +
         ", by TCP and UDP. On each of them, run:\n\n    " + join_line(token, home.is_system) +
-        (move ? move->join_options() : "") +
+        (move ? move->join_options() : "") + production_join_options(options.production) +
         "\n\nKeep that line secret. `azimuth token` prints one that names the later members too.");
   });
 }
@@ -475,6 +492,7 @@ int run_join(const Options& given) {
   const Token token = given_token(given.token);
   const Home home = find_home(given.folder);
   check_vacant(home);
+  check_production(given, home);
   const std::optional<SentinelMove> move = sentinel_move_for(given, false);
   const Options& options = move ? move->options() : given;
   const Survey survey = survey_cluster(token);
@@ -503,6 +521,7 @@ int run_join(const Options& given) {
   }
   plan.redis = choose_next_redis(options.redis, token, replids);
   if (!token.open) keep_clients_local(plan);
+  adopt_certificate(options.production.tls, home, plan);
   plan.model = primary_model(survey, plan.redis.login, options.force);
   if (move) {
     move->adapt(plan);

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "proxy/setup/production.h"
 #include "proxy/setup/redis_choice.h"
 
 namespace azimuth::setup {
@@ -37,6 +38,7 @@ struct Options {
   std::uint16_t base_port = kUsualBasePort;
   RedisOptions redis;
   SentinelOptions move;
+  ProductionOptions production;
   bool no_start = false;
   bool force = false;            // go on even if the local Redis lacks something, such as a module
   std::string cluster = "main";  // for `init`: the cluster's name

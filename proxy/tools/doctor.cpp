@@ -22,6 +22,7 @@
 #include "proxy/group/topology_of.h"
 #include "proxy/net/host_addresses.h"
 #include "proxy/net/name_lookup.h"
+#include "proxy/tools/doctor_certificates.h"
 #include "proxy/tools/doctor_redis.h"
 #include "proxy/tools/status_client.h"
 
@@ -230,6 +231,9 @@ Findings examine(const RunOptions& options, const Json& status,
   Findings all = redis.findings;
   if (installed) append_findings(all, find_stray_redis(settings, redis));
   if (!settings.cluster) return all;
+  append_findings(all, certificate_name_findings(settings, options.tls));
+  if (installed && installed->sight.unit != RunSight::Unit::kNone)
+    append_findings(all, daily_backup_findings());
   if (const std::optional<Finding> found = merge_keys_finding(settings)) all.push_back(*found);
   SizeSight size = redis.size;
   const double rate = number_of(member(member(status, "cluster"), "backlog"), "write_bytes_per_s");

@@ -18,6 +18,7 @@
 #include <sstream>
 
 #include "conf/settings_table.h"
+#include "health/operations/production_findings.h"
 #include "health/operations/size_findings.h"
 #include "session/info_fields.h"
 
@@ -162,6 +163,15 @@ Installation find_installation(const std::string& file, const Settings& settings
   found.account =
       account_of(property("User"), property("Group") + " " + property("SupplementaryGroups"));
   return found;
+}
+
+Findings daily_backup_findings() {
+  if (output_of("systemctl is-active azimuth-backup.timer azimuth-backup.service") !=
+      "active\nfailed\n")
+    return {};
+  const std::string said =
+      output_of("journalctl --quiet -o cat -n 1 _SYSTEMD_UNIT=azimuth-backup.service");
+  return {daily_backup_failed(said.substr(0, said.find('\n')))};
 }
 
 Findings denied_files(const RunOptions& options, const Account& account) {

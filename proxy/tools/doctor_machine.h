@@ -44,6 +44,9 @@ struct Installation {
 // user is taken from azimuth.service, or else from the owner of node.data_dir.
 Installation find_installation(const std::string& file, const Settings& settings);
 
+// Reports if azimuth-backup.timer is on, and its last backup has failed.
+Findings daily_backup_findings();
+
 // Reports each file named in `options` that `account` cannot access.
 Findings denied_files(const RunOptions& options, const Account& account);
 
