@@ -21,6 +21,7 @@
 #include "health/impairment/prober.h"
 #include "health/leadership/leadership_messages.h"
 #include "health/operations/leave.h"
+#include "health/operations/node_setup.h"
 #include "health/operations/takeover.h"
 #include "proxy/live/messages.h"
 #include "proxy/peer/frame.h"
@@ -469,6 +470,24 @@ TEST_CASE("leave, takeover and a key change keep their bytes") {
   pin_value("leave.answer", answer, leave::decode_answer);
   pin_value("takeover", takeover, decode_takeover_notice);
   pin_value("keys", keys, decode_key_notice);
+}
+
+TEST_CASE("a node's setup keeps its bytes") {
+  const auto setup = [](Values v) {
+    return NodeSetup{
+        NodeSetup::Role::kSidecar,
+        v.text(),
+        {{v.text(), Protocol::kRest, v.flag(), v.flag(), v.flag(), Durability::kQuorum}},
+        {{v.text(), v.text()}},
+        {{v.text(), v.text()}},
+        {v.text()},
+        v.record_version(),
+        {v.text()},
+        {v.text()},
+        {{v.text(), v.n()}},
+        v.n()};
+  };
+  pin_value("setup", setup, decode_setup);
 }
 
 TEST_CASE("the probes between members keep their bytes") {
