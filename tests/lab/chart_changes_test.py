@@ -13,7 +13,7 @@ from harness import test
 from helm_release import CHART, Release, new_release, put_secret
 from pki import Authority, Identity
 
-CHART_0_1, CHART_0_2, CHART_0_3 = "3bb39f7", "f9634793", "1b61eae7"
+CHART_0_1, CHART_0_2, CHART_0_3, CHART_0_6 = "3bb39f7", "f9634793", "1b61eae7", "cb3bea99"
 
 
 def admits(release: Release, password: str, user: str = "default") -> set[bool]:
@@ -265,6 +265,39 @@ def a_release_of_chart_0_3_gets_an_aof_and_loses_no_write_when_all_nodes_are_kil
             release.wait_whole()
             release.helm("upgrade")
             release.ns.kubectl("delete", "pods", "--all")
+
+
+@test
+def helm_changes_the_durability_only_when_its_value_changes(stage: Any) -> None:
+    def levels() -> set[str]:
+        return {level for n in range(3) for level in release.status(n).get("durability", {"": "unknown"}).values()}
+
+    def wait_for(level: str) -> None:
+        wait_patiently(lambda: levels() == {level}, f"all ports have {level}")
+
+    with new_release(stage) as release:
+        release.chart = former_samples(CHART_0_6) / "chart"
+        release.install(image="azimuth:previous" if stage.options.previous else "azimuth:latest", durability="quorum",
+                        settings=["listen.1.address=127.0.0.1:8380"])
+        release.chart = CHART
+        release.upgrade(image="azimuth:next")
+        assert levels() == {"quorum"}
+
+        release.azimuth("config", "set", "durability", "async")
+        wait_for("async")
+        before = release.starts()
+        release.upgrade()
+        assert release.starts() == before
+        release.upgrade(podAnnotations={"replace": "all"})
+        assert levels() == {"async"}, "new pods have undone the command"
+
+        release.azimuth("config", "set", "durability", "quorum")
+        wait_for("quorum")
+        release.upgrade(durability=None)
+        wait_for("async")
+        release.ns.helm("rollback", "orders")
+        release.wait_whole()
+        wait_for("quorum")
 
 
 @test

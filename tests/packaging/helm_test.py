@@ -92,8 +92,9 @@ def containers(objects: dict[str, Any]) -> tuple[Any, Any]:
     return pod["initContainers"][-1], pod["containers"][0]
 
 
-def check_settings(stage: Any, objects: dict[str, Any], address: str = "192.0.2.9") -> None:
-    """Checks that azimuth accepts a member's settings, on a Kubernetes node without labels."""
+def check_settings(stage: Any, objects: dict[str, Any], address: str = "192.0.2.9") -> set[str]:
+    """Checks that azimuth accepts a member's settings, on a Kubernetes node without labels. Returns the lines of
+    `check --print`."""
     def expanded(text: str) -> str:
         text = re.sub(r"\$\((\w+)\)", lambda name: {"POD_NAME": "jobs-1", "POD_IP": address}.get(name[1], ""), text)
         return re.sub("/etc/azimuth|/run/users", harness.directory(), text)
@@ -104,8 +105,9 @@ def check_settings(stage: Any, objects: dict[str, Any], address: str = "192.0.2.
     variables = {each["name"]: expanded(each.get("value", "from-a-secret")) for each in azimuth["env"]}
     # Check first with all of the container's arguments. Then check with only the settings file, because a command that
     # is started by `kubectl exec` does not get the other arguments.
-    for arguments in (azimuth["args"][1:], azimuth["args"][1:2]):
-        run(stage.binary, "check", *map(expanded, arguments), env=variables)
+    printed = [run(stage.binary, "check", "--print", *map(expanded, arguments), env=variables)
+               for arguments in (azimuth["args"][1:], azimuth["args"][1:2])]
+    return set(printed[0].splitlines())
 
 
 def argument(container: Any, option: str) -> str:
@@ -250,12 +252,22 @@ def the_values_of_the_former_chart_mean_the_same(stage: Any) -> None:
 
 
 @test
-def one_value_turns_quorum_on(stage: Any) -> None:
-    objects = render({"durability": "quorum",
-                      "settings": ["listen.1.address=127.0.0.1:8380", "listen.1.protocol=rest"]})
-    check_settings(stage, objects)
-    args = set(containers(objects)[1]["args"])
-    assert {"--set=listen.0.durability=quorum", "--set=listen.1.durability=quorum"} <= args
+def one_value_gives_the_cluster_its_durability_and_overrides_no_listener(stage: Any) -> None:
+    rest = ["listen.1.address=127.0.0.1:8380", "listen.1.protocol=rest"]
+    objects = render({"durability": "quorum", "settings": rest})
+    printed = check_settings(stage, objects)
+    assert 'cluster.initial_durability="quorum"' in printed, printed
+    assert not [line for line in printed if re.fullmatch(r'listen\.\d\.durability="quorum"', line)], printed
+    # An older image refuses the cluster's setting in these places, and needs one for each listener.
+    azimuth = containers(objects)[1]
+    assert "initial_durability" not in json.dumps(azimuth)
+    for listener in 0, 1:
+        assert f'--set=listen.{listener}.durability="quorum" # only up to 0.6.0' in azimuth["args"]
+
+    own = render({"durability": "quorum", "settings": [*rest, "listen.1.durability=quorum"]})
+    assert 'listen.1.durability="quorum"' in check_settings(stage, own)
+    for empty in "", None:
+        assert 'cluster.initial_durability="async"' in check_settings(stage, render({"durability": empty}))
 
 
 @test

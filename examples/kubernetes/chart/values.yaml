@@ -25,8 +25,10 @@ image:
 imagePullSecrets: []                    # names, or [{name: NAME}]
 
 # quorum: no failover loses an acknowledged write, and no read misses one. Each write then waits for the replicas.
+# The cluster takes this value at the install, and whenever you change it. Other upgrades keep what `azimuth config` has set.
 durability: ""                          # async or quorum. Empty: async
-# Further settings of azimuth, such as listen.0.consistency=strong. For a password, write env:NAME and use extraEnv.
+# Further settings of azimuth, such as listen.0.consistency=strong. They override the cluster's values.
+# For a password, write env:NAME and use extraEnv.
 settings: []
 resources:                              # azimuth's own. Redis has redis.resources
   requests: {cpu: 100m, memory: 64Mi}

@@ -3,13 +3,15 @@
 {{- $plan := include "azimuth.plan" . | fromYaml }}
 {{- $sentinel := .Values.sentinel | default dict }}
 {{- $buffers := div (include "azimuth.bytes" ((.Values.resources).limits).memory) 2 }}
-{{- include "azimuth.listener" (list . 0 6380) }}
-{{- with .Values.durability }}
-- listen.0.durability={{ . }}
-{{- range $.Values.settings }}
-{{- with regexFind "^listen[.][1-9][0-9]*[.]address" . | trimSuffix "address" }}
-- {{ . }}durability={{ $.Values.durability }}
+{{- $free := 1 }}
+{{- range .Values.settings }}
+{{- with regexFind "^listen[.][0-9]+" . }}{{ $free = trimPrefix "listen." . | add1 | max $free }}{{ end }}
 {{- end }}
+{{- include "azimuth.listener" (list . 0 6380) }}
+{{- /* An image that reads AZIMUTH_INITIAL_DURABILITY skips the settings with this comment. An older one needs them. */}}
+{{- if eq (.Values.durability | default "") "quorum" }}
+{{- range until (int $free) }}
+- 'listen.{{ . }}.durability="quorum" # only up to 0.6.0'
 {{- end }}
 {{- end }}
 - redis.address=127.0.0.1:6379
@@ -42,10 +44,8 @@
 - sentinel.password=env:SENTINEL_PASSWORD
 {{- end }}
 {{- end }}
-{{- $free := 1 }}
 {{- range .Values.settings }}
 - {{ toJson . }}
-{{- with regexFind "^listen[.][0-9]+" . }}{{ $free = trimPrefix "listen." . | add1 | max $free }}{{ end }}
 {{- end }}
 {{- if $sentinel.enabled }}
 {{- include "azimuth.listener" (list . $free 26379) }}

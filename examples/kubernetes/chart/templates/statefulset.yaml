@@ -151,6 +151,8 @@ spec:
             {{- end }}
           env:
             {{- include "azimuth.nodeVariables" . | nindent 12 }}
+            # The cluster takes this durability when it is founded, and whenever this value changes.
+            - {name: AZIMUTH_INITIAL_DURABILITY, value: {{ .Values.durability | default "async" }}}
             {{- if (.Values.admin).existingSecret }}
             - {name: AZIMUTH_ADMIN_PASSWORD, valueFrom: {secretKeyRef: {{ include "azimuth.adminSecret" . }}}}
             {{- end }}

@@ -371,6 +371,8 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             - {name: REGION, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}}}
+            # The cluster takes this durability when it is founded, and whenever this value changes.
+            - {name: AZIMUTH_INITIAL_DURABILITY, value: async}
             # The first two settings are not arguments, because an older image would refuse them there. The others repeat the
             # arguments, so that `kubectl exec ... azimuth doctor` sees them too.
             - name: AZIMUTH_SET
