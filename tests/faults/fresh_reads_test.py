@@ -3,7 +3,7 @@
 Three members and a sidecar each have a writer and a reader, and two more readers use REST. Meanwhile the primary is
 switched over, and first a replica and then the primary is cut off, frozen and killed.
 """
-# load: 36 s, 35 % of a core
+# load: 48 s, 35 % of a core
 # full: release --rounds 10
 import argparse
 import contextlib
@@ -220,6 +220,19 @@ def a_busy_primary_only_delays_reads_without_a_lease(stage: Stage) -> None:
             reader.silent(0.3)  # time for the primary to refuse it; a failover may also answer it meanwhile
             admin.cmd("SCRIPT", "KILL")
             assert reader.read() is None
+
+
+@only_azimuth
+def every_member_warns_of_a_replica_that_is_too_far_for_a_lease(stage: Stage) -> None:
+    with Regions(stage, MEMBERS, between_zones=True, listen='durability = "quorum"\n',
+                 text="avoid_impaired = false\n") as cluster, cluster["eu2"].client() as reader:
+        def warns_of_distance(node: PlacedNode) -> bool:
+            assert reader.cmd("GET", "k") is None
+            return any((each["name"], each["level"], each["subject"]) == ("no_read_lease", "warning", "eu2")
+                       and "a lease covers 34 ms" in each["text"] for each in node.status().get("findings", []))
+
+        cluster.shape("eu2", round_trip_ms=60)
+        wait_until(lambda: all(map(warns_of_distance, cluster.nodes)), 60, "all members warn")
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -140,6 +140,22 @@ TEST_CASE("the card of a member that loads shows how far the load is") {
         "loading its data (40 %, 12 s left)");
 }
 
+TEST_CASE("a member's lack of a read lease reaches the other nodes, and so does its end") {
+  TwoNodes two;
+  NodeReport other = report_of_two();
+  other.id = "other";
+  for (const LeaseLack lack : {LeaseLack{LeaseLack::Cause::kTrails, 3}, LeaseLack{}}) {
+    other.cluster->lease_lack = lack;
+    two.other.observe(other);
+    two.exchange([] { return 1; });
+    const Vitals* const vitals = two.viewer.vitals_of(two.now, "other");
+    REQUIRE(vitals != nullptr);
+    CHECK(vitals->lease_lack.cause == lack.cause);
+    CHECK(vitals->lease_lack.round_trip_ms == lack.round_trip_ms);
+    two.pass_second();
+  }
+}
+
 TEST_CASE("a region shows the round trip to its nearest member, and the lag of its slowest") {
   TwoNodes two;
   NodeReport node = report_of_two();
