@@ -285,5 +285,27 @@ def three_zones_with_a_directory_go_on_where_they_were(stage):
         assert f"--zones 3 --dir {place}" in fewer.log(), fewer.log()
 
 
+@only_azimuth
+def a_changed_durability_changes_the_kept_cluster_and_an_unchanged_one_undoes_no_command(stage):
+    def levels():
+        return {level for zone in range(3) for level in status_of(dev, zone)["durability"].values()}
+
+    arguments = "--zones", "3", "--dir", tempfile.mkdtemp(prefix="dev-data-", dir=harness.directory())
+    dev = Dev(stage, *arguments)
+    assert levels() == {"async"}
+    assert dev.end(signal.SIGTERM) == 0, dev.log()
+
+    dev = Dev(stage, *arguments, "--durability", "quorum")
+    wait_until(lambda: levels() == {"quorum"}, what="the changed option")
+    subprocess.run([stage.binary, "config", "set", "durability", "async", "--addr", dev.admin], timeout=60,
+                   stdout=subprocess.PIPE, check=True)
+    wait_until(lambda: levels() == {"async"}, what="the command")
+    assert dev.end(signal.SIGTERM) == 0, dev.log()
+
+    dev = Dev(stage, *arguments, "--durability", "quorum")
+    assert levels() == {"async"} and "azimuth config set durability quorum" in dev.log(), dev.log()
+    assert dev.end(signal.SIGTERM) == 0, dev.log()
+
+
 if __name__ == "__main__":
     harness.run(__doc__)

@@ -6,6 +6,7 @@ import functools
 import json
 import os
 import re
+import subprocess
 import sys
 import urllib.parse
 
@@ -15,6 +16,7 @@ from followed import Follower, ask, group
 from harness import needs, only_azimuth
 from live import PASSWORD, Traffic, cluster_in, document
 from node import Node
+from pki import Authority
 from sharded import Sharded
 
 HOSTILE = '</script><img src=x onerror="document.title=1"> \'&amp; שלום \u202e'
@@ -114,6 +116,39 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
             viewer.start()
             page.wait(lambda: page.count(".stale, #offline *") == 0, "up to date again")
             assert page.value("window.sameLoad")
+
+
+@only_azimuth
+def the_durability_releases_backup_and_certificates_are_shown(stage):
+    def run(*words):
+        return subprocess.run([stage.binary, *words, "--addr", f"127.0.0.1:{viewer.admin_port}"], timeout=120,
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+    with cluster_in(stage, "abc") as cluster:
+        primary = cluster.wait_whole()
+        viewer, odd = [node for node in cluster.nodes if node is not primary]
+        with page_at(viewer.admin_port) as page:
+            page.wait_text("#setup", "a failover can lose the last writes")
+            page.wait_text("#setup", "none known")
+            for node in cluster.nodes:
+                page.wait_text(card(node), f"azimuth {node.status()['version']}")
+            assert "Certificates" not in page.text("#setup")
+
+            run("config", "set", "durability", "quorum")
+            run("backup", os.path.join(harness.directory(), "shown.rdb"))
+            page.wait_text("#setup", "writes wait for the replicas")
+            page.wait_text("#setup", "just now")
+            assert "Durability: quorum. Last backup: " in run("top")
+
+            identity = Authority("page").issue("localhost")
+            odd.kill()
+            odd.more_text = (f'[[listen]]\naddress = "127.0.0.1:{harness.free_port()}"\ndurability = "async"\n'
+                             f'tls_cert_file = "{identity.cert}"\ntls_key_file = "{identity.key}"\n')
+            odd.start()
+            page.wait_text("#setup", f"async at {odd.id}; quorum at")
+            page.wait_text("#setup", f"listen.1 at {odd.id} expires first")
+            photograph(stage, page, "setup")
+            assert_fits_a_phone(stage, page, "setup-phone")
 
 
 def assert_shows_weeks(page, changes):
