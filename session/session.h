@@ -57,6 +57,9 @@ struct Session {
   // its listener does.
   bool errors_set : 1 = false;
   bool errors_on_loss : 1 = false;
+  // The client has chosen the level by an AZIMUTH command, so it no longer follows its listener's.
+  bool consistency_set : 1 = false;
+  bool durability_set : 1 = false;
 
   SessionExtra& extra() {
     if (!extra_) extra_ = std::make_unique<SessionExtra>();

@@ -68,6 +68,7 @@ ReplyOrStep azimuth_consistency(const Invocation& asked) {
         "bound: bounded-staleness needs one, milliseconds, or a number and the word writes");
   }
   session.consistency = *level;
+  session.consistency_set = true;
   session.staleness_bound = value;
   session.bound_in_writes = bound.size() == 2;
   return std::string(kOkReply);
@@ -78,6 +79,7 @@ ReplyOrStep azimuth_durability(const Invocation& asked) {
   const auto level = parse_durability(lower_case(asked.args[2]));
   if (!level) return unknown_error("durability: write async or quorum");
   asked.client.session.durability = *level;
+  asked.client.session.durability_set = true;
   return std::string(kOkReply);
 }
 

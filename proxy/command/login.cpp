@@ -283,7 +283,7 @@ Step handle_reset(Worker& worker, Client& client) {
   }
   apply_reset(client.session);
   client.transaction = {};
-  worker.clients().apply_listener(client);
+  worker.clients().levels().reset(client);
   client.keep_dedicated = client.redirected_to = client.opaque = client.nameless = false;
   client.extra_.reset();
   worker.backend().pool().adopt(client, worker.backend().pool().default_identity());

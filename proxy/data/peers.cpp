@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/cluster_values.h"
 #include "proxy/base/clock.h"
 #include "proxy/data/worker.h"
 #include "proxy/peer/lease_note.h"
@@ -22,6 +23,12 @@ Peers::Peers(Worker& worker) : worker_(worker) {
     relays_->set_askers([this](const SocketAddress& redis) {
       return asker(redis, worker_.settings().redis->address);
     });
+    QuorumRule& rule = relays_->quorum_rule();
+    rule.find_asker = [this](const SocketAddress& redis) {
+      return asker(redis, worker_.settings().redis->address, kAskProcessAndOffset);
+    };
+    rule.prompt_voters = [&] { backend.voters().prompt(); };
+    rule.wake_at = [&](uint64_t offset) { process.lease.safe.want(worker.index(), offset); };
     relays_->set_proofs([&](std::string_view note) {
       if (const std::optional<uint64_t> epoch = decode_lease_question(note)) {
         LeaseCheck& leases = backend.replica().leases();
@@ -58,18 +65,22 @@ Peers::Peers(Worker& worker) : worker_(worker) {
 
 std::shared_ptr<PositionAsker> Peers::asker(const SocketAddress& address,
                                             const Endpoint& endpoint) {
+  const bool followed = worker_.backend().topology().followed;
+  return asker(address, endpoint, followed ? kAskReplication : kAskRole);
+}
+
+std::shared_ptr<PositionAsker> Peers::asker(const SocketAddress& address, const Endpoint& endpoint,
+                                            std::string_view question) {
   for (const auto& each : askers_) {
-    if (each->address() == address) return each;
+    if (each->address() == address && each->question() == question) return each;
   }
   const auto access = [this, endpoint] {
     const auto& redis = *worker_.settings().redis;
     return PositionAsker::Access{worker_.process().tls.target(endpoint), redis.username,
                                  redis.password, redis.connect_timeout_ms};
   };
-  const bool followed = worker_.backend().topology().followed;
   return askers_.emplace_back(std::make_shared<PositionAsker>(
-      worker_.loop(), address, followed ? kAskReplication : kAskRole, worker_.process().syncs_begun,
-      access));
+      worker_.loop(), address, question, worker_.process().syncs_begun, access));
 }
 
 void Peers::apply_settings() {
@@ -77,6 +88,11 @@ void Peers::apply_settings() {
   if (!relays_ || !settings.redis) return;
   relays_->set_tls(worker_.process().tls.target(worker_.backend().redis_endpoint()));
   relays_->set_login(settings.redis->username, settings.redis->password);
+  // Only the cluster's own value counts, since no other can be missed by a node.
+  const auto durability = settings.from_cluster.find(kDurabilityKey);
+  relays_->quorum_rule().in_force =
+      durability != settings.from_cluster.end() && durability->second == "\"quorum\"";
+  relays_->quorum_rule().timeout_ms = std::max(settings.hold.timeout_ms, kQuorumMsLeast);
   // The kernel spreads other nodes' links over the workers, so each worker gets an equal share of
   // the connection limit.
   const size_t workers = settings.node.workers;

@@ -61,6 +61,8 @@ class Peers {
   void close();
 
  private:
+  std::shared_ptr<PositionAsker> asker(const SocketAddress& address, const Endpoint& endpoint,
+                                       std::string_view question);
   Worker& worker_;
   LinkMetrics metrics_;
   Tokens tokens_;

@@ -91,6 +91,7 @@ void Worker::on_mail() {
 void Worker::apply_settings(std::shared_ptr<const Settings> settings) {
   settings_ = std::move(settings);
   slowlog_.configure(settings_->slowlog.threshold_us, settings_->slowlog.entries_max);
+  clients_.levels().on_settings();
   peers_.apply_settings();
 }
 

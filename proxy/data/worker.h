@@ -68,6 +68,8 @@ class Worker {
   const WorkerMetrics& metrics() const { return metrics_; }
 
   // --- news from the control thread, by post()
+  // Every later request has the new levels, unless its client has chosen for itself. That includes
+  // the durability of other nodes' writes at this node's primary (proxy/peer/quorum_guard.h).
   void apply_settings(std::shared_ptr<const Settings> settings);
   void set_extra_commands(std::shared_ptr<const ExtraCommands> commands) {
     extra_commands_ = std::move(commands);

@@ -245,7 +245,7 @@ void RestConnection::check_token() {
 }
 
 void RestConnection::start() {
-  worker_.clients().apply_listener(client_);
+  worker_.clients().levels().reset(client_);
   client_.behind_loss = false;
   const rest::HttpHead& head = http_.head();
   const std::optional<bool> late = rest::sends_token_late(head);

@@ -64,8 +64,7 @@ std::size_t Stream::room() const {
 
 std::size_t Stream::send(const iovec* pieces, int count) {
   // What a relay has just read of Redis: the number that judges it goes in front of it. Here, and
-  // not where it is read, since all that is read is sent at once (Pipe keeps nothing back): so the
-  // frame takes nothing of the room for which it was read.
+  // not where it is read, so that the frame takes nothing of the room for which it was read.
   const std::size_t room_before = room();
   if (!gone_ && kind_ == StreamKind::kCommands && !link_->opener_) {
     link_->links_.news().look_at_quorum();

@@ -44,12 +44,13 @@ class PositionAsker {
     std::string username, password;
     uint64_t timeout_ms = 0;  // the timeout for connecting
   };
-  // `question` is an encoded ROLE or INFO replication. `syncs` counts the replication connections
+  // `question` is an encoded ROLE or INFO. `syncs` counts the replication connections
   // that azimuth has seen the server make. Both must outlive this object.
   PositionAsker(uv_loop_t* loop, const SocketAddress& address, std::string_view question,
                 const std::atomic<uint64_t>& syncs, std::function<Access()> access);
 
   const SocketAddress& address() const { return address_; }
+  std::string_view question() const { return question_; }
   // Returns a counter that rises whenever this object reconnects or the server resyncs. A change
   // shows that the server's data may have been replaced. Each answer carries the counter in
   // Stamp::series.

@@ -4,11 +4,13 @@
 #include <optional>
 #include <utility>
 
+#include "conf/defects.h"
 #include "health/base/lookup.h"
 #include "health/base/numbers.h"
 #include "health/replication/ack_filter.h"
 #include "proxy/base/log.h"
 #include "proxy/peer/proof_note.h"
+#include "proxy/redis/blocked_command.h"
 #include "proxy/redis/handshake.h"
 
 namespace azimuth {
@@ -89,6 +91,16 @@ class Relays::Relay final : public Pipe, private StampListener {
     on_queued();
     return true;
   }
+  // Passes the withheld replies on if they are safe. If they are too late, the stream's end makes
+  // its writes uncertain.
+  void check_guard() {
+    if (finished()) return;
+    const QuorumGuard::Verdict verdict = guard_->judge(epoch);
+    if (verdict == QuorumGuard::Verdict::kTooLate) return finish(StreamEnd::kRefused);
+    if (verdict == QuorumGuard::Verdict::kSafe && may_read()) pass_withheld();
+    if (withholds() && !finished()) return owner_.waiting_.guarded.push_back(this);
+    if (!inherited_.open) guard_.reset();
+  }
   void hold() {
     work_.reset();
     if (stream() == nullptr) return;
@@ -156,6 +168,11 @@ class Relays::Relay final : public Pipe, private StampListener {
     }
     if (payload == kHangUpNote) return hang_up();
     if (payload == kAsyncNote) async_ = std::max(async_, Async::kPossible);
+    if (payload == kInheritsAsyncNote) inherited_.open = kind == StreamKind::kCommands;
+    if (payload == kInheritsNoAsyncNote) {
+      inherited_.open = false;
+      if (!withholds()) guard_.reset();
+    }
     if (payload == kAwaitsLeaseNote) {
       lapse_ = Lapse::kStops;
       return on_queued();
@@ -244,10 +261,31 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   bool has_lease() const { return !owner_.lead_.lapsed && owner_.lease_.holds(epoch); }
   bool passes_gate() const {
-    return async_ == Async::kNone || owner_.lease_.async.admits(epoch, node);
+    const bool acknowledges_early = async_ != Async::kNone || (inherited_.open && !is_guarded());
+    return !acknowledges_early || owner_.lease_.async.admits(epoch, node);
+  }
+  // Epoch 0 is that of a Redis which the cluster is taking over, and has no safe offset.
+  bool is_guarded() const {
+    return inherited_.open && owner_.quorum_rule_.in_force && epoch != 0 && epoch != kNextEpoch &&
+           !defective(Defect::kMissedQuorumIgnored);
+  }
+  bool must_withhold(std::string_view bytes) const override {
+    if (!inherited_.open) return false;
+    // A Redis that ends a blocked command in this way has been demoted, and has no offset to tell.
+    if (parked && bytes.starts_with(kUnblockedReply)) return false;
+    // A write that has bypassed the gate stays guarded, even if the cluster returns to `async`.
+    return is_guarded() || (inherited_.was_guarded && !passes_gate());
+  }
+  void on_withheld() override {
+    if (!guard_)
+      guard_ =
+          std::make_unique<QuorumGuard>(owner_.loop_, owner_.quorum_rule_, owner_.lease_, redis_);
+    guard_->on_withheld();
+    owner_.waiting_.guarded.push_back(this);
   }
   bool is_in_use() const {
-    return uv_now(owner_.loop_) - used_ms_ < kRelayInUseMs || (stream_full() && !subscribes);
+    return uv_now(owner_.loop_) - used_ms_ < kRelayInUseMs ||
+           ((stream_full() || withholds()) && !subscribes);
   }
   void on_busy(std::string_view note) {
     const std::string_view client = note.substr(note.find(' ') + 1, kRedisSaysBytesMax);
@@ -272,6 +310,11 @@ class Relays::Relay final : public Pipe, private StampListener {
              (owner_.reads_.vacant || uv_now(owner_.loop_) < owner_.lease_.reads_until_ms);
     }
     if (kind == StreamKind::kTunnel || epoch == kNextEpoch) return true;
+    if (is_guarded()) {
+      inherited_.was_guarded = true;
+      // The history takes a write for a direct client's unless the voters are awaited.
+      owner_.quorum_rule_.prompt_voters();
+    }
     const bool passes = passes_gate();
     if (!owner_.lead_.broken_off && has_lease()) {
       if (passes) return true;
@@ -374,6 +417,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   void on_finished() override {
     if (sync_) sync_->on_end();
     if (asker_) asker_->forget(*this);
+    guard_.reset();
     standby_.reset();
     end_turn();
     owner_.bury(*this);
@@ -382,6 +426,11 @@ class Relays::Relay final : public Pipe, private StampListener {
   Relays& owner_;
   const SocketAddress redis_;
   Async async_;
+  struct {
+    bool open = false;  // kInheritsAsyncNote stands
+    bool was_guarded = false;
+  } inherited_;
+  std::unique_ptr<QuorumGuard> guard_;
   bool has_turn_ = false;
   std::uint64_t used_ms_ = uv_now(owner_.loop_);  // when a request or a reply last passed
   std::optional<OpenWork> work_;                  // as its opener has said since the last hold()
@@ -641,6 +690,7 @@ void Relays::flush() {
   }
   dirty_.clear();
   std::erase_if(waiting_.kept_back, [](Relay* relay) { return relay->go_on(); });
+  for (Relay* relay : std::exchange(waiting_.guarded, {})) relay->check_guard();
   buried_.clear();
 }
 
@@ -651,6 +701,7 @@ void Relays::bury(Relay& relay) {
   metrics_.relays.add(-1);
   std::erase(waiting_.kept_back, &relay);
   std::erase(waiting_.at_gate, &relay);
+  std::erase(waiting_.guarded, &relay);
   std::erase(connects_.waiting, &relay);
   buried_.push_back(relays_.take(relay));
 }

@@ -10,6 +10,8 @@
 //     command late, when another node was already leading (I4). A stream that has sent
 //     kWindsDownNote is exempt, since its opener takes only a reply that began under the lease.
 //   - A stream that has sent kAsyncNote, or whose release sends none, waits for the AsyncGate.
+//   - After kInheritsAsyncNote, replies wait for the QuorumGuard if the cluster's durability is
+//     `quorum` (I3). Otherwise that note counts as kAsyncNote.
 //   - Commands reach only the redis-server that was promoted; each connection asks first (I3).
 //   - A tunnel is let through while this node leads its epoch, or led it last, or follows it with
 //     a Redis that is in sync. A tunnel of an epoch that this node no longer follows ends. Its
@@ -42,6 +44,7 @@
 #include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/position_asker.h"
+#include "proxy/peer/quorum_guard.h"
 #include "proxy/peer/relay_pipe.h"
 #include "proxy/peer/relay_sync.h"
 
@@ -57,6 +60,10 @@ inline constexpr std::string_view kLeaseBackNote = "lease is back";
 inline constexpr std::string_view kAwaitsLeaseNote = "awaits lease";
 // From here on, the stream may bring writes that are acknowledged without a quorum.
 inline constexpr std::string_view kAsyncNote = "async";
+// The same for writes that are `async` only because their node takes that for the cluster's
+// durability. The second note says that all such writes have been answered.
+inline constexpr std::string_view kInheritsAsyncNote = "inherits async";
+inline constexpr std::string_view kInheritsNoAsyncNote = "inherits no async";
 // The opener stops, and asks to close the sending side of the socket to Redis.
 inline constexpr std::string_view kHangUpNote = "hang up";
 
@@ -96,6 +103,8 @@ class Relays final : public StreamHost {
   // Answers a note on a stream of reads (proof_note.h, lease_note.h); empty: with nothing.
   using AnswerNote = std::function<std::string(std::string_view note)>;
   void set_proofs(AnswerNote answer) { hooks_.answer_proofs = std::move(answer); }
+  // Its functions must be set before it is put in force.
+  QuorumRule& quorum_rule() { return quorum_rule_; }
   // Tells the streams of reads of an announced offset that the local replica lacks (proof_note.h).
   // `applied`: its offset in that epoch.
   void raise_floor(Position floor, std::uint64_t applied);
@@ -200,6 +209,7 @@ class Relays final : public StreamHost {
     FindAsker find_asker;
     AnswerNote answer_proofs;
   } hooks_;
+  QuorumRule quorum_rule_;
   std::size_t tunnels_ = 0;
   std::size_t most_ = kRelaysMax;
   std::uint64_t full_told_ms_ = 0;
@@ -218,6 +228,7 @@ class Relays final : public StreamHost {
   struct {
     std::vector<Relay*> kept_back;  // have something to pass on, and no lease
     std::vector<Relay*> at_gate;    // wait for the AsyncGate
+    std::vector<Relay*> guarded;    // withhold replies for their QuorumGuard
   } waiting_;
   std::vector<std::unique_ptr<Relay>> buried_;
 };

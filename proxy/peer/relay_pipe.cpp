@@ -137,7 +137,7 @@ void Pipe::let_pass() {
 }
 
 void Pipe::on_readable() {
-  if (stream_ == nullptr) return;
+  if (stream_ == nullptr || withholds()) return;
   if (asking_) {
     const ssize_t n = socket_->read(scratch_.data(), scratch_.size());
     if (n == -EAGAIN) return;
@@ -161,8 +161,22 @@ void Pipe::on_readable() {
   const std::string_view bytes(scratch_.data(), static_cast<std::size_t>(n));
   on_socket_bytes(bytes);
   if (finished_) return;
+  if (must_withhold(bytes)) [[unlikely]] {
+    withheld_ = bytes;
+    update_poll();
+    return on_withheld();
+  }
   pass_on(bytes);
   if (!finished_) on_passed(bytes);
+}
+
+void Pipe::pass_withheld() {
+  if (stream_ == nullptr) return;
+  const std::string bytes = withheld_.substr(0, stream_->room());
+  withheld_ = withheld_.substr(bytes.size());
+  if (!bytes.empty()) pass_on(bytes);
+  if (!bytes.empty() && !finished_) on_passed(bytes);
+  if (!finished_) withholds() ? stream_->await_room() : update_poll();
 }
 
 // All of it, since what is not taken is kept by nobody; a reply with a hole in it would be worse
@@ -179,11 +193,13 @@ void Pipe::look_again() {
 
 // Answers that are here already: each is one outcome less that nobody knows.
 void Pipe::read_last_words() {
-  while (stream_ != nullptr && may_read()) {
+  while (stream_ != nullptr && !withholds() && may_read()) {
     const std::size_t room = std::min(stream_->room(), scratch_.size());
     const ssize_t n = room == 0 ? 0 : socket_->read(scratch_.data(), room);
     if (n <= 0) return;
-    pass_on({scratch_.data(), static_cast<std::size_t>(n)});
+    const std::string_view bytes(scratch_.data(), static_cast<std::size_t>(n));
+    if (must_withhold(bytes)) return;
+    pass_on(bytes);
   }
 }
 
@@ -208,7 +224,8 @@ void Pipe::finish(StreamEnd end) {
 }
 
 void Pipe::update_poll() {
-  const bool read = !connecting_ && stream_ != nullptr && !stream_full_ && !kept_back_;
+  const bool read =
+      !connecting_ && stream_ != nullptr && !stream_full_ && !kept_back_ && !withholds();
   const int events =
       (read ? Wire::kReadable : 0) | (connecting_ || want_write_ ? Wire::kWritable : 0);
   socket_.watch(events, on_poll);

@@ -1,17 +1,18 @@
 // A socket and a stream, joined: what one brings, the other takes. Both ends of what crosses a link
 // for Redis are made of it: a relay (far side) and a tunnel (near side).
 //
-// Invariants: reads from the socket no more than the stream takes at once, so nothing is kept in
-// that direction; of the other at most a window and a quarter waits for the socket (I8). Bytes that
-// the stream brought go to the socket only after may_write() has said yes, asked right before each
-// write, and the socket is read only after may_read() has; while an answer to ask() is awaited,
-// nothing passes. Owned by one worker.
+// Invariants: reads from the socket no more than the stream takes at once, so at most one read
+// is kept in that direction; of the other at most a window and a quarter waits for the socket (I8).
+// Bytes that the stream brought go to the socket only after may_write() has said yes, asked right
+// before each write, and the socket is read only after may_read() has; while an answer to ask() is
+// awaited, nothing passes. Owned by one worker.
 #pragma once
 
 #include <uv.h>
 
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -74,6 +75,12 @@ class Pipe : public StreamUser {
   void look_again();
   // Bytes from the socket, on their way into the stream.
   virtual void on_socket_bytes(std::string_view) {}
+  // Whether those bytes must wait for pass_withheld(). The socket is not read meanwhile.
+  virtual bool must_withhold(std::string_view) const { return false; }
+  virtual void on_withheld() {}
+  bool withholds() const { return !withheld_.empty(); }
+  // Gives the stream as much of them as it takes. Call again in a later turn while withholds().
+  void pass_withheld();
   // The stream has taken them, so a NOTE no longer takes the room that they were read for.
   virtual void on_passed(std::string_view) {}
   virtual void on_connected() {}
@@ -111,6 +118,7 @@ class Pipe : public StreamUser {
   bool finished_ = false;
   bool hung_up_ = false;
   OutQueue queue_{OutQueue::kLongTailBytes};
+  std::string withheld_;
   std::uint64_t written_ = 0;
 };
 

@@ -46,7 +46,7 @@ void Clients::admit(int fd, size_t listener, Front& front) {
   client.id = process.next_client_id.fetch_add(1, std::memory_order_relaxed);
   client.created_s = client.active_s = static_cast<uint32_t>(worker_.now_ms() / 1000);
   client.listener = static_cast<uint8_t>(listener);
-  apply_listener(client);
+  levels_.reset(client);
   set_reading(client, true);
   process.clients.fetch_add(1, std::memory_order_relaxed);
   worker_.metrics().connections_accepted.add();
@@ -64,15 +64,6 @@ Client& Clients::take_free() {
   client.self.index = free_.back();
   free_.pop_back();
   return client;
-}
-
-void Clients::apply_listener(Client& client) {
-  const ListenSettings& endpoint = worker_.settings().listen[client.listener];
-  client.session.consistency = endpoint.consistency;
-  client.session.staleness_bound = endpoint.staleness_ms;
-  client.session.bound_in_writes = false;
-  client.session.durability = endpoint.durability;
-  client.session.scope = session_scope(worker_.settings(), endpoint);
 }
 
 void Clients::for_each(const std::function<void(Client&)>& visit) {

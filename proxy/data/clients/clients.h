@@ -19,6 +19,7 @@
 #include "proxy/base/memory_budget.h"
 #include "proxy/base/metrics.h"
 #include "proxy/data/clients/client.h"
+#include "proxy/data/clients/levels.h"
 #include "proxy/data/clients/parking.h"
 #include "proxy/net/tls_session.h"
 
@@ -102,9 +103,7 @@ class Clients final : private MemoryBudget::Holders {
   // --- who is there
   // Takes over the accepted socket `fd`, or turns it away. `listener` indexes Settings::listen.
   void admit(int fd, size_t listener, Front& front);
-  // Gives the session the consistency, durability and scope that are configured for the client's
-  // listener.
-  void apply_listener(Client& client);
+  ListenerLevels& levels() { return levels_; }
   Client* find(ClientRef ref) {
     if (ref.index >= capacity_) return nullptr;
     Client& found = at(ref.index);
@@ -235,6 +234,7 @@ class Clients final : private MemoryBudget::Holders {
   BlockRef span_block_;              // holds every Client::span
   OutputBufferLimit output_limit_;
   HandshakeThread handshakes_;
+  ListenerLevels levels_{worker_};
 };
 
 }  // namespace azimuth

@@ -295,7 +295,7 @@ void DedicatedUpstream::prove_in_step() {
 void DedicatedUpstream::send_more(const BlockRef& block, std::string_view bytes) {
   queue_.add_to_last(block, bytes);
   const Client* const client = opaque_ ? owner() : nullptr;
-  if (client != nullptr && !backend_.wants_quorum(*client)) async_queued_ = true;
+  if (client != nullptr && !backend_.wants_quorum(*client)) on_async_queued(client->self);
   mark_dirty();
 }
 

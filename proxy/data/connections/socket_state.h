@@ -21,6 +21,7 @@ struct SocketState {
   uint64_t ends_at_ms = UINT64_MAX;  // when to close, so that abandoned writes there do not run
   bool limit_noted = false;          // it has announced that it has no connection left
   bool async_noted = false;          // it has been sent kAsyncNote
+  bool inherited_noted = false;      // it has been sent kInheritsAsyncNote, which still stands
   bool reported_quiet = false;       // it hands over, and knows that nothing more is sent
   bool wind_down_offered = false;    // it hands over, and would let a reply finish afterwards
 

@@ -145,14 +145,14 @@ void Upstream::send(const Entry& entry, const BlockRef& block, std::string_view 
   queued.plain = entry.kind == EntryKind::kReply && entry.topic == Topic::kNone && !entry.silent &&
                  !entry.bound && !queued.quorum;
   quorum_.on_queued(queued);
-  async_queued_ = async_queued_ || is_async_write(queued);
+  if (is_async_write(queued)) on_async_queued(queued.client);
   if (may_ask && backend_.may_be_clustered()) note_sent(queued);
   mark_dirty();
 }
 
 void Upstream::end_run(const BlockRef& block, std::string_view bytes, bool writes) {
   queue_.end_run(block, bytes);
-  async_queued_ = async_queued_ || (writes && !traits_.quorum);
+  if (writes && !traits_.quorum) on_async_queued(queue_.back().client);
   if (backend_.may_be_clustered()) {
     Entry run = queue_.back();
     run.write = writes;
@@ -328,24 +328,6 @@ bool Upstream::may_use_redis() {
   return false;
 }
 
-// The writes of a `quorum` transaction leave the waiting to its EXEC.
-bool Upstream::is_async_write(const Entry& entry) {
-  if (!entry.changes_data() || entry.quorum || entry.injected || entry.answered()) return false;
-  const Client* const client = entry.bound ? worker_.client(entry.client) : nullptr;
-  return !entry.bound || (client != nullptr && !backend_.wants_quorum(*client));
-}
-
-bool Upstream::announce_async() {
-  if (traits_.leased && io_.stream() != nullptr) {
-    if (!std::exchange(socket_.async_noted, true)) io_.stream()->note(kAsyncNote);
-  } else if (traits_.leased) {
-    const AsyncGate& gate = worker_.process().lease.async;
-    if (!gate.admits(backend_.target().epoch, worker_.settings().node.id)) return false;
-  }
-  async_queued_ = false;
-  return true;
-}
-
 void Upstream::flush() {
   deliver_canned();
   if (connector_.idle() && queue_.unsent_bytes() != 0 && connector_.may_retry(worker_.now_ms())) {
@@ -363,6 +345,7 @@ void Upstream::flush() {
     drop_abandoned();
     if (!ready()) return;
   }
+  if (async_queued_.inherited) raise_unsent_to_quorum();
   if (quorum_.due() && !ask_quorum()) return;
   if (quorum_.has_backlog() && traits_.shared && !hand_over_.held())
     quorum_.ask_ahead(!identity_->denies_role(worker_.now_ms()));
@@ -370,8 +353,8 @@ void Upstream::flush() {
   uint64_t limit =
       std::min({queue_.fence(), quorum_.send_limit(), socket_.stopped_at, multi_limit()});
   // An election from files may lose a write that only WAIT has confirmed.
-  if (quorum_.take_wait_asked()) async_queued_ = true;
-  if (async_queued_ && !announce_async()) limit = 0;
+  if (quorum_.take_wait_asked()) async_queued_.chosen = true;
+  if (async_queued_.any() && !announce_async()) limit = 0;
   if (one_at_a_time_ && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
   if (socket_.exec_check.pending() && !defective(Defect::kSentBehindFirstTransaction))
     limit = std::min(limit, socket_.exec_check.send_limit(queue_));

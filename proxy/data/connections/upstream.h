@@ -124,7 +124,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   void check_voters();
   // This node's AsyncGate has opened.
   void on_async_admitted() {
-    if (async_queued_) mark_dirty();
+    if (async_queued_.any()) mark_dirty();
   }
 
   // --- memory
@@ -222,10 +222,6 @@ class Upstream : public ServerConnection, protected StreamUser {
     return traits_.leased && socket_.parked_since_ms == 0 && !winds_down();
   }
   bool may_use_redis();
-  // Whether the request may change data, and be answered before a quorum has that change.
-  bool is_async_write(const Entry& entry);
-  // Call if `async_queued_`. False: nothing may be sent until on_async_admitted().
-  bool announce_async();
   void choose_copies();
   void keep_leased_reads(const Client& client, const Entry& entry);
   virtual Unfinished unfinished() { return {}; }
@@ -257,6 +253,18 @@ class Upstream : public ServerConnection, protected StreamUser {
   void send_script(std::string_view body);
   // Before it is ready: Redis may have forgotten a script since its EVALSHA was queued.
   void load_queued_scripts();
+
+  // --- upstream_async.cpp
+  // Whether the request may change data, and be answered before a quorum has that change.
+  bool is_async_write(const Entry& entry);
+  bool inherits_durability(ClientRef writer);
+  void on_async_queued(ClientRef writer);
+  // Makes unsent writes wait for a quorum if the `async` that they inherited no longer applies.
+  void raise_unsent_to_quorum();
+  // Call if `async_queued_` has any. False: nothing may be sent until on_async_admitted().
+  bool announce_async();
+  // Takes kInheritsAsyncNote back if no such write is outstanding, and none can follow.
+  void end_inherited_async();
 
   // --- upstream_replies.cpp
   void on_stream_data(const BlockRef& block, std::string_view bytes) override;
@@ -338,7 +346,12 @@ class Upstream : public ServerConnection, protected StreamUser {
   const uint8_t seat_;
   SocketState socket_;
   bool one_at_a_time_ = traits_.one_at_a_time;
-  bool async_queued_ = false;  // an `async` write has been queued since announce_async()
+  // The `async` writes that have been queued since announce_async(), by who chose their durability.
+  struct AsyncQueued {
+    bool chosen = false;     // the client, or this node's own settings
+    bool inherited = false;  // the cluster, as far as this node knows
+    bool any() const { return chosen || inherited; }
+  } async_queued_;
   uint64_t read_by_ms_ = 0;  // at a replica: whatever it has answered ran before this
 
   RequestQueue queue_;

@@ -298,8 +298,10 @@ void Upstream::become_ready() {
   // The time spent waiting for a connection is not Redis's latency.
   for (size_t i = 0; i < queue_.size(); ++i) queue_[i].start_us = worker_.now_us();
   // Requests that an earlier connection has announced may have stayed in the queue.
-  const auto is_async = [this](const Entry& entry, uint64_t) { return is_async_write(entry); };
-  async_queued_ = queue_.find(is_async).index != queue_.size();
+  async_queued_ = {};
+  for (size_t i = 0; i < queue_.size(); ++i) {
+    if (is_async_write(queue_[i])) on_async_queued(queue_[i].client);
+  }
   mark_dirty();
   backend_.on_upstream_ready(*this);
 }
@@ -539,6 +541,7 @@ void Upstream::on_tick(uint64_t now_ms) {
   }
   drop_abandoned();
   if (closed()) return;
+  if (socket_.inherited_noted) end_inherited_async();
   if (quorum_.stalled() && quorum_.due()) mark_dirty();
   check_voters();
   if (hand_over_.held()) tend_hold();

@@ -162,8 +162,9 @@ void reroute_all(Backend& backend, Cause cause, Upstream& from, std::vector<Salv
 }  // namespace
 
 bool may_return_to_replica(const Client& client, const Entry& entry) {
+  // The listener's level may have changed since a `strong` read was queued.
   return needs_no_primary(client.session.consistency) && entry.kind == EntryKind::kReply &&
-         entry.anywhere && !entry.answered() && entry.moves < kMovesMax;
+         entry.anywhere && !entry.strong && !entry.answered() && entry.moves < kMovesMax;
 }
 
 void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {
