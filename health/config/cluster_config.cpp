@@ -81,6 +81,7 @@ ClusterConfig::ClusterConfig(Settings settings, Store store)
         return found != in_flux_.end() && now_ < found->second.until;
       }) {
   local_.hold_passwords_while([this] { return holds_passwords(); });
+  use_recorded_values();
 }
 
 // Whether the present epoch has a leader that replicates the record.
@@ -108,7 +109,8 @@ void ClusterConfig::on_group(Instant now, Sight sight) {
   if (same) return;
   // The leader or epoch has changed, so drop all unanswered requests to other nodes.
   asked_.clear();
-  for (auto& each : pending_) each.second.question = 0;
+  asked_stamps_.clear();
+  for (auto& [id, each] : pending_) each.may_be_recorded |= std::exchange(each.question, 0) != 0;
   fetching_ = gathered_ = ever_applied_ = false;
   fetch_at_ = report_at_ = leading_since_ = now;
   notice_.reset();
@@ -128,6 +130,7 @@ Outbox ClusterConfig::turn(Instant now, const Disk& disk) {
       (notice_->version != record().version() || notice_->digest != record().digest())) {
     fetch(now, sight_.view.leader, notice_->version);
   }
+  settings_.keeps_record && !sight_.view.removed ? follow_initial(now) : fetch_values(now);
   follow_files(now);
   renew_login();
   // Send Redis nothing while the record is being saved. If Redis got a new password that is not on
@@ -151,6 +154,7 @@ Instant ClusterConfig::next_wakeup(Instant now) const {
   consider(reads_until_);
   consider(fetch_at_);
   consider(files_at_);
+  consider(initial_at_);
   if (store_.changed() && !store_.saving() && settings_.keeps_record)
     next = earlier_of(next, save_at_);
   if (follows()) next = earlier_of(next, report_at_);
@@ -180,7 +184,8 @@ void ClusterConfig::on_saved(Instant now, const Outcome& saved) {
 
 void ClusterConfig::note_applied() {
   if (settings_.has_redis && !local_.settled(sight_.run_id)) return;
-  ever_applied_ = gathered_;
+  if (stamp_in_force_ != values_stamp_) return;
+  ever_applied_ = gathered_ && (ever_applied_ || majority_has_saved(founded_));
   const bool current = notice_ && notice_->ready && notice_->digest == record().digest();
   if (gathered_ || current) caught_up_run_id_ = sight_.run_id;
   if (applied_ == record().version() && applied_run_id_ == sight_.run_id) return;
@@ -272,6 +277,7 @@ std::string ClusterConfig::answer(Instant now, std::string_view bytes) {
   if (question->kind == Question::Kind::kRequest) {
     return encode(serve(now, question->id, question->request));
   }
+  if (question->kind == Question::Kind::kValues) return answer_values();
   if (question->epoch != sight_.view.epoch) return {};
   if (question->kind == Question::Kind::kSurvey) {
     return local_.digest() == 0 ? std::string() : encode(survey());
@@ -293,8 +299,8 @@ void ClusterConfig::on_answer(Instant now, std::uint64_t number, std::string_vie
   const auto open = asked_.extract(number);
   if (open.empty()) return;
   const Asked& asked = open.mapped();
-  if (asked.kind == Question::Kind::kRequest)
-    return on_verdict(now, asked.id, decode_verdict(bytes));
+  if (asked.kind == Question::Kind::kRequest) return on_verdict_bytes(now, asked, bytes);
+  if (asked.kind == Question::Kind::kValues) return on_values_answer(now, asked, bytes);
   if (asked.kind == Question::Kind::kSurvey) {
     const std::optional<Survey> its = decode_survey(bytes);
     if (!its || !leads()) return;
@@ -330,6 +336,7 @@ void ClusterConfig::take_delta(const Delta& delta) {
   fetch_whole_ = !store_.record.take(delta);
   if (fetch_whole_) return;
   if (delta.whole) store_.rewrite();
+  if (delta.whole || is_in(values_name(), names)) use_recorded_values();
   // The delta may be newer than the last Notice. Update the Notice then, or turn() would see a
   // mismatch and fetch again.
   if (notice_ && notice_->version <= delta.version) {
@@ -412,6 +419,10 @@ std::vector<Note> ClusterConfig::own_notes() const {
   }
   for (auto& each : latest) notes.push_back(std::move(each.second));
   if (!disk_trouble_.empty()) notes.push_back({Note::Kind::kLimit, node + ": " + disk_trouble_});
+  if (!initial_wait_.empty()) {
+    notes.push_back({Note::Kind::kLimit,
+                     "the new cluster.initial_durability of " + node + " waits: " + initial_wait_});
+  }
   return notes;
 }
 
@@ -447,7 +458,8 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
                        differs + names + remedy});
     }
     const RecordVersion applied = each.report ? each.report->applied : RecordVersion{};
-    if (peer.member && applied != record().version() && !may_still_read(now, each)) {
+    const bool lacks_some = record().concerns_redis() && applied != record().version();
+    if (peer.member && lacks_some && !may_still_read(now, each)) {
       notes.push_back({Note::Kind::kLimit,
                        peer.id +
                            " has not confirmed the latest users and settings, so it answers " +
@@ -566,7 +578,7 @@ std::vector<Note> ClusterConfig::notes(Instant now) const {
     notes.push_back({Note::Kind::kSettings,
                      "members differ in users or settings: run azimuth doctor at a member"});
   }
-  if (settings_.has_redis && !shared() && record().version() != RecordVersion{}) {
+  if (settings_.has_redis && !shared() && record().concerns_redis()) {
     notes.push_back({Note::Kind::kLimit, settings_.node +
                                              " hears no primary with a majority, and " +
                                              "goes by the last users and settings that it knows"});

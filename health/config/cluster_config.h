@@ -22,6 +22,7 @@
 #include "conf/instant.h"
 #include "health/config/local_config.h"
 #include "health/config/messages.h"
+#include "health/config/sight.h"
 #include "health/config/startup.h"
 #include "health/config/store.h"
 #include "health/leadership/leadership.h"
@@ -37,24 +38,6 @@ struct Settings {
   Cipher cipher;
 };
 
-// What the node knows of its group.
-struct Sight {
-  struct Peer {
-    std::string id;
-    bool member = true;  // false for a witness
-    bool alive = true;
-    bool far = false;  // the peer is in another region
-  };
-  GroupView view;
-  std::vector<Peer> peers;     // the other members and witnesses
-  bool has_outsiders = false;  // some node has no Redis of its own
-  std::string run_id;          // the run id of the local Redis
-  bool adopted = true;         // the group has accepted the local Redis as its own (GroupState)
-  // The leader's gossip says that members differ in users or settings. A sidecar gets no details.
-  bool members_differ = false;
-  Duration longest_lease = {};  // the longest lease of any other member, even a removed one
-};
-
 struct Outbox {
   struct Send {
     std::string to, bytes;
@@ -67,6 +50,9 @@ struct Outbox {
   std::vector<Send> datagrams, questions;
   std::vector<std::pair<std::uint64_t, Verdict>> verdicts;  // by the id of the request
   std::vector<Event> events;
+  // ClusterConfig::values() has changed, or was loaded. The owner must answer with on_in_force().
+  bool values_changed = false;
+  std::vector<ValuesChange> values_set;  // at the leader: the changes that a majority has now saved
 };
 
 class ClusterConfig {
@@ -100,6 +86,10 @@ class ClusterConfig {
   void on_saved(Instant now, const Outcome& saved);
   // Call when the cipher's key has changed, so that the saved passwords are encrypted again.
   void reseal() { store_.rewrite(); }
+  // Sets this node's cluster.initial_durability. Call before the first turn(), and after a reload.
+  void set_initial(InitialDurability initial) { initial_ = initial; }
+  // Call once all of the node's workers use the values of this version.
+  void on_in_force(RecordVersion version);
   // Submits a request under a random `id`. Its verdict appears in the outbox after at most
   // `within`.
   void request(Instant now, std::uint64_t id, Request request, Duration within);
@@ -148,10 +138,21 @@ class ClusterConfig {
   std::vector<Note> notes(Instant now) const;
   // Whether this node leads and knows that members differ in users or settings.
   bool members_differ() const;
+  // The cluster's own values, as far as this node knows them.
+  const KnownValues& values() const { return values_; }
+  // The KnownValues::stamp() of the values that the node's workers use.
+  std::uint32_t stamp_in_force() const { return stamp_in_force_; }
+  // How long the leader may wait for other nodes before it answers a change of values.
+  Duration values_take_max() const {
+    return kValuesConfirmedWithin + milliseconds(3 * longest_lease().ms);
+  }
   const Record& record() const { return store_.record; }
   bool is_record_saved() const { return store_.saved() == record().version(); }
 
  private:
+  // The leader drops a job if the requesting node has not polled for its verdict for this long.
+  static constexpr Duration kJobTimeout = seconds(5);
+
   struct Follower {
     std::optional<Report> report;  // the follower's latest report in this epoch
     // The latest time at which a leader may have given this follower permission to serve reads.
@@ -184,6 +185,8 @@ class ClusterConfig {
     // cache whether that user needs a password.
     bool opens_or_shuts = false;
     RecordVersion first_version = {};  // the version of the first item that the change recorded
+    bool needs_all_voters = false;     // as in ValuesCheck
+    bool is_untold = false;            // the change is yet to appear in Outbox::values_set
   };
   // A request of this node's clients.
   struct Pending {
@@ -191,6 +194,7 @@ class ClusterConfig {
     Instant began, deadline, ask_at;
     std::uint64_t question = 0;  // the number of the unanswered question to the leader, or 0
     std::string why = {};        // the reason that the leader last gave for making the request wait
+    bool may_be_recorded = false;  // for Request::values: some leader may have recorded the change
   };
   // Tracks a user or setting that clients may be changing right now.
   struct Flux {
@@ -208,6 +212,11 @@ class ClusterConfig {
     Question::Kind kind;
     std::string node;
     std::uint64_t id = 0;
+  };
+  // The nodes that do not use a change of values.
+  struct Unconfirmed {
+    std::vector<std::string> silent, older;
+    bool has_living = false;  // one of `silent` is alive
   };
 
   // These functions run on every node, and are defined in cluster_config.cpp.
@@ -239,6 +248,8 @@ class ClusterConfig {
   void follow_drift();
   void lead(Instant now);
   bool may_still_read(Instant now, const Follower& each) const;
+  bool has_saved(const std::string& voter, RecordVersion version) const;
+  bool majority_has_saved(RecordVersion version) const;
   bool has_spread(Instant now, const Job& job);
   void compare(Instant now, const std::string& node, const Survey& survey);
   Survey survey() const;
@@ -250,6 +261,8 @@ class ClusterConfig {
   void advance_requests(Instant now);
   std::optional<Verdict> verdict_here(const Request& request) const;
   void on_verdict(Instant now, std::uint64_t id, const std::optional<Verdict>& verdict);
+  void on_verdict_bytes(Instant now, const Asked& asked, std::string_view bytes);
+  std::string why_no_job() const;
   Verdict serve(Instant now, std::uint64_t id, const Request& request);
   Job* open_job(std::uint64_t id);
   void begin_job(Instant now, std::uint64_t id, Request request);
@@ -271,6 +284,22 @@ class ClusterConfig {
   bool holds_passwords() const;
   void add_files_notes(std::vector<Note>& notes) const;
   void commit_files(std::uint64_t id, Job& job);
+
+  // These functions are defined in cluster_config_values.cpp.
+  void use_values(KnownValues values);
+  void use_recorded_values();
+  void fetch_values(Instant now);
+  std::string answer_values() const;
+  void on_values_answer(Instant now, const Asked& asked, std::string_view bytes);
+  void order_values(const RecordedValues& recorded);
+  void found_values();
+  std::optional<Verdict> begin_values(Instant now, std::uint64_t id, const Request& request);
+  Verdict serve_values(Instant now, std::uint64_t id, const Request& request);
+  void tell_if_saved(Job& job);
+  Unconfirmed unconfirmed(RecordVersion version) const;
+  std::uint64_t own_request_id() const;
+  void follow_initial(Instant now);
+  void on_initial_verdict(Instant now, const Verdict& verdict);
 
   const Settings settings_;
   Store store_;
@@ -341,6 +370,15 @@ class ClusterConfig {
   std::optional<Sending> sending_;
   Instant files_at_{};      // the earliest time for the next request about users_dir
   std::string files_wait_;  // why the last request about users_dir failed
+
+  KnownValues values_;
+  std::uint32_t values_stamp_ = 0, stamp_in_force_ = 0;  // of `values_`, and of what workers use
+  std::set<std::uint32_t> asked_stamps_;  // other nodes' stamps that fetch_values() has followed up
+  RecordVersion founded_;  // a majority must save this version before a new cluster has a primary
+  InitialDurability initial_ = InitialDurability::kNone;
+  std::optional<std::uint64_t> initial_request_;  // the id of the open request for `initial_`
+  Instant initial_at_{};                          // the earliest time for the next such request
+  std::string initial_wait_;                      // why the last one failed
 };
 
 }  // namespace azimuth::config

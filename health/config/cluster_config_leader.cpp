@@ -83,6 +83,7 @@ void ClusterConfig::gather(Instant now) {
     if (version > record().version()) return fetch(now, holder, version);
   }
   gathered_ = rightly_empty_ = true;
+  found_values();
   ordered_ = needed_ = record().version();
 }
 
@@ -172,6 +173,7 @@ void ClusterConfig::lead(Instant now) {
   std::erase_if(jobs_, [&](const auto& each) { return each.second.expires <= now; });
   std::erase_if(in_flux_, [&](const auto& each) { return each.second.until <= now; });
   if (store_.saved() >= ordered_) needed_ = ordered_;
+  for (auto& each : jobs_) tell_if_saved(each.second);
   ask_to_forget(now);
   const bool news = gathered_ && !store_.saving() && announced_ != record().version();
   if (news) announced_ = record().version();
@@ -204,6 +206,19 @@ bool ClusterConfig::may_still_read(Instant now, const Follower& each) const {
   return now < each.permitted + milliseconds(lease_ms * 22 / 10);
 }
 
+bool ClusterConfig::has_saved(const std::string& voter, RecordVersion version) const {
+  if (voter == settings_.node) return store_.saved() >= version;
+  const Follower* const each = find_in(followers_, voter);
+  return (each != nullptr && each->report ? each->report->saved : RecordVersion{}) >= version;
+}
+
+bool ClusterConfig::majority_has_saved(RecordVersion version) const {
+  const Electorate& electorate = sight_.view.electorate;
+  const auto copies = std::ranges::count_if(
+      electorate.voters, [&](const std::string& voter) { return has_saved(voter, version); });
+  return std::cmp_greater_equal(copies, electorate.majority());
+}
+
 bool ClusterConfig::has_spread(Instant now, const Job& job) {
   const RecordVersion record_version = job.record_version;
   if (store_.saved() < record_version || applied_ < record_version) return false;
@@ -221,17 +236,13 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
     const bool awaited = applied < needed_ || (near && now < job.captured + read_lease());
     return may_still_read(now, each) && applied < record_version && awaited;
   };
-  const auto has_saved = [&](const std::string& voter) {
-    if (voter == settings_.node) return true;
-    const std::optional<Report>& report = follower(voter).report;
-    return report && report->saved >= record_version;
-  };
-  const auto copies = std::ranges::count_if(electorate.voters, has_saved);
-  if (std::cmp_less(copies, electorate.majority()) && !defective(Defect::kConfigAnsweredEarly))
-    return false;
+  if (!majority_has_saved(record_version) && !defective(Defect::kConfigAnsweredEarly)) return false;
   // Also wait for members that were removed or are unknown to gossip: they may still be permitted
   // to serve reads.
   for (const Sight::Peer& peer : sight_.peers) follower(peer.id);
+  for (const std::string& id : electorate.voters) {
+    if (id != settings_.node) follower(id);
+  }
   for (const std::string& id : electorate.removed) follower(id);
   return std::ranges::none_of(followers_, may_read_without);
 }

@@ -15,8 +15,6 @@ namespace {
 using Step = Request::Step;
 
 constexpr Duration kAskAgainMax = milliseconds(50);
-// The leader drops a job if the requesting node has not polled for its verdict for this long.
-constexpr Duration kJobTimeout = seconds(5);
 constexpr std::size_t kJobsMax = 4096;
 constexpr Duration kInFluxFor = seconds(2);
 constexpr std::size_t kOfferedMax = 4;
@@ -62,6 +60,8 @@ void ClusterConfig::request(Instant now, std::uint64_t id, Request request, Dura
 // Returns the verdict if this node can decide it without asking the leader.
 std::optional<Verdict> ClusterConfig::verdict_here(const Request& request) const {
   const GroupView& view = sight_.view;
+  if (request.values && to_wire(*request.values).size() > kValuesChangeBytesMax)
+    return Verdict{Verdict::Kind::kRefused, "the values take more than 32 KiB"};
   if (!request.leader.empty()) {
     if (view.leader.empty() || view.leader == request.leader) return std::nullopt;
     return Verdict{Verdict::Kind::kUncertain, "the primary has moved"};
@@ -95,6 +95,7 @@ void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
   if (found == pending_.end()) return;
   Pending& each = found->second;
   const bool waits = !verdict || verdict->kind == Verdict::Kind::kWait;
+  each.may_be_recorded |= verdict ? !verdict->leader.empty() : each.question != 0;
   each.why = verdict ? verdict->why : sight_.view.leader + " does not answer";
   if (waits && now < each.deadline) {
     each.question = 0;
@@ -104,14 +105,47 @@ void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
   const bool ran = !each.request.leader.empty();
   const Verdict late{ran ? Verdict::Kind::kUncertain : Verdict::Kind::kDown,
                      sight_.view.leader.empty() ? "there is no primary" : each.why};
+  Verdict last = waits ? late : *verdict;
+  // An earlier leader may have the change on its disk, and bring it back when it is elected again.
+  if (each.request.values && each.may_be_recorded && last.kind != Verdict::Kind::kDone)
+    last.kind = Verdict::Kind::kUncertain;
   pending_.erase(found);
-  if (sending_ && sending_->id == id) return on_files_verdict(now, waits ? late : *verdict);
-  out_.verdicts.emplace_back(id, waits ? late : *verdict);
+  if (sending_ && sending_->id == id) return on_files_verdict(now, std::move(last));
+  if (initial_request_ == id) return on_initial_verdict(now, last);
+  out_.verdicts.emplace_back(id, std::move(last));
+}
+
+// Handles the bytes that another node has answered to a request.
+void ClusterConfig::on_verdict_bytes(Instant now, const Asked& asked, std::string_view bytes) {
+  std::optional<Verdict> verdict = decode_verdict(bytes);
+  const Pending* const each = find_in(pending_, asked.id);
+  // Release 0.6.0 skips Request::values, and confirms the empty change that remains.
+  if (verdict && each != nullptr && each->request.values && !verdict->takes_values) {
+    verdict = {Verdict::Kind::kRefused,
+               "the primary's node " + asked.node +
+                   " runs release 0.6.0 or older, which keeps no settings in the cluster. Upgrade "
+                   "it first"};
+  }
+  on_verdict(now, asked.id, verdict);
 }
 
 // --- at the leader
 
+// Returns why this node can begin no job now, or "".
+std::string ClusterConfig::why_no_job() const {
+  const GroupView& view = sight_.view;
+  if (jobs_.size() >= kJobsMax) return "too many changes are under way";
+  if (!leads() || !view.leading || !view.leader_ready || !may_lead() || !gathered_)
+    return "there is no primary";
+  return disk_trouble_.empty() ? "" : settings_.node + ": " + disk_trouble_;
+}
+
 Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& request) {
+  if (request.values) {
+    Verdict verdict = serve_values(now, id, request);
+    verdict.takes_values = true;
+    return verdict;
+  }
   auto found = jobs_.find(id);
   // Start the job again if the connection to Redis was lost before the values were read.
   if (found != jobs_.end() && found->second.record_version == RecordVersion{} &&
@@ -120,17 +154,14 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   }
   if (found == jobs_.end()) {
     const GroupView& view = sight_.view;
-    const bool ready = leads() && view.leading && view.leader_ready && may_lead() && gathered_;
-    std::string why;  // if several reasons apply, the last one is reported
+    std::string why = why_no_job();  // if several reasons apply, the last one is reported
     // Only a comparison shows the users that a member has and the primary lacks.
-    if (ready && request.change.align && now < leading_since_ + kFirstComparisonWithin) {
+    if (why.empty() && request.change.align && now < leading_since_ + kFirstComparisonWithin) {
       for (const Sight::Peer& peer : sight_.peers) {
         if (peer.member && peer.alive && follower(peer.id).compared.first == 0)
           why = peer.id + " was not compared with the primary yet";
       }
     }
-    if (!disk_trouble_.empty()) why = settings_.node + ": " + disk_trouble_;
-    if (!ready) why = "there is no primary";
     if (request.step == Step::kPrepare && view.handing_over) why = "the primary is moving";
     const auto may_be_overwritten = [&](const Name& user) {
       return record().find(user) == nullptr &&
@@ -138,7 +169,6 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
     };
     if (request.step == Step::kPrepare && std::ranges::any_of(owed_users_, may_be_overwritten))
       why = "the source's users are still being copied";
-    if (jobs_.size() >= kJobsMax) why = "too many changes are under way";
     if (!why.empty()) return {Verdict::Kind::kWait, why};
     begin_job(now, id, request);
     found = jobs_.find(id);
@@ -253,7 +283,8 @@ void ClusterConfig::order(const Name& name, Value value, bool in_redis) {
   const RecordVersion record_version = record().next_version(sight_.view.epoch);
   store_.record.put(name, {std::move(value), record_version, record_version});
   in_redis ? local_.adopt(name) : local_.on_item(name);
-  if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ordered_ = record_version;
+  if (name.kind == Kind::kUser || name.kind == Kind::kSetting || name.kind == Kind::kValues)
+    ordered_ = record_version;
   const auto flux = in_flux_.find(name);
   if (flux != in_flux_.end() && --flux->second.changes == 0) in_flux_.erase(flux);
   // Make lead() compare this follower with the primary again. Otherwise, if the same difference

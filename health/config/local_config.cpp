@@ -65,6 +65,7 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
     case Kind::kUserFiles:
     case Kind::kForgotten:
     case Kind::kScriptUsed:
+    case Kind::kValues:
       break;
   }
   return {};
@@ -224,6 +225,7 @@ std::optional<std::string> LocalConfig::password() const {
 // --- the record
 
 void LocalConfig::on_item(const Name& name) {
+  if (is_own(name)) return;
   const Item* const item = record_.find(name);
   Memory::Entry entry = memory_.get(name);
   refused_.erase(name);
@@ -263,12 +265,12 @@ void LocalConfig::adopt(const Name& name) {
 }
 
 bool LocalConfig::settled(std::string_view run_id) const {
-  if (record_.items().empty()) return true;
+  if (!record_.concerns_redis()) return true;
   return memory_.run_id() == run_id && due_.empty() && missed_.empty();
 }
 
 bool LocalConfig::has_users(std::string_view run_id) const {
-  if (record_.items().empty()) return true;
+  if (!record_.concerns_redis()) return true;
   // `stray` means that Redis may allow access that the cluster forbids. Of the users edited in
   // Redis's files (`doubted_`), only `default` matters here: clients may use it without logging in.
   const bool stray = doubted_.contains({Kind::kUser, "default"}) || !left_open_.empty();

@@ -60,10 +60,13 @@ void fields(auto& codec, MaybeConst<Notice> auto& m) {
 
 void fields(auto& codec, MaybeConst<Question> auto& m) {
   auto& request = m.request;
-  codec.number(m.kind, Question::Kind::kRequest), codec(m.epoch, m.since, m.id);
+  codec.number(m.kind, Question::Kind::kValues), codec(m.epoch, m.since, m.id);
   codec.number(request.step, Request::Step::kCommit), codec(request.change, request.generation);
   if (codec.more() && codec.has(request.files)) codec(request.files->from, request.files->to);
   if (codec.more()) given_block(codec, request.change);
+  if (!codec.more(request.values.has_value())) return;
+  if (codec.has(request.values)) codec(*request.values);
+  if (codec.has(request.initial)) codec(*request.initial);
 }
 
 void fields(auto& codec, MaybeConst<Survey> auto& m) {
@@ -82,7 +85,10 @@ void fields(auto& codec, MaybeConst<Verdict> auto& m) {
   codec.text(m.leader, kNameBytesMax), codec(m.epoch, m.generation);
   codec.text(m.own_user, kChangeBytesMax);
   if (codec.more()) codec(m.takes_files);
+  if (codec.more(m.takes_values)) codec(m.takes_values);
 }
+
+void fields(auto& codec, MaybeConst<ValuesAnswer> auto& m) { codec(m.known, m.is_gathered); }
 
 std::string encode(const Datagram& datagram) {
   WireWriter out;
@@ -103,6 +109,7 @@ std::string encode(const Question& question) { return to_wire(question, kQuestio
 std::string encode(const Delta& delta) { return to_wire(delta); }
 std::string encode(const Survey& survey) { return to_wire(survey); }
 std::string encode(const Verdict& verdict) { return to_wire(verdict); }
+std::string encode(const ValuesAnswer& answer) { return to_wire(answer); }
 
 std::optional<Question> decode_question(std::string_view bytes) {
   return from_wire<Question>(bytes, kQuestionPrefix);
@@ -111,6 +118,9 @@ std::optional<Delta> decode_delta(std::string_view bytes) { return from_wire<Del
 std::optional<Survey> decode_survey(std::string_view bytes) { return from_wire<Survey>(bytes); }
 std::optional<Verdict> decode_verdict(std::string_view bytes) {
   return from_wire(WireReader(bytes), Verdict{.takes_files = false});
+}
+std::optional<ValuesAnswer> decode_values_answer(std::string_view bytes) {
+  return from_wire<ValuesAnswer>(bytes);
 }
 
 }  // namespace azimuth::config

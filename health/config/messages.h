@@ -17,6 +17,7 @@
 #include "health/config/change.h"
 #include "health/config/record.h"
 #include "health/config/user_files.h"
+#include "health/config/values.h"
 
 namespace azimuth::config {
 
@@ -81,6 +82,9 @@ struct Request {
   // Set in a kCommit that comes from users_dir. No client has run a command, so the leader applies
   // the rules itself. If there are no rules, it deletes the user.
   std::optional<FilesChange> files = {};
+  // Set in a kCommit that changes the cluster's own values. `change` is then empty.
+  std::optional<ValuesChange> values = {};
+  std::optional<InitialChange> initial = {};  // set if `values` is from cluster.initial_durability
 };
 
 inline constexpr std::string_view kAligned = "all members have the primary's users and settings";
@@ -97,9 +101,10 @@ struct Verdict {
   Kind kind = Kind::kWait;
   // The reason for the verdict. After a successful request with `Change::align`, this is instead a
   // report for the operator. After a successful commit of CONFIG SET, it names any members that
-  // have skipped the change. A leader of an older release leaves both empty.
+  // have skipped the change. A leader of an older release leaves both empty. After a successful
+  // change of values, it has remarks for the operator, one per line.
   std::string why = {};
-  std::string leader = {};
+  std::string leader = {};  // in a kWait for Request::values, set once the change is recorded
   std::uint64_t epoch = 0;
   // The leader's LocalConfig::generation(). The commit uses it to detect that the client's change
   // may have been overwritten.
@@ -107,7 +112,8 @@ struct Verdict {
   // The name of the Redis user that azimuth logs in as. Pipelined changes of users share one
   // kPrepare step, but a change of this user or of `default` needs its own.
   std::string own_user = {};
-  bool takes_files = true;  // the leader's release knows Request::files
+  bool takes_files = true;    // the leader's release knows Request::files
+  bool takes_values = false;  // the leader has read Request::values
 };
 
 struct Question {
@@ -116,9 +122,10 @@ struct Question {
     kWhole,    // asks for a Delta with the whole record
     kSurvey,   // asks for a Survey
     kRequest,  // asks for the Verdict on `request`
+    kValues,   // asks for a ValuesAnswer
   };
   Kind kind = Kind::kDelta;
-  std::uint64_t epoch = 0;  // must match the receiver's epoch, except for kRequest
+  std::uint64_t epoch = 0;  // must match the receiver's epoch, except for the last two
   RecordVersion since = {};
   std::uint64_t id = 0;  // the request's id, which stays the same in retries
   Request request = {};
@@ -137,15 +144,23 @@ struct Survey {
   std::optional<std::set<Name>> filed = {};
 };
 
+// The cluster's values, for a node that has no record.
+struct ValuesAnswer {
+  KnownValues known;
+  bool is_gathered = false;  // the sender leads a majority, and has every acknowledged change
+};
+
 // Whether these bytes are meant for decode_question(), and not for another part of the node.
 bool is_question(std::string_view bytes);
 std::string encode(const Question& question);
 std::string encode(const Delta& delta);
 std::string encode(const Survey& survey);
 std::string encode(const Verdict& verdict);
+std::string encode(const ValuesAnswer& answer);
 std::optional<Question> decode_question(std::string_view bytes);
 std::optional<Delta> decode_delta(std::string_view bytes);
 std::optional<Survey> decode_survey(std::string_view bytes);
 std::optional<Verdict> decode_verdict(std::string_view bytes);
+std::optional<ValuesAnswer> decode_values_answer(std::string_view bytes);
 
 }  // namespace azimuth::config

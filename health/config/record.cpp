@@ -63,6 +63,7 @@ void Record::count(const Name& name, const Item& item, bool added) {
   if (name.kind == Kind::kUser && !item.value) {
     deleted_bytes_ = added ? deleted_bytes_ + bytes : deleted_bytes_ - bytes;
   }
+  if (is_own(name)) own_items_ = added ? own_items_ + 1 : own_items_ - 1;
   digest_ ^= digest_of(name, item);
   if (added) {
     by_revision_[item.revised] = name;

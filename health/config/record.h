@@ -1,5 +1,5 @@
 // The record that a cluster replicates: the users, settings and scripts that were set through
-// azimuth.
+// azimuth, and the cluster's own values (values.h).
 // Invariants: no two items have the same `revised` version, and version() is at least the highest
 // of these. Two records with the same version and digest hold the same items. Pure.
 #pragma once
@@ -41,6 +41,7 @@ enum class Kind : std::uint8_t {
   // Reports that a client has run the named script. It occurs only in a Change, never in the
   // record. A leader of an older release ignores it.
   kScriptUsed,
+  kValues,  // azimuth's own settings (RecordedValues in values.h); the name is empty
 };
 
 struct Name {
@@ -52,6 +53,19 @@ struct Name {
 };
 
 inline bool is_user(const Name& name) { return name.kind == Kind::kUser; }
+
+inline Name values_name() { return {Kind::kValues, {}}; }
+// The record has this setting while the cluster's durability is `quorum`. This release skips it.
+// Release 0.6.0 gives it to its Redis, and reports the refusal with the first 40 bytes of the name
+// and then the whole name. Do not reword it: records on disk have it.
+inline constexpr std::string_view kQuorumMarker =
+    "the cluster's setting durability=quorum. Azimuth 0.6.0 ignores it: upgrade, or set it in its "
+    "file";
+inline Name quorum_marker() { return {Kind::kSetting, std::string(kQuorumMarker)}; }
+// Whether the item is for azimuth itself, and never reaches Redis.
+inline bool is_own(const Name& name) {
+  return name.kind == Kind::kValues || (name.kind == Kind::kSetting && name.text == kQuorumMarker);
+}
 
 // An unset Value means that Redis has no such user or setting.
 using Value = std::optional<std::string>;
@@ -92,6 +106,8 @@ class Record {
   // The value of the item called `name`; empty if the item is missing or has no value.
   std::string text_of(const Name& name) const;
   const std::map<Name, Item>& items() const { return items_; }
+  // Whether the record has any item that is not is_own().
+  bool concerns_redis() const { return items_.size() > own_items_; }
   RecordVersion version() const { return version_; }
   // A hash of all names and versions. It omits the values, so it reveals no secret.
   std::uint64_t digest() const { return digest_; }
@@ -120,7 +136,7 @@ class Record {
   std::map<RecordVersion, Name> by_revision_;
   RecordVersion version_;
   std::uint64_t digest_ = 0;
-  std::size_t bytes_ = 0, deleted_bytes_ = 0, script_bytes_ = 0;
+  std::size_t bytes_ = 0, deleted_bytes_ = 0, script_bytes_ = 0, own_items_ = 0;
 };
 
 // The value of Kind::kForgotten is a list of hashes, oldest first. Each time deleted users are

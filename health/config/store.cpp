@@ -98,6 +98,8 @@ bool Store::read_frame(std::string_view payload, const Cipher& cipher) {
   for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count) {
     if (auto password = cipher.open(in.text(payload.size()))) passwords.push_back(*password);
   }
+  initial.reset();
+  if (!in.at_end()) Decoder{in}(initial.emplace());
   return in.ok();
 }
 
@@ -113,6 +115,7 @@ Save Store::begin_save(const Cipher& cipher) {
   memory.write(payload, whole);
   payload.number(passwords.size());
   for (const std::string& each : passwords) payload.text(cipher.seal(each));
+  if (initial) Encoder{payload}(*initial);
   WireWriter frame;
   if (whole) frame.raw(kHeader);
   frame.text(payload.bytes());

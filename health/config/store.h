@@ -16,6 +16,7 @@
 
 #include "conf/result.h"
 #include "health/config/record.h"
+#include "health/config/values.h"
 
 namespace azimuth::config {
 
@@ -108,6 +109,8 @@ class Store {
   // The passwords that azimuth's own user has had, the latest first. They are kept because Redis
   // may restart from an outdated file that requires any of them.
   std::vector<std::string> passwords;
+  // Call rewrite() after a change. Release 0.6.0 skips this field, and drops it when it saves.
+  std::optional<InitialMemory> initial;
 
   // Makes the next save replace the whole file, instead of appending to it. Call after an item was
   // removed or the record replaced, and after a change of the cipher's key.

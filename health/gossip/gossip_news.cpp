@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <tuple>
 #include <utility>
 
 #include "conf/limits.h"
@@ -30,6 +31,17 @@ constexpr unsigned kAskedMax = 5;
 // Once this node has joined, the interval between attempts to reach seeds grows by this factor.
 constexpr std::int64_t kSeedPatience = 5;
 constexpr std::size_t kSeedsAtOnce = 3;
+
+// Copies the fields about the cluster's values, which release 0.6.0 drops from the records that it
+// forwards. Returns whether `to` has changed.
+bool copy_values_fields(const NodeRecord& from, NodeRecord& to) {
+  const auto fields_of = [](auto& record) {
+    return std::tie(record.takes_values, record.splits, record.has_unmerged, record.values_stamp);
+  };
+  if (!from.takes_values || fields_of(from) == fields_of(to)) return false;
+  fields_of(to) = fields_of(from);
+  return true;
+}
 
 }  // namespace
 
@@ -63,10 +75,14 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
     const NodeRecord before = std::exchange(node->record, record);
     // Release 0.5.0 drops `leases_reads` from the records that it forwards.
     if (record.boot == before.boot) node->record.leases_reads |= before.leases_reads;
+    if (record.boot == before.boot && !record.takes_values)
+      copy_values_fields(before, node->record);
     node->record.status = before.status;
   } else if (direct) {
     node->record.offset = record.offset;
     if (record.leases_reads && !std::exchange(node->record.leases_reads, true))
+      emit(News::kUpdated, record.id);
+    if (record.version == known.version && copy_values_fields(record, node->record))
       emit(News::kUpdated, record.id);
   }
   if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes_.enqueue(*node);

@@ -41,6 +41,9 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {2147483648, &NodeRecord::has_aof},
     {4294967296, &NodeRecord::syncs_each_write},
     {8589934592, &NodeRecord::needs_quorum},
+    {17179869184, &NodeRecord::takes_values},
+    {34359738368, &NodeRecord::splits},
+    {68719476736, &NodeRecord::has_unmerged},
 };
 
 // Encodes or decodes a text. The decoder accepts only printable ASCII without spaces.
@@ -86,8 +89,8 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   if (codec.more()) codec(m.founding);
   if (codec.more()) codec(m.release);
   if (codec.more()) codec.text(m.listing, kGossipAddressBytesMax - m.address.size());
-  const bool has_condition =
-      m.impairment != Impairment{} || m.slow_save_tenths != 0 || m.lossless_from != 0;
+  const bool has_condition = m.impairment != Impairment{} || m.slow_save_tenths != 0 ||
+                             m.lossless_from != 0 || m.values_stamp != 0;
   const bool has_needs = has_condition || m.needs != CopyNeeds{};
   if (codec.more(has_needs || m.lease_ms != 0)) codec(m.lease_ms);
   if (codec.more(has_needs)) codec(m.needs.databases, m.needs.format, m.needs.modules);
@@ -98,7 +101,11 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   // A record's size limit has no room of its own for `lossless_from`, which takes up to ten bytes.
   // So the field is sent only if the four names leave ten bytes of their maximum length unused.
   const std::size_t names = m.id.size() + m.zone.size() + m.region.size() + m.leader.size();
-  if (codec.more(m.lossless_from != 0 && names + 10 <= 4 * kNameBytesMax)) codec(m.lossless_from);
+  // The same holds for `values_stamp`, which takes five more, and for its flags, which take one.
+  const bool has_stamp = m.values_stamp != 0 && names + 16 <= 4 * kNameBytesMax;
+  if (codec.more(has_stamp || (m.lossless_from != 0 && names + 10 <= 4 * kNameBytesMax)))
+    codec(m.lossless_from);
+  if (codec.more(has_stamp)) codec(m.values_stamp);
 }
 
 // GossipHead::kind is not among these fields, because packet_start() encodes it.

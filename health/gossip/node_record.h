@@ -91,6 +91,12 @@ struct NodeRecord {
   bool syncs_each_write = false;  // as in LocalRedis
   // A listener asks for `quorum` writes or `strong` reads, or clients send them regularly.
   bool needs_quorum = false;
+  // Its release uses the cluster's values (health/config/cluster_values.md). The next three fields
+  // are valid if this is set. Releases up to 0.6.0 neither send nor forward them.
+  bool takes_values = false;
+  bool splits = false;             // it has partition = "merge" in force
+  bool has_unmerged = false;       // it has writes that are still to be merged into the primary
+  std::uint32_t values_stamp = 0;  // a hash of the values that it uses; 0 if there are none
   std::uint32_t features = kFeaturesOf050;  // a subset of those bits
 
   // Whether the node's release is older than 0.5.0, and so cannot be in one cluster with this one.

@@ -21,7 +21,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
   if (self.member) self.lease_ms = settings.cluster->lease_ms;
-  self.leases_reads = self.tells_disk = true;
+  self.leases_reads = self.tells_disk = self.takes_values = true;
   self.keeps_history = self.takes_part();
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
@@ -254,6 +254,9 @@ void Group::share_facts(Instant now) {
   record.leader = published_.leader;
   record.wants_vote = leadership_.wants_vote();
   record.needs_quorum = leadership_.core().settings.expects_quorum || quorum_use_.is_regular(now);
+  record.splits = leadership_.core().settings.splits;
+  record.has_unmerged = merges_.pending();
+  record.values_stamp = config_.standing().values_stamp;
   share_condition(now, record);
   record.has_state = barrier_.state().electorate.version > 0;
   if (!is_sidecar()) {

@@ -362,17 +362,37 @@ void follow_history(std::vector<Fork>& forks, const NodeRecord& leader, std::uin
   while (forks.size() > kForksMax) forks.erase(forks.begin());
 }
 
+namespace {
+
+// Adds what the leader needs to know of `node` in order to check a change of the cluster's values.
+void add_for_values_check(const NodeRecord& node, config::Sight& sight) {
+  sight.splits = sight.splits || (node.splits && sight.view.electorate.has(node.id));
+  if (!node.member || sight.view.electorate.removes(node.id)) return;
+  if (node.has_unmerged) sight.unmerged.push_back(node.id);
+  sight.places.insert({node.id, node.zone, node.region});
+}
+
+}  // namespace
+
 config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeRecord*>& others,
                            const GroupView& view) {
   config::Sight sight{view, {}, false, {}};
+  const bool leads = view.leader == self.id;
+  if (leads) add_for_values_check(self, sight);
   for (const NodeRecord* each : others) {
-    if (each->status == NodeStatus::kLeft || is_foreign(self.founding, *each)) continue;
+    if (is_foreign(self.founding, *each)) continue;
+    if (leads) add_for_values_check(*each, sight);
+    if (each->status == NodeStatus::kLeft) continue;
     const bool out = view.electorate.removes(each->id);
     sight.has_outsiders = sight.has_outsiders || ((!each->member || out) && each->lives());
     sight.longest_lease = std::max(sight.longest_lease, milliseconds(each->lease_ms));
     if (each->id == view.leader) sight.members_differ = each->members_differ;
-    if (out || !each->takes_part()) continue;
-    sight.peers.push_back({each->id, each->member, each->lives(), each->region != self.region});
+    const bool is_peer = !out && each->takes_part();
+    if (!is_peer && (!leads || (out && !each->lives()))) continue;
+    (is_peer ? sight.peers : sight.sidecars)
+        .push_back({each->id, each->member, each->lives(), each->region != self.region,
+                    each->readable && each->epoch == view.epoch, each->takes_values,
+                    each->values_stamp});
   }
   return sight;
 }

@@ -38,6 +38,7 @@ ConfigKeeper::ConfigKeeper(uv_loop_t* loop, const Settings& settings, const Stat
                   machine_->reseal();
                   turns_.run();
                 })},
+      initial_(settings.cluster->initial_durability),
       file_(file),
       messenger_(messenger),
       redis_(redis),
@@ -55,6 +56,7 @@ Outcome ConfigKeeper::open() {
   // Encrypt the passwords again, since the cluster key may have changed while the node was down.
   if (!store->passwords.empty()) store->rewrite();
   machine_ = std::make_unique<config::ClusterConfig>(settings_, std::move(*store));
+  machine_->set_initial(initial_);
   return Done{};
 }
 
@@ -85,15 +87,19 @@ void ConfigKeeper::on_group(const GroupView& view, const GroupState& state, bool
   const std::string& run_id = redis_.reported_facts().run_id;
   const bool in_sync = !view.leading && is_readable(redis_.reported_facts(), view);
   machine_->redis().on_data(state, redis_.reported_facts(), view, in_sync);
+  const NodeRecord& self = messenger_.gossip().self();
+  const std::pair merging(self.splits, self.has_unmerged);
+  peers_changed = std::exchange(own_merging_, merging) != merging || peers_changed;
   if (!peers_changed && view == sight_.view && run_id == sight_.run_id && adopted == sight_.adopted)
     return;
   if (peers_changed || view.electorate != sight_.view.electorate ||
-      view.leader != sight_.view.leader) {
-    sight_ = config_sight(messenger_.gossip().self(), messenger_.gossip().nodes(), view);
+      view.leader != sight_.view.leader || view.epoch != sight_.view.epoch) {
+    sight_ = config_sight(self, messenger_.gossip().nodes(), view);
   }
   sight_.view = view;
   sight_.run_id = run_id;
   sight_.adopted = adopted;
+  sight_.is_new = state.forks.empty();
   // Redis has a new run id, so reconnect. If the old process vanished with its machine, the old
   // connection would still look open.
   if (run_id != connected_to_ && !connected_to_.empty()) disconnect();
@@ -118,15 +124,27 @@ std::string ConfigKeeper::answer(std::string_view question) {
 void ConfigKeeper::request(config::Request request, Duration within, TakeVerdict take) {
   if (alone_) {
     using Kind = config::Verdict::Kind;
+    if (request.values) return take({Kind::kRefused, "`azimuth leave` has dissolved the cluster"});
     return take({request.step == config::Request::Step::kCommit ? Kind::kDone : Kind::kAlone});
   }
   // Extend the timeout for a commit. If a member does not confirm the change, the commit must wait
   // until that member's time-limited permission to serve reads has expired.
   if (!request.leader.empty() || request.change.align)
     within = within + milliseconds(3 * machine_->longest_lease().ms);
+  if (request.values) within = within + machine_->values_take_max();
   const std::uint64_t id = random_();
   requests_.emplace(id, std::move(take));
   machine_->request(clock_now(), id, std::move(request), within);
+  turns_.run();
+}
+
+void ConfigKeeper::set_settings(const Settings& settings) {
+  machine_->set_initial(settings.cluster->initial_durability);
+  turns_.run();
+}
+
+void ConfigKeeper::on_in_force(config::RecordVersion version) {
+  machine_->on_in_force(version);
   turns_.run();
 }
 
@@ -204,9 +222,10 @@ void ConfigKeeper::publish(Instant now) {
   const bool worked = std::exchange(login_works_, machine_->login_works());
   if (login_works_ && !worked) redis_.control().on_login_works();
   const bool replica = settings_.has_redis && sight_.view.leader != settings_.node;
-  const Standing standing{machine_->may_lead(),    replica && now >= until,
-                          machine_->reluctant(),   machine_->members_differ(),
-                          machine_->users_alike(), machine_->caught_up()};
+  const Standing standing{machine_->may_lead(),      replica && now >= until,
+                          machine_->reluctant(),     machine_->members_differ(),
+                          machine_->users_alike(),   machine_->caught_up(),
+                          machine_->stamp_in_force()};
   if (std::exchange(standing_, standing) != standing) hooks_.on_news();
 }
 
@@ -217,6 +236,8 @@ void ConfigKeeper::carry_out(config::Outbox outbox) {
   }
   send(outbox.commands);
   if (outbox.applied) hooks_.on_applied();
+  if (outbox.values_changed) hooks_.on_values();
+  for (const config::ValuesChange& change : outbox.values_set) hooks_.on_values_set(change);
   for (const config::Outbox::Send& each : outbox.datagrams) {
     messenger_.send(DatagramKind::kConfig, messenger_.address_of(each.to), each.bytes);
   }

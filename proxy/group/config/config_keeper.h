@@ -46,6 +46,11 @@ class ConfigKeeper {
     std::function<void(const std::string& password)> on_password;
     // Called when standing() has changed.
     std::function<void()> on_news = {};
+    // Called when values() has changed, and after start() if cluster.config has values. Each call
+    // must be answered with on_in_force().
+    std::function<void()> on_values = {};
+    // Called at the leader, at most once for each change of values, when a majority has saved it.
+    std::function<void(const config::ValuesChange&)> on_values_set = {};
   };
 
   // All references must outlive this object.
@@ -65,8 +70,13 @@ class ConfigKeeper {
   std::string answer(std::string_view question);
   // Submits `request`, and calls `take` once with the result, unless the node stops first. The
   // timeout is `within`. That timeout is extended by three times the longest lease if the request
-  // commits a client's change, or aligns the members' settings.
+  // commits a client's change, or aligns the members' settings. A change of values gets 3 s more.
   void request(config::Request request, Duration within, TakeVerdict take);
+  // Takes cluster.initial_durability from `settings`. Call after each reload.
+  void set_settings(const Settings& settings);
+  // Call once all workers use the values of this values_version(). Until then the local Redis is
+  // not promoted, and the node does not confirm the change.
+  void on_in_force(config::RecordVersion version);
   // Sets azimuth's own login from the settings, and returns the password to log in with.
   std::string set_login(const RedisSettings& redis);
   // Sets the user definitions that were read from the files in cluster.users_dir.
@@ -91,11 +101,15 @@ class ConfigKeeper {
     bool may_lead = false;  // the local Redis has the cluster's users and settings
     bool outdated = false;  // this replica's permission to serve reads has run out
     bool reluctant = false, members_differ = false, users_alike = false;
-    bool caught_up = false;  // the local Redis was sent all of the cluster's changes
+    bool caught_up = false;          // the local Redis was sent all of the cluster's changes
+    std::uint32_t values_stamp = 0;  // as in NodeRecord
     friend bool operator==(const Standing&, const Standing&) = default;
   };
   const Standing& standing() const { return standing_; }
   std::vector<config::Note> notes() const;
+  // The cluster's values, as far as this node knows them. The version is zero if there are none.
+  const ClusterValues& values() const { return machine_->values().values; }
+  config::RecordVersion values_version() const { return machine_->values().version; }
   const config::Record& record() const { return machine_->record(); }
   bool is_record_saved() const { return machine_->is_record_saved(); }
   // Returns the time at which the running save of cluster.config began, or kNever if none is
@@ -112,6 +126,7 @@ class ConfigKeeper {
   void disconnect();
 
   config::Settings settings_;
+  const InitialDurability initial_;  // as the node has started with
   const StateFile& file_;
   Messenger& messenger_;
   MemberRedis& redis_;
@@ -122,6 +137,8 @@ class ConfigKeeper {
 
   std::unique_ptr<config::ClusterConfig> machine_;
   config::Sight sight_;
+  std::pair<bool, bool>
+      own_merging_;  // this node's NodeRecord::splits and has_unmerged in `sight_`
   Standing standing_;
   std::string password_;
   bool login_works_ = false;
