@@ -307,13 +307,4 @@ void add_durability_option(Command& command, InitialDurability& into) {
                  });
 }
 
-void add_durability_option(Command& command, Durability& into) {
-  command.option("--durability", "LEVEL", "async (default), or quorum: no write is lost or missed",
-                 [&into](const std::string& value) {
-                   const std::optional<Durability> level = parse_durability(value);
-                   into = level.value_or(into);
-                   return level ? "" : "takes async or quorum";
-                 });
-}
-
 }  // namespace azimuth::cli

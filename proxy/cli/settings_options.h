@@ -42,7 +42,6 @@ struct SettingsArguments {
 Option& add_settings_options(Command& command, SettingsArguments& arguments);
 
 // Adds the option --durability, for a command that writes settings.
-void add_durability_option(Command& command, Durability& into);
 void add_durability_option(Command& command, InitialDurability& into);
 
 // Parses the settings file and applies `arguments`. Ignores errors, which load_settings() reports

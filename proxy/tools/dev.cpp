@@ -34,6 +34,7 @@ constexpr Duration kDevStartsWithin = seconds(30);
 // How long to wait for the nodes to exit after SIGTERM. This is longer than azimuth's default drain
 // timeout, so that a normal shutdown can finish.
 constexpr Duration kDevStopsWithin = seconds(15);
+constexpr Duration kDurabilityChangesWithin = seconds(5);
 constexpr Duration kAzimuthAgainAfter = milliseconds(1500);
 // How many times a zone's azimuth is started before `azimuth dev` gives up at start-up. Retries are
 // needed because another process may take the port chosen for Redis before Redis binds it.
@@ -116,8 +117,6 @@ class TemporaryDirectory {
   int life_ = -1;
   int janitor_ = 0;
 };
-
-constexpr Duration kDurabilityChangesWithin = seconds(5);
 
 // Tracks which zone is the primary. After a failover, it reports which zone took over and how long
 // the failover lasted.
@@ -270,7 +269,7 @@ class Dev {
     const Instant deadline = clock_now() + kDurabilityChangesWithin;
     while (!exit_code_ && !has_durability(zones_, options_.durability) && goes_on()) {
       if (clock_now() < deadline) continue;
-      const std::string wanted(to_string(options_.durability));
+      const std::string wanted(name_of(kInitialDurabilityNames, options_.durability));
       return say("the cluster in " + directory_ + " has kept a durability other than " + wanted +
                  "; to change it: azimuth config set durability " + wanted +
                  " --addr 127.0.0.1:" + std::to_string(zones_[0]->admin_port));

@@ -13,7 +13,7 @@
 #include <cstdint>
 #include <string>
 
-#include "conf/consistency.h"
+#include "conf/settings.h"
 
 namespace azimuth {
 
@@ -24,7 +24,8 @@ struct DevOptions {
   uint16_t base_port = 6380;  // clients connect to base_port, base_port + 1, ...
   std::string directory;      // if empty, a temporary directory is used and Redis saves no data
   bool verbose = false;       // the nodes log to standard error instead of their files
-  Durability durability = Durability::kAsync;  // of the cluster, or of a single zone's listeners
+  // Of the cluster, or of a single zone's listeners. Never kNone.
+  InitialDurability durability = InitialDurability::kAsync;
 };
 
 // Returns the exit code: 0 after a signal, 1 if a process failed, or 2 if the options cannot be

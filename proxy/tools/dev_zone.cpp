@@ -79,7 +79,8 @@ Result<std::string> secret_in(const std::string& path, size_t bytes) {
 }
 
 std::string settings_text(const DevZone& zone, const std::string& seeds, size_t members,
-                          const std::string& key_file, bool keeps_data, Durability durability) {
+                          const std::string& key_file, bool keeps_data,
+                          InitialDurability durability) {
   std::string text;
   const auto line = [&text](std::string_view key, const std::string& value) {
     text.append(key).append(" = ").append(value).append("\n");
@@ -97,8 +98,8 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   const auto listen_at = [&](uint16_t port) {
     text += "\n[[listen]]\n";
     line("address", quoted(at(port)));
-    if (members == 1 && durability != Durability::kAsync)
-      line("durability", quoted(to_string(durability)));
+    if (members == 1 && durability != InitialDurability::kAsync)
+      line("durability", quoted(name_of(kInitialDurabilityNames, durability)));
   };
   listen_at(zone.listen_port);
   listen_at(zone.rest_port);
@@ -113,7 +114,7 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   line("seeds", "[" + seeds + "]");
   line("bootstrap_expect", std::to_string(members));
   line("key_file", quoted(key_file));
-  line("initial_durability", quoted(to_string(durability)));
+  line("initial_durability", quoted(name_of(kInitialDurabilityNames, durability)));
   return text;
 }
 
@@ -195,7 +196,7 @@ std::vector<uint16_t> ports_of(const DevZones& zones) {
 }
 
 Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data,
-                       Durability durability) {
+                       InitialDurability durability) {
   const std::string key_file = directory + "/cluster.key";
   if (zones.size() > 1) {
     if (const Result<std::string> key = secret_in(key_file, 32); !key.ok()) return key.error();
@@ -256,10 +257,11 @@ bool is_whole(const DevZones& zones) {
   return std::count_if(members.begin(), members.end(), is_ready) == std::ssize(zones);
 }
 
-bool has_durability(const DevZones& zones, Durability durability) {
+bool has_durability(const DevZones& zones, InitialDurability durability) {
   return std::ranges::all_of(zones, [durability](const auto& zone) {
     const Json by_address = member(status_of_zone(*zone), "durability");
-    return text_of(by_address, at(zone->listen_port).c_str()) == to_string(durability);
+    return text_of(by_address, at(zone->listen_port).c_str()) ==
+           name_of(kInitialDurabilityNames, durability);
   });
 }
 

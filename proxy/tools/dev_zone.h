@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "conf/consistency.h"
 #include "conf/instant.h"
 #include "conf/result.h"
+#include "conf/settings.h"
 #include "proxy/control/system/child.h"
 
 namespace azimuth {
@@ -49,7 +49,7 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
 std::vector<uint16_t> ports_of(const DevZones& zones);
 // Writes each zone's settings file. For a cluster, also creates the key file if it is missing.
 Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data,
-                       Durability durability);
+                       InitialDurability durability);
 
 // Returns the PID of the zone's redis-server, or 0 if it is not running.
 int redis_process_of(const DevZone& zone);
@@ -64,7 +64,7 @@ std::string rest_token(const DevZone& zone);
 // losing data.
 bool is_whole(const DevZones& zones);
 // Whether each zone reports that its client port has `durability`.
-bool has_durability(const DevZones& zones, Durability durability);
+bool has_durability(const DevZones& zones, InitialDurability durability);
 // Returns the current epoch if the zone's azimuth reports itself as the primary, and otherwise 0.
 uint64_t epoch_led_by(const DevZone& zone);
 

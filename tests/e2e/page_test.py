@@ -138,9 +138,9 @@ def the_durability_releases_backup_and_certificates_are_shown(stage):
             run("backup", os.path.join(harness.directory(), "shown.rdb"))
             page.wait_text("#setup", "writes wait for the replicas")
             page.wait_text("#setup", "just now")
-            assert "Durability: quorum. Last backup: " in run("top")
+            assert "Durability: quorum. Last backup: " in run("top", "--once")
 
-            identity = Authority("page").issue("localhost")
+            identity = Authority(harness.directory()).issue()
             odd.kill()
             odd.more_text = (f'[[listen]]\naddress = "127.0.0.1:{harness.free_port()}"\ndurability = "async"\n'
                              f'tls_cert_file = "{identity.cert}"\ntls_key_file = "{identity.key}"\n')
