@@ -295,6 +295,7 @@ class ClusterConfig {
   void found_values();
   std::optional<Verdict> begin_values(Instant now, std::uint64_t id, const Request& request);
   Verdict serve_values(Instant now, std::uint64_t id, const Request& request);
+  std::string voter_without(RecordVersion version) const;
   void tell_if_saved(Job& job);
   Unconfirmed unconfirmed(RecordVersion version) const;
   std::uint64_t own_request_id() const;

@@ -117,7 +117,8 @@ std::optional<Verdict> ClusterConfig::begin_values(Instant now, std::uint64_t id
   const ClusterValues due = recorded.due(id, change, request.initial);
   // The first leader of a repeated request may have ended before all voters had saved it.
   const bool is_repeated = is_in(id, recorded.requests);
-  const ValuesCheck check = check_change(recorded.values, due, sight_);
+  const ValuesCheck check =
+      check_change(recorded.values, due, voter_without(values_.version).empty(), sight_);
   if (!check.refusal.empty()) {
     const bool may_pass = !check.is_lasting && now < leading_since_ + kReplicasSyncWithin;
     return Verdict{may_pass ? Verdict::Kind::kWait : Verdict::Kind::kRefused, check.refusal};
@@ -147,10 +148,9 @@ Verdict ClusterConfig::serve_values(Instant now, std::uint64_t id, const Request
     return Verdict{Verdict::Kind::kWait, std::move(why), settings_.node};
   };
   if (!has_spread(now, job)) return waits("no majority was seen to have it on disk");
-  for (const std::string& voter : sight_.view.electorate.voters) {
-    if (job.needs_all_voters && !has_saved(voter, job.record_version))
-      return waits(voter + " was not seen to have it on disk, and could lead a split without it");
-  }
+  if (const std::string voter = voter_without(job.record_version);
+      job.needs_all_voters && !voter.empty())
+    return waits(voter + " has not confirmed it, and could lead one side of a split without it");
   const Unconfirmed nodes = unconfirmed(job.record_version);
   if (nodes.has_living && now < job.captured + kValuesConfirmedWithin)
     return waits(line_naming("not confirmed yet by", nodes.silent));
@@ -168,6 +168,16 @@ Verdict ClusterConfig::serve_values(Instant now, std::uint64_t id, const Request
   std::erase(lines, "");
   jobs_.erase(id);
   return {Verdict::Kind::kDone, joined(lines, "\n")};
+}
+
+// Returns another voter that is not known to have saved `version` and to use it, or "".
+std::string ClusterConfig::voter_without(RecordVersion version) const {
+  for (const std::string& voter : sight_.view.electorate.voters) {
+    const Follower* const each = find_in(followers_, voter);
+    const bool uses_it = each != nullptr && each->report && each->report->applied >= version;
+    if (voter != settings_.node && !(uses_it && has_saved(voter, version))) return voter;
+  }
+  return {};
 }
 
 void ClusterConfig::tell_if_saved(Job& job) {

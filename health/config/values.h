@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "conf/instant.h"
 #include "conf/settings.h"
 #include "health/config/record.h"
 

@@ -80,7 +80,7 @@ std::string remark_on_places(const std::vector<std::string>& prefer, const Sight
 }  // namespace
 
 ValuesCheck check_change(const ClusterValues& present, const ClusterValues& change,
-                         const Sight& sight) {
+                         bool is_everywhere, const Sight& sight) {
   ClusterValues wanted = change;
   wanted.insert(present.begin(), present.end());
   if (const Outcome valid = check_cluster_values(wanted); !valid.ok())
@@ -94,8 +94,13 @@ ValuesCheck check_change(const ClusterValues& present, const ClusterValues& chan
   const bool merged = before.cluster->partition == Partition::kMerge;
   const bool moves_partition = before.cluster->partition != after.cluster->partition;
 
+  // An operator may repeat a change to `quorum` that was uncertain, and will trust the second OK.
+  const bool repeats_quorum =
+      !is_everywhere && change.contains(kDurabilityKey) && is.durability == Durability::kQuorum;
+
   ValuesCheck check;
-  check.needs_all_voters = (merged || sight.splits) && (to_quorum || moves_partition);
+  check.needs_all_voters =
+      (merged || sight.splits) && (to_quorum || repeats_quorum || moves_partition);
   if (to_quorum || to_strong)
     check.refusal = why_too_few_copies(sight, to_quorum ? "`quorum` writes" : "`strong` reads");
   if (check.refusal.empty() && merged && moves_partition) check.refusal = why_no_pause(sight);
