@@ -11,6 +11,7 @@ from typing import Any
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
 
 import netns  # noqa: E402
+import pki  # noqa: E402
 from harness import Stage, directory, only_azimuth, server_has, wait_until  # noqa: E402
 from machines import ORDINARY_USER, Machine  # noqa: E402
 from manual_reader import (ALL_IN_SYNC, MANUAL, PATIENCE_SECONDS, Reader, Step, reader_at, steps_in,  # noqa: E402
@@ -18,6 +19,15 @@ from manual_reader import (ALL_IN_SYNC, MANUAL, PATIENCE_SECONDS, Reader, Step, 
 
 PASSWORD = "s3cret"
 SEARCH_MODULE = "/usr/lib/redis/modules/redisearch.so"
+PRODUCTION_OPTIONS = re.compile(r" +--(?:(?:tls-cert|tls-key|tls --cacert|sentinel|admin|maxmemory) \S+"
+                                r"|prepare-host|sentinel-auth|daily-backups)")
+
+
+def follow_plainly(reader: Reader, heading: str) -> None:
+    """Follows a section of machines.md without its options for production, as the other pages assume."""
+    for step in steps_of("machines.md", heading):
+        command, *output = (PRODUCTION_OPTIONS.sub("", line) for line in (step.command, *step.output))
+        reader.take(Step(step.machine, command, output))
 
 
 def start_redis(machine: Machine, lines: str = "") -> None:
@@ -69,7 +79,7 @@ def the_tutorial(stage: Stage) -> None:
 def a_new_cluster_and_its_operation(stage: Stage) -> None:
     with reader_at(stage, "abcd") as reader:
         for heading in ("A new cluster", "Check the cluster"):
-            reader.follow("machines.md", heading)
+            follow_plainly(reader, heading)
         reader.take(Step("a", "export REDISCLI_AUTH=$(sudo cat /etc/azimuth/redis.password)", []))
         for page, heading in (("security.md", "Add a user"), ("security.md", "Change a password"),
                               ("settings.md", "Set, show and unset"),
@@ -84,8 +94,16 @@ def a_new_cluster_and_its_operation(stage: Stage) -> None:
 @only_azimuth
 def the_way_to_production_ends_with_the_account_of_a_failover(stage: Stage) -> None:
     with reader_at(stage, "abc") as reader:
-        for heading in ("A new cluster", "Check the cluster", "Connect", "Back up"):
+        authority = pki.Authority(directory())
+        for machine in reader.machines.values():
+            identity = authority.issue(machine.name, hosts=f"IP:{machine.address}")
+            for source, name in zip(identity, ("server.crt", "server.key", "ca.crt")):
+                shutil.copy(source, machine.root / "run/home" / name)
+        for heading in ("A new cluster", "Check the cluster", "Connect"):
             reader.follow("machines.md", heading)
+        # The guide's own backup needs the real systemd, and is played by tests/lab/systemd_test.py.
+        reader.take(Step("a", "sudo azimuth backup first.rdb", ["first.rdb: ... from the replica ..., checked"]))
+        reader.take(Step("a", "sudo azimuth restore first.rdb --yes", ["...", "restored: ..."]))
         reader.take(ALL_IN_SYNC)
         reader.machines["a"].power_off()
         reader.follow("machines.md", "Did the failover lose anything?")
@@ -95,7 +113,7 @@ class Rescue:
     """Follows "Keys were deleted by mistake" at the member a of a new cluster."""
 
     def __init__(self, reader: Reader) -> None:
-        reader.follow("machines.md", "A new cluster")
+        follow_plainly(reader, "A new cluster")
         self.reader, self.a = reader, reader.machines["a"]
         self.home = self.a.root / "run/home"
         self.password = (self.a.root / "etc/azimuth/redis.password").read_text().strip()

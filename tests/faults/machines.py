@@ -26,6 +26,8 @@ BOOT = """
 mount --bind "$2" "$1/run/bin/azimuth"
 mount --bind "$1/etc" /etc; mount --bind "$1/lib" /var/lib; mount --rbind "$1/run" /run
 echo "$3" > /proc/sys/kernel/hostname
+# `--prepare-host` must not change the real kernel's setting.
+cat /proc/sys/vm/overcommit_memory > "$1/overcommit"; mount --bind "$1/overcommit" /proc/sys/vm/overcommit_memory
 touch /run/booted
 while :; do sleep 1000 & wait; done
 """

@@ -7,8 +7,11 @@ third adopts Debian's Redis, whose AOF the service must read after a power cut.
 """
 # load: 345 s, 20 % of a core
 # full: release --build BUILD
+import contextlib
 import json
 import re
+import socket
+import ssl
 import subprocess
 import tempfile
 import tomllib
@@ -23,13 +26,14 @@ import harness
 import pki
 from debian_package import add_package_options, package_of
 from harness import Stage, test
-from manual_reader import blocks
+from manual_reader import MANUAL, ONLY_LOOKS, Step, blocks, placeholders_in, steps_in
 from resp import Client
 
 GUIDE = "machines.md"
+COMMANDS_MAX = 20
+BACKUPS = "/var/backups/azimuth"
 SETTINGS = "/etc/azimuth/azimuth.toml"
 LOGIN = "export REDISCLI_AUTH=$(cat /etc/azimuth/redis.password); "
-CLIENT = LOGIN + "redis-cli -p 6380 --tls --cacert ca.crt "
 RESTART = "; systemctl restart azimuth || true"
 DROP = ("nft 'add table inet lab; add chain inet lab in { type filter hook input priority 0; }; "
         "add rule inet lab in %s drop'")
@@ -61,6 +65,9 @@ FAULTS = (
     Fault("chown root /var/lib/azimuth/redis; chmod 755 /var/lib/azimuth/redis", "persistence .*cannot save"),
     Fault("cd /usr/bin; cp redis-check-rdb new; mv new redis-check-rdb", "redis_replaced"),
     Fault("systemctl start redis-server", "stray_redis"),
+    Fault(f"mkdir -p {BACKUPS}; mount -t tmpfs -o nr_inodes=1 full {BACKUPS}; "
+          "if systemctl start azimuth-backup; then false; fi", "backup_failed .*No space left",
+          f"umount {BACKUPS}; systemctl start azimuth-backup"),
     Fault("mv /usr/bin/redis-server .", "redis_down .*apt install", "mv redis-server /usr/bin"),
     Fault(DROP % "udp dport 7380", "udp_blocked .*UDP port 7380", "nft delete table inet lab"),
     Fault(DROP % "tcp dport 7380 iif eth", "tcp_blocked .*TCP port 7380", "nft delete table inet lab"),
@@ -128,49 +135,119 @@ class Operator:
     def __init__(self, stage: Stage, hosts: SystemdHosts) -> None:
         self.hosts = hosts
         self.package = package_of(stage.options, Path(tempfile.mkdtemp(dir=harness.directory())))
-        self.identity = pki.Authority(harness.directory()).issue()
-        self.preparations = blocks(GUIDE, "A new cluster", "sh") + blocks(GUIDE, "TLS", "sh")
-        [self.restart], [self.backups] = blocks(GUIDE, "Restart", "sh"), blocks(GUIDE, "Back up", "sh")
+        self.authority = pki.Authority(harness.directory())
+        self.typed: list[str] = []  # The guide's commands that have run on members.
+        self.values: dict[str, str] = {}
+        self.exports: dict[str, str] = {}
 
     def new_machine(self, name: str) -> SystemdHost:
         host = self.hosts.add(name)
-        host.put(self.package, "azimuth.deb")
-        for source, target in zip(self.identity, ("server.crt", "server.key", "ca.crt")):
+        host.put(self.package, "azimuth_0_amd64.deb")
+        identity = self.authority.issue(name, hosts=f"IP:{host.address}")
+        for source, target in zip(identity, ("server.crt", "server.key", "ca.crt")):
             host.put(source, target)
-        host.run("dpkg --install azimuth.deb")
+        self.take(host, Step(name, blocks(GUIDE, "Install the package", "sh")[1].strip(), ["..."]))
         return host
 
-    def finish(self, host: SystemdHost) -> None:
-        set_keys(host, tomllib.loads(blocks(GUIDE, "The admin port", "toml")[0]))
-        host.run(self.restart)
-        wait_synced(host)
-        host.run(self.backups)
+    def take(self, host: SystemdHost, step: Step) -> None:
+        """Types a command of the guide, and compares its output with the page."""
+        self.typed.append(step.command)
+        if step.command.startswith("export "):
+            self.exports[host.name] = step.command + "; "
+            return
+        # The hosts see the memory of the machine that runs the test.
+        command = self.exports.get(host.name, "") + step.command.replace("60%", "200mb")
+        command = command.replace("TOKEN", self.values.get("TOKEN", ""))
+        step.output = [line.replace("10.0.0.1", host.address) for line in step.output]
+        if ONLY_LOOKS.match(step.command):
+            with contextlib.suppress(harness.Late):
+                wait_patiently(lambda: step.matches(host.attempt(command).stdout), step.command, 60)
+        printed = host.run(command)
+        assert step.matches(printed), step.complaint(printed)
+        self.values |= placeholders_in(printed)
+
+    def ask(self, address: tuple[str, int], password: str, *command: str) -> Any:
+        """Sends a command from outside the members, with TLS, and verifies that the certificate names `address`."""
+        with self.hosts.hub.inside(), Client(address) as client:
+            context = ssl.create_default_context(cafile=self.authority.file)
+            client.sock = context.wrap_socket(client.sock, server_hostname=address[0])
+            assert client.cmd("AUTH", password) == "OK"
+            return client.cmd(*command)
+
+
+def settings_and_starts(host: SystemdHost) -> tuple[str, int]:
+    """Returns the settings, and how often the service has started since the host has booted."""
+    runs = host.run("journalctl -o json --output-fields _SYSTEMD_INVOCATION_ID _SYSTEMD_UNIT=azimuth.service "
+                    "--since @$(stat -c %Y /run/systemd/system)")
+    return host.path(SETTINGS).read_text(), len(set(re.findall(r'"_SYSTEMD_INVOCATION_ID":"(\w+)"', runs)))
+
+
+def check_production(operator: Operator, host: SystemdHost) -> None:
+    """Checks what the options of `init` promise for every member."""
+    settings = tomllib.loads(host.path(SETTINGS).read_text())
+    password = host.path("/etc/azimuth/redis.password").read_text().strip()
+    master, port = operator.ask((host.address, 26379), settings["sentinel"]["password"],
+                                "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+    assert operator.ask((master.decode(), int(port)), password, "GET", "greeting") == b"hello"
+    assert operator.ask((host.address, 6380), password, "GET", "greeting") == b"hello"
+    assert "PONG" not in host.attempt(LOGIN + "redis-cli -p 6380 PING").stdout
+    limit = LOGIN + "redis-cli -s /var/lib/azimuth/redis/redis.sock CONFIG GET maxmemory"
+    wait_patiently(lambda: host.run(limit) == f"maxmemory\n{200 << 20}\n", f"{host.name} has maxmemory")
+    for login, status in (("", b" 401 "), (settings["admin"]["password"], b" 200 ")):
+        with operator.hosts.hub.inside(), socket.create_connection((host.address, 9380), 20) as admin:
+            admin.sendall(f"GET /metrics HTTP/1.0\r\nAuthorization: Bearer {login}\r\n\r\n".encode())
+            assert status in admin.makefile("rb").readline()
+    # The hosts may not set the sysctl itself, which they share with the machine that runs the test.
+    host.run("grep -qx 'vm.overcommit_memory = 1' /etc/sysctl.d/90-azimuth.conf; systemctl is-active azimuth-backup.timer")
+    assert host.attempt("systemctl is-enabled redis-server").stdout == "disabled\n"
 
 
 def play_guide(operator: Operator) -> list[SystemdHost]:
-    a, *others = members = [operator.new_machine(name) for name in "abc"]
-    join = re.findall(r"sudo azimuth join \S+", a.run("sudo azimuth init"))[0]
-    for host in others:
-        host.run(join)
-    # The section's other block sets a sysctl, which the hosts share with the machine that runs the test.
-    [limit] = (each for each in blocks(GUIDE, "Memory", "sh") if "sysctl" not in each)
-    assert a.run(limit.replace("2gb", "200mb")) == "OK\n"
-    [sentinel], [tls] = blocks(GUIDE, "The Sentinel port", "toml"), blocks(GUIDE, "TLS", "toml")
-    for host in members:
-        host.run("\n".join(operator.preparations))
-        settings = host.path(SETTINGS)
-        settings.write_text((settings.read_text() + sentinel).replace("[[listen]]\n", "[[listen]]\n" + tls))
-        operator.finish(host)
-    wait_healthy(*members)
-    assert a.run(CLIENT + "SET greeting hello") == "OK\n"
-    return members
+    """Types every command that leads from three bare machines to the end of the checklist."""
+    text = re.sub(r"(?s)\n## From Sentinel\n.*?(?=\n## )", "", (MANUAL / GUIDE).read_text())
+    # The other blocks of commands build the package, install it, and deal with a real incident.
+    others = re.findall(r"(?m)^ *```(?:sh|toml)\n *(\S+ \S+ ?\w*)", text)
+    assert others == ["examples/packaging/release.sh dist", "sudo apt install", "sudo azimuth conflicts"], others
+    members = {name: operator.new_machine(name) for name in "abc"}
+    written: dict[str, str] = {}
+
+    def check_untouched() -> None:
+        for name, host in members.items():
+            assert settings_and_starts(host) == (written[name], 1), f"{name} has had an edit or a restart"
+
+    for step in steps_in(text):
+        host, rehearses = members[step.machine], "azimuth history" in step.command
+        if rehearses:
+            for each in members.values():
+                wait_synced(each)
+            check_untouched()
+            members["a"].power_off()
+        operator.take(host, step)
+        if rehearses:
+            members["a"].power_on()
+            for each in members.values():
+                wait_synced(each)
+        written.setdefault(host.name, host.path(SETTINGS).read_text())
+    wait_healthy(*members.values())
+    for name, host in members.items():
+        operator.take(host, Step(name, "sudo azimuth doctor", ["...", "0 problems, 0 warnings"]))
+        assert re.search(r"(?m)^acks +quorum", host.run("sudo azimuth status"))
+        check_production(operator, host)
+    check_untouched()
+    print(f"    the guide takes {len(operator.typed)} commands", flush=True)
+    assert len(operator.typed) <= COMMANDS_MAX, operator.typed
+    return list(members.values())
 
 
 def back_up_at_once(members: list[SystemdHost]) -> None:
+    """Makes each member's own timer fire now."""
     for host in members:
-        host.run("sed -i 's/^0 3/* */' /etc/cron.d/azimuth; systemctl restart cron")
+        host.run(f"rm -rf {BACKUPS}; cd /run/systemd/system; mkdir azimuth-backup.timer.d; "
+                 "printf '[Timer]\\nOnActiveSec=1\\nAccuracySec=1\\nRandomizedDelaySec=0\\n' "
+                 ">azimuth-backup.timer.d/now.conf; systemctl daemon-reload; systemctl restart azimuth-backup.timer")
     for host in members:
-        wait_patiently(lambda: list(host.path("/var/backups").glob("redis-*.rdb")), f"{host.name} has a backup")
+        [file] = wait_patiently(lambda: list(host.path(BACKUPS).glob("???.rdb")), f"{host.name} has a backup")
+        assert b"greeting" in file.read_bytes() and file.stat().st_mode & 0o077 == 0
 
 
 def mend_faults(a: SystemdHost, b: SystemdHost, c: SystemdHost) -> None:
@@ -190,11 +267,10 @@ def replace(operator: Operator, dead: SystemdHost, survivor: SystemdHost) -> Sys
     dead.power_off()
     spare = operator.new_machine("spare")
     wait_finding(survivor, f"missing {dead.name} at")
-    assert "a token holds no certificates" in spare.attempt(join).stdout
-    spare.run("\n".join(operator.preparations))
-    spare.run(join)
-    assert spare.run(CLIENT + "GET greeting") == "hello\n"
-    operator.finish(spare)
+    refusal = spare.attempt(join)
+    assert refusal.returncode != 0 and "--tls-cert" in refusal.stdout, refusal.stdout
+    spare.run(join + " --tls-cert server.crt --tls-key server.key --prepare-host")
+    check_production(operator, spare)
     return spare
 
 
@@ -226,7 +302,7 @@ def from_bare_hosts_to_a_cluster_through_its_faults_and_back_to_plain_redis(stag
         back_up_at_once([a, b, c])
 
         before = c.run(f"systemctl show --value -p MainPID azimuth; cat {SETTINGS}").split("\n", 1)
-        c.run("dpkg --install azimuth.deb")
+        c.run("dpkg --install azimuth_*.deb")
         after = c.run(f"systemctl show --value -p MainPID azimuth; cat {SETTINGS}").split("\n", 1)
         assert before[0] != after[0] and before[1] == after[1], "an upgrade restarts the node with its settings"
         wait_healthy(c)
@@ -248,12 +324,10 @@ def each_machine_in_turn_reboots_with_a_new_address(stage: Stage) -> None:
         for number, host in enumerate(members, 11):
             host.renumber(number)
         hosts.publish_names()
-        join = re.findall(r"sudo azimuth join \S+", first.run(f"sudo azimuth init --advertise {first.name}"))[0]
+        join = re.findall(r"sudo azimuth join \S+", first.run("sudo azimuth init --durability quorum --advertise a"))[0]
         for host in others:
             host.run(f"{join} --advertise {host.name}")
         for host in members:
-            set_keys(host, {"listen": {"durability": "quorum"}})
-            host.run("sudo systemctl restart azimuth")
             wait_synced(host)
         password = first.path("/etc/azimuth/redis.password").read_text().strip()
         with Writers(hosts, lambda: [(host.address, 6380) for host in members], password) as writers:
@@ -307,7 +381,7 @@ def an_adopted_primary_that_returns_late_sets_aside_exactly_what_the_data_lacks(
             if host is b:
                 follow(host, advice)
             else:
-                host.run("dpkg --install azimuth.deb")
+                host.run("dpkg --install azimuth_*.deb")
             wait_synced(host)
         a.run("systemctl restart azimuth")
         for host in members:
@@ -338,7 +412,7 @@ def an_adopted_primary_that_returns_late_sets_aside_exactly_what_the_data_lacks(
         story.check(lambda words: c.run(f"sudo azimuth {words}"))
         # An operator who has given the service that group may keep its certificates in /etc/redis.
         a.run(f"rm {GRANT}; printf '[Service]\\nSupplementaryGroups=redis\\n' >$(dirname {GRANT})/override.conf")
-        a.run(f"dpkg --install azimuth.deb; test ! -e {GRANT}")
+        a.run(f"dpkg --install azimuth_*.deb; test ! -e {GRANT}")
         c.run("dpkg --purge redis-server redis-tools; test -z $(getent group redis); systemctl restart azimuth")
         c.run("dpkg --purge azimuth; test -z $(find /etc/systemd -name '*azimuth*')")
 
