@@ -110,6 +110,9 @@ class Control {
   std::optional<backup::Way> way_to(const Member* member);
   backup::Surroundings surroundings();
 
+  // control_join.cpp
+  std::string answer_join(std::string_view bytes) const;
+
   // control_reload.cpp
   void reload();
   // Puts in force what needs no restart, after SIGHUP or a new password file. Returns the changes

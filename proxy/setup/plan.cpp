@@ -13,7 +13,14 @@ std::string settings_text(const Plan& plan) {
   const bool is_first = plan.seeds.empty();
   std::string text = std::string("# Written by `azimuth ") + (is_first ? "init" : "join") +
                      "`. `azimuth run --print-defaults` explains every setting.\n";
-  const auto table = [&](std::string_view head) { text.append("\n").append(head).append("\n"); };
+  // A table's copied lines follow its own.
+  std::map<std::string, std::string> copied = plan.copied;
+  std::string rest_of_table;
+  const auto table = [&](const std::string& head) {
+    text += rest_of_table + "\n" + head + "\n";
+    const auto lines = copied.extract(head.substr(1, head.size() - 2));
+    rest_of_table = lines ? lines.mapped() : "";
+  };
   const auto raw = [&](std::string_view key, const std::string& value, std::string_view note = {}) {
     std::string line = std::string(key) + " = " + value;
     if (!note.empty()) {
@@ -53,7 +60,6 @@ std::string settings_text(const Plan& plan) {
     put("address", to_string(plan.clients),
         plan.redis.closed ? "clients; they log in as at Redis"
                           : "clients; give Redis a password before you open this");
-    if (plan.durability != Durability::kAsync) put("durability", to_string(plan.durability));
   }
   for (const Listener& each : plan.listeners) {
     table("[[listen]]");
@@ -66,20 +72,22 @@ std::string settings_text(const Plan& plan) {
         "clients that ask a Sentinel");
     put("protocol", "sentinel");
   }
-  if (!plan.sentinel.name.empty()) table("[sentinel]");
+  if (!plan.sentinel.name.empty() || !plan.sentinel_login.password.empty()) table("[sentinel]");
   put("name", plan.sentinel.name);
   put("username", plan.sentinel_login.username);
   put("password", plan.sentinel_login.password, "of the Sentinel port");
   if (plan.dns) {
     table("[dns]");
-    put("address", to_string(plan.dns->address), "as at the member that printed the token");
+    put("address", to_string(plan.dns->address), "as at the member that was copied");
     text += plan.dns->lines;
   }
   table("[admin]");
   put("address", to_string(plan.admin), "the status page, and `azimuth status`");
   put("password", plan.admin_password, "of the admin port");
   raw("protect_operations", "true", "a switchover and its like need the cluster key");
-  raw("hosts", "[\"localhost\"]", "add the name of a reverse proxy");
+  const auto in_quotes = [](const std::string& each) { return azimuth::quoted(each); };
+  raw("hosts", "[" + joined(plan.admin_hosts, ", ", in_quotes) + "]",
+      "add the name of a reverse proxy");
   table("[peer]");
   put("address", to_string(plan.peer), "other nodes, by TCP and UDP");
   put("advertise", to_string(plan.advertise), "where they reach this machine");
@@ -110,7 +118,8 @@ std::string settings_text(const Plan& plan) {
   raw("bootstrap_expect", "0",
       plan.source ? "without its data_dir, this node neither copies nor creates a cluster"
                   : "the cluster exists: this node creates no other");
-  return text + plan.shared;
+  while (!copied.empty()) table("[" + copied.begin()->first + "]");
+  return text + rest_of_table;
 }
 
 void keep_clients_local(Plan& plan) {

@@ -58,11 +58,25 @@ struct Certificate {
   File chain, key;
 };
 
-struct Plan : ClusterTerms {
+struct Plan {
+  std::string cluster;
+  SecretKey key;
+  PeerSettings links;  // only `plaintext` and the certificates' paths are used
   Paths paths;
   std::string id, zone, region;
   RedisChoice redis;
   Model model;
+  std::vector<Listener> listeners;  // if there are any, they replace `clients`
+  std::optional<Listener> dns;
+  SentinelPort sentinel;
+  std::string admin_password;  // empty if there is none
+  std::vector<std::string> admin_hosts = {"localhost"};
+  // The TOML lines that `join` has copied from a member and that have no field here, by table.
+  std::map<std::string, std::string> copied;
+  // For --sentinel-conf, which makes its own listeners: the lines of that member's client port
+  // without TLS, and whether other machines need TLS there.
+  std::string client_lines;
+  bool tls_only = false;
   Login sentinel_login;  // what clients must give at a Sentinel listener
   Endpoint clients, peer, advertise, admin;
   // `advertise` with its host resolved to an IP address. It is unset if the name does not resolve.

@@ -308,10 +308,14 @@ RedisChoice choose_copying_redis(const RedisOptions& options, const Url& source)
   return choose_first_redis(chosen);
 }
 
-RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
+std::string given_password(const RedisOptions& options) {
+  return wanted_by(options).login.password;
+}
+
+RedisChoice choose_next_redis(const RedisOptions& options, const Login& clusters, bool is_exposed,
                               const std::vector<std::string>& replids) {
-  const std::optional<Found> found = existing_redis(options, wanted_by(options), token.login);
-  if (!found) return own_redis(token.login);
+  const std::optional<Found> found = existing_redis(options, wanted_by(options), clusters);
+  if (!found) return own_redis(clusters);
   if (found->is_replica()) {
     if (std::ranges::find(replids, found->info.text("master_replid")) == replids.end()) {
       throw Refusal(found->name() + " is a replica of " +
@@ -323,9 +327,8 @@ RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
     throw Refusal(found->name() + " holds other data, which joining would erase: start it empty" +
                   found->or_own);
   }
-  const bool is_exposed = token.open || !token.listeners.empty();
   if (!found->closed && (is_exposed || found->login.password.empty()) &&
-      !token.login.password.empty()) {
+      !clusters.password.empty()) {
     throw Refusal(found->name() + " has no password, and the cluster has one: set the same " +
                   "requirepass there" + found->or_own);
   }

@@ -46,8 +46,11 @@ Url source_named(const std::string& from, const RedisOptions& options);
 // is for the user `default`, the new Redis gets the same password.
 RedisChoice choose_copying_redis(const RedisOptions& options, const Url& source);
 // Chooses the Redis of a joining member. An existing Redis must be empty, or a replica with one of
-// the cluster's replication ids.
-RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
+// the cluster's replication ids. `clusters` is the cluster's login, and `is_exposed` says whether
+// other machines will reach a client port.
+RedisChoice choose_next_redis(const RedisOptions& options, const Login& clusters, bool is_exposed,
                               const std::vector<std::string>& replids);
+// Returns the Redis password that the operator has given, or "".
+std::string given_password(const RedisOptions& options);
 
 }  // namespace azimuth::setup

@@ -88,6 +88,11 @@ Model primary_model(const Survey& survey, const Login& login, bool force) {
   for (int i = 0; i < kPrimaryTries && !bytes.ends_with("+OK\r\n"); ++i) {
     bytes = ask_primary(primary.address, primary.epoch, startup_request(login), survey.access);
   }
+  if (bytes.starts_with("-WRONGPASS")) {
+    throw Refusal("the primary " + primary.id +
+                  " refuses the token's Redis password: write the present one into the members' "
+                  "settings, run `azimuth token` there, and use that line");
+  }
   if (!bytes.empty() || force) return {"the primary", startup_from(bytes)};
   throw Refusal("the primary " + primary.id + " at " + primary.address +
                 " does not say what its Redis is like: try again, or go on with --force");

@@ -15,8 +15,8 @@ namespace azimuth::setup {
 // is unreachable, the returned configuration is empty, and the new node reports the cause after
 // starting.
 Model source_model(const Url& source, const Settings& settings);
-// Fetches the start-up configuration of the primary's Redis. Throws if the primary does not answer,
-// unless `force` is set.
+// Fetches the start-up configuration of the primary's Redis. Throws if that Redis refuses `login`.
+// Also throws if the primary does not answer, unless `force` is set.
 Model primary_model(const Survey& survey, const Login& login, bool force);
 
 // Makes the local Redis match plan.model, the Redis to replicate from. If azimuth starts the local

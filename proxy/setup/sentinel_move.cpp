@@ -26,14 +26,6 @@ Endpoint local_server_of(const Monitored& group, bool founds) {
                 ", or name this machine's Redis with --redis ADDR");
 }
 
-// Removes the [sentinel] table from the settings that the token has brought, and returns its login.
-Login take_inviters_login(Plan& plan) {
-  const std::size_t table = std::min(plan.shared.find(kSentinelTable), plan.shared.size());
-  const SentinelSettings theirs = parse_settings(plan.shared.substr(table), {}).settings.sentinel;
-  plan.shared.erase(table);
-  return theirs.password.empty() ? Login() : Login{theirs.username, theirs.password};
-}
-
 // The certificates stay where they are, so that renewals reach azimuth too.
 void check_can_read_certificates(const Settings& settings, const Home& home) {
   if (!home.owner) return;
@@ -76,19 +68,23 @@ SentinelMove::SentinelMove(const Options& given, bool founds) : options_(given) 
 
 void SentinelMove::adapt(Plan& plan) const {
   const SentinelOptions& given = options_.move;
-  const Login inviters = take_inviters_login(plan);
+  const Login inviters = plan.sentinel_login;
   const Login wanted = {given.user.empty() ? inviters.username : given.user,
                         given.password_file.empty() ? "" : password_from(given.password_file)};
   plan.sentinel_login = sentinel_login_in(conf_, wanted, inviters.password);
+  if (plan.sentinel_login.password.empty()) plan.sentinel_login = inviters;
   plan.sentinel = {group_.name, 0};
 
   const std::string host = plan.announced.value_or(plan.advertise).host;
   plan.listeners =
       listeners_like(plan.redis.access, tcp_endpoint(host, plan.clients.port), group_.link.tls);
   for (Listener& each : plan.listeners) {
-    // A token of 0.6.0 names the durability of its member's client port.
-    if (plan.durability != Durability::kAsync)
-      each.lines += "durability = " + azimuth::quoted(to_string(plan.durability)) + "\n";
+    if (plan.tls_only && !group_.link.tls && !is_loopback(each.address)) {
+      throw Refusal(
+          "the other member serves its data only by TLS, and this machine's Sentinel uses none: "
+          "join without --sentinel-conf");
+    }
+    each.lines += plan.client_lines;
     // Clients may need the host name to verify the certificate.
     if (host != plan.advertise.host && !is_loopback(each.address)) {
       const Endpoint named = tcp_endpoint(plan.advertise.host, each.address.port);

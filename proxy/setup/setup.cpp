@@ -31,6 +31,7 @@
 #include "proxy/setup/aof_grant.h"
 #include "proxy/setup/home.h"
 #include "proxy/setup/launch.h"
+#include "proxy/setup/member_fetch.h"
 #include "proxy/setup/prompt.h"
 #include "proxy/setup/redis_match.h"
 #include "proxy/setup/refusal.h"
@@ -131,42 +132,19 @@ SentinelPort sentinel_in(const std::string& option) {
   return {option.substr(0, colon), at.port};
 }
 
-// Adapts the listeners copied from the inviter (the member that printed the token) to this
-// machine's addresses. With --base-port, also shifts their ports.
-void move_listeners(Plan& plan, const Token& token, int shift) {
-  const Endpoint& inviter = token.nodes.front();
-  const Endpoint numeric = likely_address_of(inviter, plan.peer).value_or(inviter);
-  for (Listener& each : std::exchange(plan.listeners, {})) {
-    Endpoint& address = each.address;
-    // A plaintext listener moves to this machine's advertised address only if the inviter's
-    // listener is on the inviter's advertised address. Otherwise use loopback, because the
-    // advertised address could expose the listener to another network.
-    const bool may_move = address.host == inviter.host || address.host == numeric.host ||
-                          each.lines.find("tls_cert_file") != std::string::npos;
-    if (!is_loopback(address) && !is_wildcard(address))
-      address.host = may_move ? plan.advertise.host : "127.0.0.1";
-    address.port = static_cast<std::uint16_t>(address.port + shift);
-    check_free(address, false);
-    // Several of the inviter's addresses may have become loopback.
-    if (find_by(plan.listeners, &Listener::address, address) == nullptr)
-      plan.listeners.push_back(each);
+// Checks that this machine can listen on the addresses that it has copied from a member. It goes
+// without a DNS listener that it cannot open.
+void check_copied_addresses(Plan& plan, bool has_own_listeners) {
+  const auto check = [](const Endpoint& each) {
+    if (each.kind == Endpoint::Kind::kTcp) check_free(each, false);
+  };
+  check(plan.admin);
+  for (const Listener& each : plan.listeners) {
+    if (!has_own_listeners) check(each.address);
   }
-}
-
-// Adapts `address`, the DNS listener of the member that printed the token, to this machine, and
-// adds `shift` to its port. Returns why this machine cannot use that listener, or "" on success.
-std::string move_dns(Endpoint& address, const Plan& plan, const Token& token, int shift) {
-  constexpr std::uint16_t kFirstUnprivilegedPort = 1024;
-  const Endpoint& inviter = token.nodes.front();
-  if (address.host == inviter.host) {
-    address.host = plan.advertise.host;
-  } else if (!is_loopback(address) && !is_wildcard(address)) {
-    return "it listens on " + address.host + ", and this machine's counterpart is unknown";
-  }
-  if (address.port < kFirstUnprivilegedPort)
-    return "port " + std::to_string(address.port) + " needs CAP_NET_BIND_SERVICE";
-  address.port = static_cast<std::uint16_t>(address.port + shift);
-  return is_free(address) ? "" : "this machine cannot listen on " + to_string(address);
+  if (!plan.dns || is_free(plan.dns->address)) return;
+  say(without_dns("this machine cannot listen on " + to_string(plan.dns->address)));
+  plan.dns.reset();
 }
 
 // Throws if the new node and `other` would gossip in different address families.
@@ -195,7 +173,7 @@ Settings complete(Plan& plan) {
     std::vector<SettingsError> errors;
     (void)read_tls_contexts(with_given_certificate(result, plan), errors);
     if (plan.founds && !errors.empty()) throw Refusal(errors.front().message);
-    check_certificates(errors);
+    check_certificates(errors, "\nOr name other files with --tls-cert FILE --tls-key FILE");
   }
   result.settings.redis->password = password;
   return result.settings;
@@ -499,16 +477,9 @@ int run_join(const Options& given) {
   const Endpoint contact = parse_endpoint(survey.nodes.front().address).value_or(survey.answered);
   Plan plan = plan_for(options, home, address_towards(contact));
   check_family(plan, contact);
-  static_cast<ClusterTerms&>(plan) = token;
-  const int shift =
-      options.base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
-  if (!move) move_listeners(plan, token, shift);
-  const std::string no_dns = plan.dns ? move_dns(plan.dns->address, plan, token, shift) : "";
-  if (!no_dns.empty()) {
-    plan.dns.reset();
-    say("The other member's [dns] is not copied: " + no_dns +
-        ". Add it by hand if this node is to answer DNS.");
-  }
+  plan.cluster = token.cluster;
+  plan.key = token.key;
+  plan.links = token.links;
   plan.seeds = {survey.answered};
   std::vector<std::string> replids;
   for (const NodeRecord& node : survey.nodes) {
@@ -519,25 +490,33 @@ int run_join(const Options& given) {
     plan.seed_of[node.id] = seed;
     if (plan.seeds.size() < kSeedsMax) add_once(plan.seeds, seed);
   }
-  plan.redis = choose_next_redis(options.redis, token, replids);
-  if (!token.open) keep_clients_local(plan);
+  const CopiedMember model = fetch_member(token, survey, given_password(options.redis));
+  const bool owns_address = plan.announced && is_this_machine(*plan.announced);
+  const ThisMachine machine = {owns_address ? plan.announced->host : address_towards(contact),
+                               options.base_port != kUsualBasePort};
+  const std::vector<std::string> remarks = copy_member(plan, model, machine);
+  check_copied_addresses(plan, move.has_value());
+  const bool is_exposed = !std::ranges::all_of(plan.listeners, is_loopback, &Listener::address);
+  plan.redis = choose_next_redis(options.redis, {model.answer.username, model.answer.password},
+                                 is_exposed, replids);
   adopt_certificate(options.production.tls, home, plan);
   plan.model = primary_model(survey, plan.redis.login, options.force);
   if (move) {
     move->adapt(plan);
     move->check(plan, complete(plan), home);
-  } else if (token.narrowed && is_wildcard(plan.clients)) {
-    say("The other member listens on particular addresses, but this one will listen on all. To "
-        "restrict it, edit [[listen]] in " +
-        printable(plan.paths.settings()) + ", and restart azimuth.");
+  } else if (plan.listeners.size() == 1 && plan.listeners.front().lines.empty() &&
+             plan.listeners.front().address.kind == Endpoint::Kind::kTcp) {
+    // This is the client port that `init` writes, so it gets the same comment and advice.
+    plan.clients = std::exchange(plan.listeners, {}).front().address;
   }
+  std::ranges::for_each(remarks, say);
   return carry_out(options, home, plan, [&](const Json& status) {
     if (status.is_null()) return;
     const Json& cluster = member(status, "cluster");
     say(plan.id + " is a member of the cluster " + plan.cluster + ", in sync with the primary " +
         text_of(status, "primary") + ". Voters: " + names_of(cluster, "voters") + ".");
     if (member(cluster, "voters").size() < 3) say("It takes three to survive the loss of one.");
-    if (token.configured) {
+    if (model.answer.configured) {
       say(std::string("To give its Redis the primary's users and settings: ") +
           (home.is_system ? "sudo " : "") + "azimuth align");
     }
@@ -559,8 +538,10 @@ int run_token(const Options& options) {
   const auto& cluster = result.settings.cluster;
   const SecretKey key = cluster ? must(read_cluster_key(cluster->key_file))[0].root : SecretKey();
   const Token alone = must(token_of(result.settings, key));
-  const auto others = living_members(alone, reached_locally(result.settings.peer->address));
-  say(join_line(*token_of(result.settings, key, others), file == "/etc/azimuth/azimuth.toml"));
+  const Endpoint local = reached_locally(result.settings.peer->address);
+  const Token token =
+      *token_of(result.settings, key, living_members(alone, local), fetch_values(alone, local));
+  say(join_line(token, file == "/etc/azimuth/azimuth.toml"));
   return 0;
 }
 

@@ -10,13 +10,12 @@
 #include <string>
 #include <vector>
 
+#include "proxy/setup/ports.h"
 #include "proxy/setup/production.h"
 #include "proxy/setup/redis_choice.h"
 
 namespace azimuth::setup {
 
-inline constexpr std::uint16_t kUsualBasePort = 6380;
-inline constexpr std::uint16_t kUsualSentinelPort = 26379;
 // The advice for a Sentinel port that is in use.
 inline constexpr const char* kStopSentinel =
     "stop this machine's Sentinel, whose place azimuth takes";

@@ -76,14 +76,6 @@ bool may_answer_yet(const NodeAnswer& answer) {
          (answer.tcp == NodeAnswer::Tcp::kAnswers && !answer.udp);
 }
 
-PeerAccess access_of(const Token& token) {
-  SettingsResult read;
-  read.settings.peer = token.links;
-  const CertificatesResult found = read_certificates(read);
-  check_certificates(found.errors);
-  return {token.cluster, {keys_of(token.key)}, token.links.plaintext, found.certificates};
-}
-
 // --- this machine's addresses --------------------------------------------------------------------
 
 std::string default_interface() {
@@ -121,12 +113,20 @@ int try_bind(const Endpoint& endpoint, int type) {
 
 }  // namespace
 
-void check_certificates(const std::vector<SettingsError>& errors) {
+void check_certificates(const std::vector<SettingsError>& errors, const std::string& other_way) {
   if (errors.empty()) return;
-  std::string why = "the cluster uses TLS, and a token holds no certificates:\n";
+  std::string why = "the cluster uses TLS, and `join` copies no certificates:\n";
   for (const SettingsError& error : errors) why += "  " + error.message + "\n";
   throw Refusal(why + "Install this machine's files at these paths, and join again. With the " +
-                "package: sudo install -m 0640 -g azimuth FILE PATH");
+                "package: sudo install -m 0640 -g azimuth FILE PATH" + other_way);
+}
+
+PeerAccess access_of(const Token& token) {
+  SettingsResult read;
+  read.settings.peer = token.links;
+  const CertificatesResult found = read_certificates(read);
+  check_certificates(found.errors);
+  return {token.cluster, {keys_of(token.key)}, token.links.plaintext, found.certificates};
 }
 
 std::vector<Endpoint> living_members(const Token& token, const Endpoint& local) {

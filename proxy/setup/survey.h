@@ -21,6 +21,9 @@ struct Survey {
   PeerAccess access;
 };
 
+// Returns what a link to the token's cluster needs. Throws a Refusal if a certificate is missing.
+PeerAccess access_of(const Token& token);
+
 // Probes the nodes that `token` lists, and returns what one of them knows about the cluster. Throws
 // a Refusal unless a node answers by TCP and UDP, and its cluster has a primary.
 Survey survey_cluster(const Token& token);
@@ -29,8 +32,10 @@ Survey survey_cluster(const Token& token);
 // The result is empty if the local node is not running.
 std::vector<Endpoint> living_members(const Token& token, const Endpoint& local);
 
-// Throws a Refusal if a certificate that the token names is missing or faulty on this machine.
-void check_certificates(const std::vector<SettingsError>& errors);
+// Throws a Refusal if there are `errors` about certificates that the other members use. The message
+// offers `other_way`, unless that is empty.
+void check_certificates(const std::vector<SettingsError>& errors,
+                        const std::string& other_way = {});
 
 // --- this machine's addresses; nothing here sends a packet ---------------------------------------
 

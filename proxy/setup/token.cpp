@@ -2,14 +2,16 @@
 
 #include <algorithm>
 #include <cctype>
-#include <initializer_list>
 #include <utility>
 
+#include "conf/cluster_values.h"
 #include "conf/limits.h"
+#include "conf/quoted.h"
 #include "conf/settings_table.h"
 #include "health/base/lookup.h"
 #include "health/base/wire.h"
 #include "proxy/base/base64.h"
+#include "proxy/setup/ports.h"
 
 namespace azimuth::setup {
 namespace {
@@ -29,47 +31,53 @@ Error unfit(std::string why) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(why));
 }
 
-// Returns the non-default settings of one table as TOML lines. Omits the keys in `own`, which are
-// specific to each node.
-std::string lines_of(Settings settings, std::string_view table, std::size_t index,
-                     std::initializer_list<std::string_view> own) {
-  std::string text;
+// Returns `settings` as if all of their values were their own. A node of 0.6.0 ignores the
+// cluster's values, so it must find them in its file.
+Settings spelled_out(Settings settings) {
   for (const SettingRow& row : setting_rows()) {
-    if (row.section != table || std::ranges::count(own, row.key) != 0) continue;
-    const std::string value = value_text(row, row.field(settings, index));
-    if (value != default_text(row)) text.append(row.key).append(" = " + value + "\n");
-  }
-  return text;
-}
-
-// Describes the member's listeners in `token`. Omits any listener that logs in to Redis on behalf
-// of its clients, because the token does not hold the password for that login.
-void add_listeners(const Settings& settings, Token& token) {
-  const bool has_password = !token.login.password.empty();
-  const bool has_tls = std::ranges::any_of(
-      settings.listen, [](const ListenSettings& each) { return !each.tls_cert_file.empty(); });
-  // `token.sentinel` has no field for a password. So a Sentinel listener with a password goes into
-  // `token.listeners` instead.
-  const bool guards_sentinel = !settings.sentinel.password.empty();
-  if (guards_sentinel) token.shared += kSentinelTable + lines_of(settings, "sentinel", 0, {});
-  for (std::size_t i = 0; i < settings.listen.size(); ++i) {
-    const ListenSettings& each = settings.listen[i];
-    const bool is_open_sentinel = each.protocol == Protocol::kSentinel && !guards_sentinel;
-    if (is_open_sentinel) token.sentinel.name = settings.sentinel.name;
-    if (!has_tls && has_password && each.protocol == Protocol::kResp)
-      token.open |= !is_loopback(each.address);
-    if (!has_tls && !guards_sentinel) {
-      if (is_open_sentinel) token.sentinel.port = each.address.port;
-      const bool is_copied =
-          is_open_sentinel || (each.protocol == Protocol::kResp && !is_loopback(each.address));
-      token.narrowed |= is_copied && !is_wildcard(each.address);
-    } else if (each.address.kind == Endpoint::Kind::kTcp && !each.logs_in()) {
-      Endpoint address = each.address;
-      if (!has_password && !each.is_guarded()) address.host = "127.0.0.1";
-      token.listeners.push_back(
-          {address, lines_of(settings, "listen", i, {"address", "advertise"})});
+    for (std::size_t i = 0; i < find_section(row.section)->count(settings); ++i) {
+      if (row.cluster_wide && value_text(row, row.field(settings, i)) != default_text(row))
+        settings.written.insert(full_key(row, i));
     }
   }
+  return settings;
+}
+
+TokenSetup setup_for_token(const Settings& settings) {
+  using joining::copied_lines;
+  TokenSetup setup;
+  for (std::size_t i = 0; i < settings.listen.size(); ++i) {
+    const ListenSettings& each = settings.listen[i];
+    setup.quorum |= each.protocol == Protocol::kResp && each.durability == Durability::kQuorum;
+    // `join` of 0.6.0 takes a socket's path as it is, and opens a port although Redis is open.
+    if (each.address.kind != Endpoint::Kind::kTcp) continue;
+    Endpoint address = each.address;
+    if (settings.redis->password.empty() && !each.is_guarded()) address.host = "127.0.0.1";
+    setup.listeners.push_back({address, copied_lines(settings, "listen", i)});
+  }
+  if (settings.dns) setup.dns = {settings.dns->address, copied_lines(settings, "dns")};
+  // Leave out the keys that 0.6.0 does not know.
+  setup.tables = copied_lines(settings, "cluster", 0, {"initial_durability", "meant_differences"});
+  for (const std::string table : {"merge", "reads", "back_pressure", "sentinel"}) {
+    const std::string lines = copied_lines(settings, table);
+    if (!lines.empty()) setup.tables.append("\n[" + table + "]\n").append(lines);
+  }
+  setup.configured = settings.redis->command.size() != 1;
+  return setup;
+}
+
+// Returns the listeners that a token without any stands for.
+std::vector<Listener> implied_listeners(const Token& token, const std::string& wildcard) {
+  const TokenSetup& setup = token.setup;
+  const Endpoint& inviter = token.nodes.front();
+  std::string host = setup.narrowed ? inviter.host : wildcard;
+  if (!setup.open) host = is_loopback(inviter) ? inviter.host : "127.0.0.1";
+  const int base = inviter.port > kPeerAboveBase ? inviter.port - kPeerAboveBase : kUsualBasePort;
+  std::vector<Listener> listeners = {{tcp_endpoint(host, static_cast<std::uint16_t>(base)),
+                                      setup.quorum ? "durability = \"quorum\"\n" : ""}};
+  if (setup.sentinel.port != 0)
+    listeners.push_back({tcp_endpoint(host, setup.sentinel.port), "protocol = \"sentinel\"\n"});
+  return listeners;
 }
 
 void write_listener(WireWriter& out, const Listener& listener) {
@@ -85,36 +93,51 @@ Listener read_listener(WireReader& in) {
 
 }  // namespace
 
-Result<Token> token_of(const Settings& settings, const SecretKey& key,
-                       std::vector<Endpoint> others) {
-  if (!settings.cluster || !settings.redis) {
+Result<Token> token_of(const Settings& own, const SecretKey& key, std::vector<Endpoint> others,
+                       const ClusterValues& values) {
+  if (!own.cluster || !own.redis) {
     return unfit("this node is not a member of a cluster: run `azimuth token` on a member");
   }
   Token token;
-  token.cluster = settings.cluster->name;
+  token.cluster = own.cluster->name;
   token.key = key;
-  token.nodes = {settings.peer->advertise};
-  others.insert(others.end(), settings.cluster->seeds.begin(), settings.cluster->seeds.end());
+  token.nodes = {own.peer->advertise};
+  others.insert(others.end(), own.cluster->seeds.begin(), own.cluster->seeds.end());
   for (const Endpoint& node : others) {
     if (token.nodes.size() < kTokenNodesMax) add_once(token.nodes, node);
   }
-  token.login = {settings.redis->username, settings.redis->password};
-  token.configured = settings.redis->command.size() != 1;
-  token.shared = lines_of(settings, "cluster", 0,
-                          {"name", "seeds", "bootstrap_expect", "key_file", "stateful_set",
-                           "users_dir", "voter", "hold_timeout_ms", "hold_bytes_max"});
-  if (const std::string merge = lines_of(settings, "merge", 0, {}); !merge.empty()) {
-    token.shared += "\n[merge]\n" + merge;
-  }
-  if (settings.admin) token.admin_password = settings.admin->password;
-  token.links = *settings.peer;
-  add_listeners(settings, token);
-  const auto clients =
-      std::ranges::find(settings.listen, Protocol::kResp, &ListenSettings::protocol);
-  if (clients != settings.listen.end()) token.durability = clients->durability;
-  if (settings.dns)
-    token.dns = Listener{settings.dns->address, lines_of(settings, "dns", 0, {"address"})};
+  token.links = *own.peer;
+  token.login = {own.redis->username, own.redis->password};
+  if (own.admin) token.admin_password = own.admin->password;
+  token.setup = setup_for_token(spelled_out(with_cluster_values(own, values)));
   return token;
+}
+
+joining::Answer answer_in(const Token& token, bool ipv6) {
+  const TokenSetup& setup = token.setup;
+  const Endpoint& inviter = token.nodes.front();
+  const std::string wildcard = ipv6 ? "::" : "0.0.0.0";
+  joining::Answer answer;
+  const auto line = [](const char* key, const std::string& value) {
+    return value.empty() ? "" : std::string(key) + " = " + azimuth::quoted(value) + "\n";
+  };
+  const auto table = [&](const char* head, const Listener& each) {
+    answer.settings += head + line("address", to_string(each.address)) + each.lines;
+  };
+  for (const Listener& each :
+       setup.listeners.empty() ? implied_listeners(token, wildcard) : setup.listeners) {
+    table("[[listen]]\n", each);
+  }
+  if (setup.dns) table("[dns]\n", *setup.dns);
+  table("[peer]\n", {tcp_endpoint(wildcard, inviter.port), line("advertise", to_string(inviter))});
+  table("[admin]\n", {tcp_endpoint("127.0.0.1", 0), line("password", token.admin_password)});
+  answer.settings += "[cluster]\n" + setup.tables;
+  if (!setup.sentinel.name.empty())
+    answer.settings += "[sentinel]\n" + line("name", setup.sentinel.name);
+  answer.username = token.login.username;
+  answer.password = token.login.password;
+  answer.configured = setup.configured;
+  return answer;
 }
 
 std::string to_text(const Token& token) {
@@ -125,23 +148,23 @@ std::string to_text(const Token& token) {
   for (const Endpoint& node : token.nodes) out.text(to_string(node));
   out.text(token.login.username);
   out.text(token.login.password);
-  out.boolean(token.open);
-  out.boolean(token.configured);
-  out.text(token.shared);
-  out.text(token.sentinel.name);
-  out.number(token.sentinel.port);
+  out.boolean(token.setup.open);
+  out.boolean(token.setup.configured);
+  out.text(token.setup.tables);
+  out.text(token.setup.sentinel.name);
+  out.number(token.setup.sentinel.port);
   out.text(token.admin_password);
-  out.number(token.listeners.size());
-  for (const Listener& each : token.listeners) write_listener(out, each);
+  out.number(token.setup.listeners.size());
+  for (const Listener& each : token.setup.listeners) write_listener(out, each);
   const PeerSettings& links = token.links;
   out.boolean(links.plaintext);
   for (const auto* path : {&links.tls_cert_file, &links.tls_key_file, &links.tls_ca_file}) {
     out.text(*path);
   }
-  out.boolean(token.dns.has_value());
-  if (token.dns) write_listener(out, *token.dns);
-  out.boolean(token.durability == Durability::kQuorum);
-  out.boolean(token.narrowed);
+  out.boolean(token.setup.dns.has_value());
+  if (token.setup.dns) write_listener(out, *token.setup.dns);
+  out.boolean(token.setup.quorum);
+  out.boolean(token.setup.narrowed);
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
   std::ranges::replace(text, '+', '-');
@@ -178,15 +201,15 @@ Result<Token> parse_token(std::string_view given) {
   }
   token.login.username = in.text(kFieldBytesMax);
   token.login.password = in.text(kFieldBytesMax);
-  token.open = in.boolean();
-  token.configured = in.boolean();
-  token.shared = in.text(kFieldBytesMax);
-  token.sentinel.name = in.text(kFieldBytesMax);
-  token.sentinel.port = static_cast<std::uint16_t>(in.number(UINT16_MAX));
+  token.setup.open = in.boolean();
+  token.setup.configured = in.boolean();
+  token.setup.tables = in.text(kFieldBytesMax);
+  token.setup.sentinel.name = in.text(kFieldBytesMax);
+  token.setup.sentinel.port = static_cast<std::uint16_t>(in.number(UINT16_MAX));
   if (!in.at_end()) token.admin_password = in.text(kFieldBytesMax);
   if (!in.at_end()) {
     for (std::uint64_t left = in.number(kTokenListenersMax); left > 0; --left) {
-      token.listeners.push_back(read_listener(in));
+      token.setup.listeners.push_back(read_listener(in));
     }
     PeerSettings& links = token.links;
     links.plaintext = in.boolean();
@@ -194,9 +217,9 @@ Result<Token> parse_token(std::string_view given) {
       *path = in.text(kFieldBytesMax);
     }
   }
-  if (!in.at_end() && in.boolean()) token.dns = read_listener(in);
-  if (!in.at_end() && in.boolean()) token.durability = Durability::kQuorum;
-  token.narrowed = !in.at_end() && in.boolean();
+  if (!in.at_end() && in.boolean()) token.setup.dns = read_listener(in);
+  token.setup.quorum = !in.at_end() && in.boolean();
+  token.setup.narrowed = !in.at_end() && in.boolean();
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);
   }

@@ -1,4 +1,4 @@
-// The join token, a single word that holds everything a machine needs to join a cluster:
+// The join token, a single word with which a machine finds a cluster and is let in:
 //
 //   azimuth1- | base64url of (fields as in health/base/wire.h | checksum 4)
 //
@@ -17,12 +17,10 @@
 #include "conf/endpoint.h"
 #include "conf/result.h"
 #include "conf/settings.h"
+#include "health/operations/join_question.h"
 #include "proxy/peer/cluster_key.h"
 
 namespace azimuth::setup {
-
-// If ClusterTerms::shared has a [sentinel] table, it is the last, and begins with this text.
-inline constexpr const char* kSentinelTable = "\n[sentinel]\n";
 
 struct Login {
   std::string username, password;  // both are empty if no login is needed
@@ -39,35 +37,40 @@ struct Listener {
   std::string lines;  // the listener's other settings, as TOML
 };
 
-// The settings that a new member copies from the inviting member, which printed the token.
-struct ClusterTerms {
+// The setup of the member that printed a token, at that time. It is used only where the present
+// setup cannot be fetched: by `join` of 0.6.0 or older, and in a cluster of such members.
+struct TokenSetup {
+  std::vector<Listener> listeners;
+  std::optional<Listener> dns;
+  std::string tables;       // TOML: lines of [cluster], and then whole tables, [sentinel] last
+  bool configured = false;  // true if the operator has configured the member's Redis
+  bool quorum = false;      // a client port has that durability
+
+  // Up to 0.6.0, a member with neither TLS nor a Sentinel password left `listeners` empty. These
+  // describe its ports instead.
+  bool open = false;      // clients may come from the network
+  bool narrowed = false;  // one of the ports is on particular addresses
+  SentinelPort sentinel;
+};
+
+struct Token {
   std::string cluster;
   SecretKey key;
-  std::string shared;  // TOML lines that must match on all members, appended to [cluster]
-  SentinelPort sentinel;
-  std::string admin_password;  // empty if there is no admin password
-  // The inviting member's listeners. Filled only if that member has a TLS listener or a Sentinel
-  // password. These listeners then replace the default client port, Token::open and
-  // `sentinel.port`.
-  std::vector<Listener> listeners;
-  std::optional<Listener> dns;  // the inviting member's [dns] table
-  PeerSettings links;           // only `plaintext` and the certificates' paths are used
-  Durability durability = Durability::kAsync;  // of the default client port
-};
-
-struct Token : ClusterTerms {
   std::vector<Endpoint> nodes;  // the members' peer ports, starting with the inviting member's
+  PeerSettings links;           // only `plaintext` and the certificates' paths are used
   Login login;                  // the login that azimuth uses at every member's Redis
-  bool open = false;            // clients may come from the network without TLS
-  bool configured = false;      // true if the operator has configured the inviting member's Redis
-  bool narrowed = false;        // one of the inviting member's ports is on particular addresses
+  std::string admin_password;   // empty if there is none
+  TokenSetup setup;
 };
 
-// Builds the join token of the member with these settings. The token lists up to three nodes: the
-// member itself, then `others`, then the member's configured seeds. Fails if the node is not a
-// member.
-Result<Token> token_of(const Settings& settings, const SecretKey& key,
-                       std::vector<Endpoint> others = {});
+// Builds the join token of the member whose own settings are `own`, in a cluster with `values`. The
+// token lists up to three nodes: the member itself, then `others`, then the member's configured
+// seeds. Fails if the node is not a member.
+Result<Token> token_of(const Settings& own, const SecretKey& key, std::vector<Endpoint> others = {},
+                       const ClusterValues& values = {});
+// Returns Token::setup in the form in which a member tells its present setup. `ipv6` says whether
+// the cluster uses IPv6.
+joining::Answer answer_in(const Token& token, bool ipv6);
 
 std::string to_text(const Token& token);
 // Decodes a token. White space is skipped, since terminals and mail wrap long lines. The error says

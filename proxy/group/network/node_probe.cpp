@@ -158,6 +158,19 @@ std::string ask_primary(const std::string& address, std::uint64_t epoch, std::st
   return link.replies();
 }
 
+NodeReply ask_node(const Endpoint& node, std::string question, const PeerAccess& access,
+                   Duration patience) {
+  const Result<SocketAddress> address = address_to_dial(node);
+  if (!address.ok()) return {};
+  BlockingLoop loop;
+  const LinkProbe link(loop.get(), datagram_address_text(address->get()), access,
+                       {0, std::move(question), StreamKind::kQuestion});
+  loop.run_until(RoundTrip::kDeadlineMost,
+                 [&] { return link.done() || link.overdue(clock_now(), patience); });
+  return {link.stream_end() == StreamEnd::kDone ? link.replies() : "",
+          link.stream_end() == StreamEnd::kRefused};
+}
+
 // --- TCP -----------------------------------------------------------------------------------------
 
 LinkProbe::LinkProbe(uv_loop_t* loop, std::string address, PeerAccess access, Errand errand)
@@ -222,6 +235,9 @@ void LinkProbe::on_frame(const FrameView& frame) {
     frames.put(FrameType::kWindow, 1, encode_number(frame.bytes.size()));
     channel_->write(frames.bytes());
   }
+  if (frame.type == FrameType::kEnd) {
+    if (const std::optional<EndFrame> ended = decode_end(frame.bytes)) stream_end_ = ended->end;
+  }
   if (frame.type == FrameType::kEnd || replies_.size() > kProbeRepliesBytesMax) socket_.close();
   if (frame.type != FrameType::kHello) return;
   const std::optional<HelloFrame> hello = decode_hello(frame.bytes);
@@ -230,14 +246,15 @@ void LinkProbe::on_frame(const FrameView& frame) {
   answer_.id = hello->node;
   answer_.cluster = hello->cluster;
   answer_.boot = hello->boot;
-  if (errand_.commands.empty()) return socket_.close();
+  if (errand_.request.empty()) return socket_.close();
   // Reuse the peer's HELLO to claim the peer's own zone, so that the peer compresses nothing.
   HelloFrame own = *hello;
   own.node = "doctor";
   own.packs = 0;
   frames.put(FrameType::kHello, 0, encode(own));
-  frames.put(FrameType::kOpen, 1, encode(OpenFrame{StreamKind::kCommands, errand_.epoch, {}}));
-  frames.put(FrameType::kData, 1, errand_.commands);
+  frames.put(FrameType::kOpen, 1, encode(OpenFrame{errand_.kind, errand_.epoch, {}}));
+  frames.put(FrameType::kData, 1, errand_.request);
+  if (errand_.kind == StreamKind::kQuestion) frames.put(FrameType::kHold, 1, {});
   channel_->write(frames.bytes());
 }
 

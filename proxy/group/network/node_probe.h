@@ -3,7 +3,7 @@
 // messages.
 //
 // Invariants: a probe leaves no trace in the cluster. A TCP probe closes before sending the HELLO
-// frame that would identify it, unless it has commands to send. A UDP probe poses as a node that
+// frame that would identify it, unless it has a request to send. A UDP probe poses as a node that
 // has left, and gossip does not record such a node. Nodes of the previous release answer these
 // probes too. Owned by its loop's thread.
 #pragma once
@@ -52,13 +52,22 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
 std::string ask_primary(const std::string& address, std::uint64_t epoch, std::string commands,
                         const PeerAccess& access);
 
+struct NodeReply {
+  std::string text;      // empty unless the whole answer has come
+  bool refused = false;  // the node does not know the question, as in an older release
+};
+// Asks the node at `node` one question (proxy/peer/questions.h), and blocks as probe_nodes() does.
+NodeReply ask_node(const Endpoint& node, std::string question, const PeerAccess& access,
+                   Duration patience = kProbePatience);
+
 // Probes one node by TCP. This class has no timer, so the caller must check overdue(). answer()
 // always returns the result so far.
 class LinkProbe {
  public:
   struct Errand {
-    std::uint64_t epoch = 0;  // the epoch that the probed node must lead to accept `commands`
-    std::string commands = {};
+    std::uint64_t epoch = 0;   // the epoch that the probed node must lead to accept commands
+    std::string request = {};  // commands, or a question
+    StreamKind kind = StreamKind::kCommands;
   };
 
   // `address` must be a numeric "host:port".
@@ -69,6 +78,8 @@ class LinkProbe {
   bool overdue(Instant now, Duration patience) const;
   const NodeAnswer& answer() const { return answer_; }
   const std::string& replies() const { return replies_; }
+  // How the probed node has ended the errand's stream, if it has.
+  std::optional<StreamEnd> stream_end() const { return stream_end_; }
 
  private:
   void connect();
@@ -90,6 +101,7 @@ class LinkProbe {
   std::unique_ptr<SecureChannel> channel_;
   FrameReader frames_;
   std::string replies_;
+  std::optional<StreamEnd> stream_end_;
   RedisSocket socket_;
 };
 

@@ -1,0 +1,49 @@
+#include "proxy/setup/member_fetch.h"
+
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "proxy/setup/refusal.h"
+
+namespace azimuth::setup {
+
+CopiedMember fetch_member(const Token& token, const Survey& survey, const std::string& password) {
+  const std::string question =
+      encode(joining::Question{{token.login.password, password, token.admin_password}});
+  bool has_older = false;
+  for (const NodeRecord& node : survey.nodes) {
+    const Result<Endpoint> announced = parse_endpoint(node.address);
+    if (!node.member || !node.lives() || !announced.ok()) continue;
+    // The operator has chosen the token's member as the model, so wait longer for it.
+    const bool is_named = &node == &survey.nodes.front();
+    const NodeReply reply = is_named
+                                ? ask_node(survey.answered, question, survey.access, seconds(10))
+                                : ask_node(*announced, question, survey.access);
+    has_older = has_older || reply.refused;
+    std::optional<joining::Answer> answer = joining::decode_answer(reply.text);
+    if (!answer) continue;
+    if (!answer->withheld) return {node.id, announced->host, std::move(*answer)};
+    throw Refusal("the token lacks the present password of " + node.id +
+                  ": run `azimuth token` on a member, and use that line. Or name Redis's password "
+                  "with --password-file FILE");
+  }
+  if (!has_older) throw Refusal("no member says how it is set up: try again");
+  const Endpoint& inviter = token.nodes.front();
+  const Endpoint usual = parse_endpoint(survey.nodes.front().address).value_or(inviter);
+  const Endpoint announced = likely_address_of(inviter, usual).value_or(inviter);
+  return {"the token", announced.host, answer_in(token, is_ipv6(usual))};
+}
+
+ClusterValues fetch_values(const Token& token, const Endpoint& local) {
+  const PeerAccess access = access_of(token);
+  std::vector<Endpoint> nodes = token.nodes;
+  nodes.front() = local;
+  for (const Endpoint& node : nodes) {
+    const NodeReply reply = ask_node(node, encode(joining::Question{}), access);
+    if (auto answer = joining::decode_answer(reply.text)) return std::move(answer->values);
+  }
+  return {};
+}
+
+}  // namespace azimuth::setup
