@@ -23,6 +23,7 @@
 #include "proxy/setup/launch.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/setup/setup.h"
+#include "proxy/tools/status_client.h"
 
 namespace azimuth::setup {
 namespace {
