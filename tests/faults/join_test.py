@@ -1,6 +1,6 @@
 """Tests `azimuth init`, `join` and `token` on freshly installed machines: how they form a cluster, and each case in
 which they refuse (I13 in session/invariants.md)."""
-# load: 90 s, 15 % of a core
+# load: 105 s, 15 % of a core
 import pathlib
 import re
 import shutil
@@ -133,19 +133,6 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
                                                         "--name", "c")
 
 
-@only_azimuth
-def a_new_member_copies_the_durability_and_says_if_it_listens_on_more_addresses(stage: Stage) -> None:
-    with Machines(stage) as machines:
-        a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
-        token = token_in(a.run("azimuth", "init", "--sentinel", "shop", "--durability", "quorum"))
-        said = b.run("azimuth", "join", token)
-        assert "Voters: a, b." in said and "will listen on all" not in said, said
-        assert re.search(r"(?m)^acks +quorum at 0.0.0.0:6380$", b.run("azimuth", "status"))
-
-        a.settings.write_text(a.settings.read_text().replace("0.0.0.0:6380", f"{a.address}:6380"))
-        assert "will listen on all" in c.run("azimuth", "join", "--no-start", token_in(a.run("azimuth", "token")))
-
-
 def install_certificate(machine: Machine, identity: pki.Identity) -> None:
     for source, name in zip(identity, ("node.crt", "node.key", "ca.crt")):
         path = pathlib.Path(shutil.copy(source, machine.root / "etc/azimuth" / name))
@@ -153,22 +140,80 @@ def install_certificate(machine: Machine, identity: pki.Identity) -> None:
         path.chmod(0o640)
 
 
+def edit(machine: Machine, *changes: tuple[str, str]) -> None:
+    text = machine.settings.read_text()
+    for old, new in changes:
+        assert old in text, text
+        text = text.replace(old, new, 1)
+    machine.settings.write_text(text)
+
+
+def restart(machine: Machine) -> None:
+    machine.run("systemctl", "disable", "--now", "azimuth.service")
+    machine.run("systemctl", "restart", "azimuth.service")
+    wait_until(lambda: machine.status().get("ready"), 60, f"{machine.name} is back")
+
+
+@only_azimuth
+def the_first_token_gives_a_new_member_the_present_ports_levels_and_passwords(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
+        token = token_in(a.run("azimuth", "init", "--sentinel", "shop", "--durability", "quorum"))
+        password = (a.root / "etc/azimuth/redis.password").read_text().strip()
+        edit(a, ("0.0.0.0:6380", f"{a.address}:6380"), ("0.0.0.0:26379", f"{a.address}:26379"),
+             ("127.0.0.1:9380", "0.0.0.0:9380"), ("[admin]", '[admin]\npassword = "admins"'),
+             ("[sentinel]", '[sentinel]\npassword = "sentinels"'),
+             ("[[listen]]", '[[listen]]\naddress = "127.0.0.1:6381"\ndurability = "async"\n'
+                            '[[listen]]\nconsistency = "strong"'))
+        restart(a)
+        b.run("azimuth", "join", token)
+        assert [b.ask("AZIMUTH", word, host=b.address, password=password)
+                for word in ("DURABILITY", "CONSISTENCY")] == [b"quorum", b"strong"]
+        assert b.ask("AZIMUTH", "DURABILITY", port=6381, password=password) == b"async"
+        assert "quorum" not in b.settings.read_text(), "it would not follow the cluster's value"
+        assert b.ask("PING") is None and b.ask("PING", port=26379) is None
+        assert a.ask("PING", host=b.address, port=6381) is None
+        assert a.ask("SENTINEL", "MASTERS", host=b.address, port=26379).startswith("NOAUTH")
+        assert a.ask("PING", host=b.address, port=26379, password="sentinels") == "PONG"
+        assert http_status(b, "GET", "/status") == 401 and '"0.0.0.0:9380"' in b.settings.read_text()
+
+        assert a.ask("CONFIG", "SET", "requirepass", "n3w", port=6381, password=password) == "OK"
+        edit(a, ("127.0.0.1:6381", "127.0.0.1:6382"))
+        a.reload()
+        assert "listen.0.address awaits a restart" in c.run("azimuth", "join", token)
+        assert (c.root / "etc/azimuth/redis.password").read_text() == "n3w\n"
+
+
+@only_azimuth
+def a_password_that_was_changed_beside_the_cluster_must_be_given(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b = machines.add("a"), machines.add("b")
+        a.redis("--requirepass", "old", "--repl-diskless-sync-delay", "0")
+        token = token_in(a.run("azimuth", "init", REDISCLI_AUTH="old"))
+        a.run("systemctl", "disable", "--now", "azimuth.service")
+        assert a.ask("CONFIG", "SET", "requirepass", "n3w", port=6379, password="old") == "OK"
+        (a.root / "etc/azimuth/redis.password").write_text("n3w\n")
+        restart(a)
+        refuses(b, "join", token, saying="lacks the present password of a.*--password-file")
+        b.run("azimuth", "join", token, REDISCLI_AUTH="n3w")
+        assert (b.root / "etc/azimuth/redis.password").read_text() == "n3w\n"
+
+
 @only_azimuth
 def members_join_a_cluster_with_certificates_and_after_a_removal(stage: Stage) -> None:
     with Machines(stage) as machines:
         a, b, c, again = machines.add("a"), machines.add("b"), machines.add("c"), machines.add("b")
         identity = pki.Authority(a.root).issue()
-        a.run("azimuth", "init")
+        first_token = token_in(a.run("azimuth", "init"))
         password = (a.root / "etc/azimuth/redis.password").read_text().strip()
         files = '\ntls_cert_file = "/etc/azimuth/node.crt"\ntls_key_file = "/etc/azimuth/node.key"'
         a.settings.write_text(a.settings.read_text().replace("[[listen]]", "[[listen]]" + files))
         install_certificate(a, identity)
-        refuses(b, "join", token_in(a.run("azimuth", "token")), saying="uses TLS.*/etc/azimuth/node.crt.*join again")
-        a.settings.write_text(a.settings.read_text().replace(
-            "[peer]", f'[peer]{files}\ntls_ca_file = "/etc/azimuth/ca.crt"'))
-        a.run("systemctl", "disable", "--now", "azimuth.service")
-        a.run("systemctl", "restart", "azimuth.service")
-        wait_until(lambda: a.status().get("ready"), 60, "a is back")
+        restart(a)
+        refuses(b, "join", first_token, saying="uses TLS.*/etc/azimuth/node.crt.*join again.*--tls-cert")
+        edit(a, ("[peer]", f'[peer]{files}\ntls_ca_file = "/etc/azimuth/ca.crt"'))
+        restart(a)
+        refuses(b, "join", first_token, saying="azimuth token")
         token = token_in(a.run("azimuth", "token"))
         refuses(b, "join", token, saying="uses TLS.*/etc/azimuth/node.crt.*join again")
         for machine in (b, c, again):
@@ -308,6 +353,7 @@ def a_further_region_joins_without_votes(stage: Stage) -> None:
         token = token_in(a.run("env", 'AZIMUTH_SET=admin.password="s3cret"', "azimuth", "token"))
         a.settings.write_text(a.settings.read_text().replace("[admin]", '[admin]\npassword = "s3cret"'))
         assert token_in(a.run("azimuth", "token")) == token
+        a.reload()
         assert "Voters: a." in b.run("azimuth", "join", token, "--region", "us", "--reader")
         b.start("azimuth", "status", "--addr", "127.0.0.1:9380").says("this node has an admin.password")
         assert "admin.password" not in b.run("azimuth", "doctor")

@@ -765,6 +765,30 @@ def what_the_earlier_release_set_up_runs_on_and_its_join_token_admits_a_member(s
 
 
 @only_azimuth
+def a_member_of_either_release_joins_by_the_token_of_the_other(stage: Stage) -> None:
+    previous = admitted_release(stage)
+    if lacking := netns.available():
+        raise Skipped(f"no network namespaces here: {lacking}")
+    older = shutil.copy(previous, os.path.join(harness.directory(), "previous"))
+    os.chmod(older, 0o755)
+    with Machines(stage) as machines:
+        a, c = machines.add("a"), machines.add("c")
+        machines.binary = older
+        b = machines.add("b")
+        b.run("azimuth", "join", re.findall(r"azimuth join (\S+)\n", a.run(
+            "azimuth", "init", "--durability", "quorum", "--sentinel", "shop"))[0])
+        password = (a.root / "etc/azimuth/redis.password").read_text().strip()
+        token = b.run("azimuth", "token").split()[-1]
+        # Only the earlier release answers now, so `c` has nothing but the token.
+        a.run("azimuth", "member", "remove", "a")
+        a.power_off()
+        c.run("azimuth", "join", token)
+        for machine in (b, c):
+            assert machine.ask("AZIMUTH", "DURABILITY", host=machine.address, password=password) == b"quorum"
+            assert machine.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop", port=26379)[1] == b"6380"
+
+
+@only_azimuth
 def a_blocked_client_does_not_hold_up_a_stop_behind_an_earlier_primary(stage: Stage) -> None:
     previous, user = admitted_release(stage), ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
     with cluster_of(stage, members=1, sidecars=1, redis=user, text="[limits]\ndrain_timeout_ms = 600000") as cluster:
