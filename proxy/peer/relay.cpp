@@ -52,8 +52,8 @@ class Relays::Relay final : public Pipe, private StampListener {
         node(stream.peer_node()),
         shared(stream.shared()),
         owner_(owner),
-        redis_(owner.redis_),
-        async_(stream.notes_async() ? Async::kNone : Async::kPossible) {
+        redis_(owner.redis_) {
+    if (!stream.notes_async()) async_.stage = Async::kPossible;
     stream.set_user(*this);
     join(stream);
     if (kind != StreamKind::kTunnel) return;
@@ -87,7 +87,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   // Returns false while the stream still has to wait for the AsyncGate.
   bool leave_gate() {
     if (!passes_gate() && has_lease()) return false;
-    async_ = Async::kPossible;
+    async_.stage = Async::kPossible;
     on_queued();
     return true;
   }
@@ -95,11 +95,11 @@ class Relays::Relay final : public Pipe, private StampListener {
   // its writes uncertain.
   void check_guard() {
     if (finished()) return;
-    const QuorumGuard::Verdict verdict = guard_->judge(epoch);
+    const QuorumGuard::Verdict verdict = async_.guard->judge(epoch);
     if (verdict == QuorumGuard::Verdict::kTooLate) return finish(StreamEnd::kRefused);
     if (verdict == QuorumGuard::Verdict::kSafe && may_read()) pass_withheld();
     if (withholds() && !finished()) return owner_.waiting_.guarded.push_back(this);
-    if (!inherited_.open) guard_.reset();
+    if (!async_.inherited) async_.guard.reset();
   }
   void hold() {
     work_.reset();
@@ -167,11 +167,11 @@ class Relays::Relay final : public Pipe, private StampListener {
       return on_stream_hold();
     }
     if (payload == kHangUpNote) return hang_up();
-    if (payload == kAsyncNote) async_ = std::max(async_, Async::kPossible);
-    if (payload == kInheritsAsyncNote) inherited_.open = kind == StreamKind::kCommands;
+    if (payload == kAsyncNote) async_.stage = std::max(async_.stage, Async::kPossible);
+    if (payload == kInheritsAsyncNote) async_.inherited = kind == StreamKind::kCommands;
     if (payload == kInheritsNoAsyncNote) {
-      inherited_.open = false;
-      if (!withholds()) guard_.reset();
+      async_.inherited = false;
+      if (!withholds()) async_.guard.reset();
     }
     if (payload == kAwaitsLeaseNote) {
       lapse_ = Lapse::kStops;
@@ -261,26 +261,27 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   bool has_lease() const { return !owner_.lead_.lapsed && owner_.lease_.holds(epoch); }
   bool passes_gate() const {
-    const bool acknowledges_early = async_ != Async::kNone || (inherited_.open && !is_guarded());
+    const bool acknowledges_early =
+        async_.stage != Async::kNone || (async_.inherited && !is_guarded());
     return !acknowledges_early || owner_.lease_.async.admits(epoch, node);
   }
   // Epoch 0 is that of a Redis which the cluster is taking over, and has no safe offset.
   bool is_guarded() const {
-    return inherited_.open && owner_.quorum_rule_.in_force && epoch != 0 && epoch != kNextEpoch &&
-           !defective(Defect::kMissedQuorumIgnored);
+    return async_.inherited && owner_.lead_.quorum_rule.in_force && epoch != 0 &&
+           epoch != kNextEpoch && !defective(Defect::kMissedQuorumIgnored);
   }
   bool must_withhold(std::string_view bytes) const override {
-    if (!inherited_.open) return false;
+    if (!async_.inherited) return false;
     // A Redis that ends a blocked command in this way has been demoted, and has no offset to tell.
     if (parked && bytes.starts_with(kUnblockedReply)) return false;
     // A write that has bypassed the gate stays guarded, even if the cluster returns to `async`.
-    return is_guarded() || (inherited_.was_guarded && !passes_gate());
+    return is_guarded() || (async_.was_guarded && !passes_gate());
   }
   void on_withheld() override {
-    if (!guard_)
-      guard_ =
-          std::make_unique<QuorumGuard>(owner_.loop_, owner_.quorum_rule_, owner_.lease_, redis_);
-    guard_->on_withheld();
+    if (!async_.guard)
+      async_.guard = std::make_unique<QuorumGuard>(owner_.loop_, owner_.lead_.quorum_rule,
+                                                   owner_.lease_, redis_);
+    async_.guard->on_withheld();
     owner_.waiting_.guarded.push_back(this);
   }
   bool is_in_use() const {
@@ -311,14 +312,14 @@ class Relays::Relay final : public Pipe, private StampListener {
     }
     if (kind == StreamKind::kTunnel || epoch == kNextEpoch) return true;
     if (is_guarded()) {
-      inherited_.was_guarded = true;
+      async_.was_guarded = true;
       // The history takes a write for a direct client's unless the voters are awaited.
-      owner_.quorum_rule_.prompt_voters();
+      owner_.lead_.quorum_rule.prompt_voters();
     }
     const bool passes = passes_gate();
     if (!owner_.lead_.broken_off && has_lease()) {
       if (passes) return true;
-      async_ = Async::kAtGate;
+      async_.stage = Async::kAtGate;
       owner_.waiting_.at_gate.push_back(this);
       return false;
     }
@@ -331,7 +332,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   bool is_stopped() const override {
     return lapse_ >= Lapse::kStopped || (standby_ && epoch == kNextEpoch) || winds_down_ ||
-           async_ == Async::kAtGate;
+           async_.stage == Async::kAtGate;
   }
   // What is parked waits for the end of what blocks, which its Redis tells when it is demoted.
   bool may_read() override {
@@ -417,7 +418,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   void on_finished() override {
     if (sync_) sync_->on_end();
     if (asker_) asker_->forget(*this);
-    guard_.reset();
+    async_.guard.reset();
     standby_.reset();
     end_turn();
     owner_.bury(*this);
@@ -425,12 +426,12 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   Relays& owner_;
   const SocketAddress redis_;
-  Async async_;
   struct {
-    bool open = false;  // kInheritsAsyncNote stands
+    Async stage = Async::kNone;
+    bool inherited = false;  // kInheritsAsyncNote stands
     bool was_guarded = false;
-  } inherited_;
-  std::unique_ptr<QuorumGuard> guard_;
+    std::unique_ptr<QuorumGuard> guard;
+  } async_;
   bool has_turn_ = false;
   std::uint64_t used_ms_ = uv_now(owner_.loop_);  // when a request or a reply last passed
   std::optional<OpenWork> work_;                  // as its opener has said since the last hold()

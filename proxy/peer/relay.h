@@ -104,7 +104,7 @@ class Relays final : public StreamHost {
   using AnswerNote = std::function<std::string(std::string_view note)>;
   void set_proofs(AnswerNote answer) { hooks_.answer_proofs = std::move(answer); }
   // Its functions must be set before it is put in force.
-  QuorumRule& quorum_rule() { return quorum_rule_; }
+  QuorumRule& quorum_rule() { return lead_.quorum_rule; }
   // Tells the streams of reads of an announced offset that the local replica lacks (proof_note.h).
   // `applied`: its offset in that epoch.
   void raise_floor(Position floor, std::uint64_t applied);
@@ -209,7 +209,6 @@ class Relays final : public StreamHost {
     FindAsker find_asker;
     AnswerNote answer_proofs;
   } hooks_;
-  QuorumRule quorum_rule_;
   std::size_t tunnels_ = 0;
   std::size_t most_ = kRelaysMax;
   std::uint64_t full_told_ms_ = 0;
@@ -217,6 +216,7 @@ class Relays final : public StreamHost {
     bool holding = false, broken_off = false, lapsed = false;
     std::string successor;
     std::uint64_t led_epoch = 0;
+    QuorumRule quorum_rule;
   } lead_;
   bool closed_ = false;
   OwnedList<Relay> relays_;
