@@ -84,8 +84,9 @@ TEST_CASE("a wrong key or value is refused with what to write") {
   CHECK_THAT(cluster_value(kDurabilityKey, "qorum").error().message, Catch::Contains("quorum"));
   CHECK_THAT(cluster_value("reads.wait_ms", "1001").error().message, Catch::Contains("1000"));
   CHECK_FALSE(check_cluster_values({{"back_pressure.start_ms", "6000"}}).ok());
-  CHECK(check_cluster_values({{"back_pressure.start_ms", "6000"}, {"back_pressure.full_ms", "7000"}})
-            .ok());
+  CHECK(
+      check_cluster_values({{"back_pressure.start_ms", "6000"}, {"back_pressure.full_ms", "7000"}})
+          .ok());
 }
 
 TEST_CASE("values that a node cannot use leave its settings valid") {
