@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "health/base/numbers.h"
+#include "health/operations/join_question.h"
 #include "health/operations/leave.h"
 #include "proxy/base/log.h"
 #include "proxy/command/client_query.h"
@@ -485,7 +486,8 @@ void share_clients_with_cluster(Process& process) {
     worker.peers().links()->answerer().set_handler([&worker](std::string_view question,
                                                              Answerer::Respond respond) {
       if (worker.monitors().answer(question, respond)) return true;
-      if (config::is_question(question) || leave::is_question(question)) {
+      if (config::is_question(question) || leave::is_question(question) ||
+          joining::is_question(question)) {
         worker.process().shared_config.answer(std::string(question), on_thread_of(worker, respond));
         return true;
       }
