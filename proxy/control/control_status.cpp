@@ -331,7 +331,8 @@ void Control::share_setup() {
 }
 
 void Control::refresh_board() {
-  if (group_) share_setup();
+  // The group has no values before open(), which also makes the site.
+  if (group_ && site_) share_setup();
   board_.refresh_facts(kBoardFactsAgeMsMax);
   NodeReport report = node_status();
   front_door_.refresh(clock_now(), report, group_);
